@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the queues that `make bench` compares Postrider with: graphile-worker and pg-boss from npm, in
-# target/bench-peers. Does nothing, quickly, if they are there.
+# Installs the queues that `make bench` compares Postrider with, in target/bench-peers: the Node.js ones from npm, and
+# the Rust ones by building benches/peers/rust. The first build takes minutes; later runs are quick.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/apt.sh
@@ -23,3 +23,7 @@ if [ "$(cat "$folder/installed" 2>/dev/null)" != "$wanted" ]; then
 fi
 # Node.js finds the imported packages only from this folder.
 cp benches/peers/*.mjs "$folder/"
+
+# sqlx's macros would check the peers' SQL against the database in DATABASE_URL.
+env -u DATABASE_URL "${CARGO:-cargo}" build --release --locked --manifest-path benches/peers/rust/Cargo.toml \
+    --target-dir "$folder/rust"

@@ -1,4 +1,5 @@
 // graphile-worker with the settings of its page on performance: a local queue, and completions in batches.
+// The local queue is as large as in the benchmark of its Rust port, which was faster than 500.
 import { Logger, makeWorkerUtils, run } from 'graphile-worker'
 import { begins, connectionString, data, pool, serve } from './peer.mjs'
 
@@ -10,7 +11,7 @@ const worker = {
   connectionString,
   concurrentJobs: 24,
   maxPoolSize: 25,
-  localQueue: { size: 500 },
+  localQueue: { size: 5000 },
   completeJobBatchDelay: 0,
   failJobBatchDelay: 0
 }

@@ -7,6 +7,8 @@ export const connectionString = url
 export const data = JSON.parse(payload)
 export const pool = new pg.Pool({ connectionString: url, max: 8 })
 
+const ORDER_TIMEOUT_MS = 120_000
+
 const now = () => performance.timeOrigin + performance.now()
 const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds))
 
@@ -24,9 +26,14 @@ export async function serve (peer) {
   answer(null)
   for await (const line of createInterface({ input: process.stdin })) {
     const { Fill, Drain, PickUp } = JSON.parse(line)
+    const deadline = setTimeout(() => {
+      console.error(`${process.argv[1]}: ${line} timed out with ${begun.count} jobs started`)
+      process.exit(1)
+    }, ORDER_TIMEOUT_MS)
     if (Fill) answer(await peer.fill(Fill).then(() => null))
     if (Drain) answer(await drain(peer, Drain))
     if (PickUp) answer(await pickUp(peer, PickUp))
+    clearTimeout(deadline)
   }
   process.exit(0)
 }
@@ -34,9 +41,13 @@ export async function serve (peer) {
 /** Jobs a second, from the start of the first until the database has no unfinished one. */
 async function drain (peer, count) {
   await peer.work()
-  while (begun.count < count) await sleep(20)
-  while (await peer.left()) await sleep(5)
-  return count / (now() - begun.first) * 1000
+  while (begun.count < count) await sleep(5)
+  for (;;) {
+    // Read the clock before the query, because the query's own time is not the peer's.
+    const elapsed = now() - begun.first
+    if (!await peer.left()) return count / elapsed * 1000
+    await sleep(5)
+  }
 }
 
 /** Adds jobs at random moments. Returns the milliseconds from each commit to the job's start. */

@@ -1,4 +1,5 @@
-// pg-boss with its shortest polling interval, in batches, and with the number of workers that was fastest on two cores.
+// pg-boss with its shortest polling interval, and in batches. A worker fetches one batch in each interval, so the
+// batches must be large: these settings allow 40,000 jobs a second. Raise BATCH if the rate comes close.
 import PgBoss from 'pg-boss'
 import { begins, connectionString, data, pool, serve } from './peer.mjs'
 
@@ -7,7 +8,7 @@ boss.on('error', (error) => console.error(error))
 await boss.start()
 await boss.createQueue('bench')
 
-const batchSize = Number(process.env.BATCH ?? 1000)
+const batchSize = Number(process.env.BATCH ?? 5000)
 const workers = Number(process.env.WORKERS ?? 4)
 
 await serve({
