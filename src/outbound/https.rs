@@ -16,7 +16,7 @@ use postrider_actors::Reason;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
-use super::address::AddressPolicy;
+use super::address::{AddressPolicy, PublicAddr};
 use super::connect::{connect, handshake};
 use super::destination::Destination;
 use super::dns::{LookupError, NameFiles, Names};
@@ -200,10 +200,20 @@ impl HttpsClient {
                 answered => return self.reply(answered, deadline, receiver),
             }
         }
-        let stream = connect(&addresses, connect_deadline).await?;
+        // Boxed, because its state is large, and every attempt would otherwise copy it several times.
+        let link = Box::pin(self.open(destination, &addresses, connect_deadline)).await?;
+        self.reply(link.exchange(request).await, deadline, receiver)
+    }
+
+    async fn open(
+        &self,
+        destination: &Destination,
+        addresses: &[PublicAddr],
+        deadline: Instant,
+    ) -> Result<Link, Reason> {
+        let stream = connect(addresses, deadline).await?;
         let peer = stream.peer_addr().map_err(|_| Reason::Connection)?;
-        let stream = handshake(&self.connector, destination.server_name(), stream).await?;
-        self.reply(Link::new(stream, peer).await?.exchange(request).await, deadline, receiver)
+        Link::new(handshake(&self.connector, destination.server_name(), stream).await?, peer).await
     }
 
     fn reply(&self, answered: Result<Answer, NoAnswer>, deadline: Instant, receiver: &str) -> Result<Reply, Reason> {

@@ -1,10 +1,11 @@
 //! Name resolution: the questions, the retries, and the limits on answers.
 
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::RecordType;
-use postrider::outbound::{HttpsConfig, MAX_ADDRESSES_TRIED};
+use postrider::outbound::{HttpsClient, HttpsConfig, MAX_ADDRESSES_TRIED};
 use postrider_actors::Reason;
 
 use crate::support::{
@@ -51,6 +52,37 @@ async fn an_answer_is_not_kept_for_the_next_attempt() {
         assert_eq!(post_status(&client, &target).await, 200);
         assert_eq!((dns.count(RecordType::A), dns.count(RecordType::AAAA)), (attempt, attempt));
     }
+}
+
+#[tokio::test]
+async fn attempts_to_a_busy_name_share_an_answer_for_a_second_and_each_judges_it() {
+    let answer = Arc::new(Mutex::new(Found::at(&["127.0.0.1"])));
+    let given = Arc::clone(&answer);
+    let dns = Dns::start(move |_, _, _| given.lock().unwrap().clone()).await;
+    let strict = HttpsConfig { name_server: Some(dns.address()), ..HttpsConfig::default() };
+    let (client, target) = (HttpsClient::new(strict).unwrap(), destination("https://rp.example/"));
+    let begun = Instant::now();
+    for _ in 0..200 {
+        assert_eq!(post_fails(&client, &target).await, Reason::RefusedDestination);
+    }
+    let asked = dns.count(RecordType::A).max(dns.count(RecordType::AAAA));
+    assert!(asked as u64 <= 11 * (begun.elapsed().as_secs() + 1), "{asked} in {:?}", begun.elapsed());
+
+    *answer.lock().unwrap() = Found::Code(ResponseCode::NXDomain);
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(1)).await;
+    tokio::time::resume();
+    assert_eq!(post_fails(&client, &target).await, Reason::Dns);
+}
+
+#[tokio::test]
+async fn an_answer_without_time_to_live_is_never_shared() {
+    let dns = Dns::saying(Found::Fleeting(vec!["127.0.0.1".parse().unwrap()])).await;
+    let client = client_asking(&Ca::new(), &dns);
+    for _ in 0..50 {
+        assert!(client.has_address("rp.example").await.unwrap());
+    }
+    assert!(dns.count(RecordType::A) >= 50);
 }
 
 #[tokio::test]

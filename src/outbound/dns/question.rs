@@ -37,6 +37,13 @@ impl From<NetError> for Fault {
     }
 }
 
+/// A server's answer.
+pub(super) struct Found {
+    pub(super) addresses: Vec<IpAddr>,
+    /// False if a time to live is 0, which allows one use only (RFC 1035 3.2.1).
+    pub(super) may_be_kept: bool,
+}
+
 /// A name server.
 pub(super) struct Server {
     pub(super) address: SocketAddr,
@@ -53,7 +60,7 @@ impl Server {
         let only = ResolverConfig::from_name_servers(vec![NameServerConfig::new(address.ip(), true, transports)]);
         let mut builder = TokioResolver::builder_with_config(only, TokioRuntimeProvider::default());
         let options = builder.options_mut();
-        // Every attempt asks again. `servers` decides which server is asked next, and when.
+        // `servers` decides whether a server is asked, which one, and when.
         options.cache_size = 0;
         options.timeout = TIMEOUT;
         options.attempts = 0;
@@ -62,11 +69,16 @@ impl Server {
     }
 
     /// The addresses of `name` in the family of `kind`. None if the name does not exist or has no such address.
-    pub(super) async fn ask(&self, name: &Name, kind: RecordType) -> Result<Vec<IpAddr>, Fault> {
+    pub(super) async fn ask(&self, name: &Name, kind: RecordType) -> Result<Found, Fault> {
         let resolver = self.resolver.as_ref().ok_or(Fault::Failed)?;
         match resolver.lookup(name.clone(), kind).await {
-            Ok(found) => Ok(found.answers().iter().filter_map(|record| record.data.ip_addr()).collect()),
-            Err(error) if error.is_no_records_found() => Ok(Vec::new()),
+            Ok(found) => Ok(Found {
+                addresses: found.answers().iter().filter_map(|record| record.data.ip_addr()).collect(),
+                may_be_kept: found.answers().iter().all(|record| record.ttl > 0),
+            }),
+            Err(NetError::Dns(DnsError::NoRecordsFound(none))) => {
+                Ok(Found { addresses: Vec::new(), may_be_kept: none.negative_ttl != Some(0) })
+            }
             Err(error) => Err(error.into()),
         }
     }

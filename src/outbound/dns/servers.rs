@@ -9,7 +9,8 @@ use std::time::Duration;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use tokio::time::{Instant, timeout};
 
-use super::question::{Fault, Server};
+use super::busy_names::BusyNames;
+use super::question::{Fault, Found, Server};
 
 /// The limit for one question, over all servers. It leaves some of the 5 s that a connect has.
 const TOTAL_TIMEOUT: Duration = Duration::from_millis(4500);
@@ -30,22 +31,36 @@ pub(crate) struct Servers {
     servers: Vec<Server>,
     /// The server to begin with if an earlier one was silent, and the time when it was chosen.
     stand_in: Mutex<Option<(usize, Instant)>>,
+    busy: BusyNames,
 }
 
-type Asked<'a> = Pin<Box<dyn Future<Output = (usize, Result<Vec<IpAddr>, Fault>)> + Send + 'a>>;
+type Asked<'a> = Pin<Box<dyn Future<Output = (usize, Result<Found, Fault>)> + Send + 'a>>;
 
 impl Servers {
     pub(super) fn new(addresses: Vec<SocketAddr>) -> Self {
-        Self { servers: addresses.into_iter().map(Server::new).collect(), stand_in: Mutex::new(None) }
+        Self {
+            servers: addresses.into_iter().map(Server::new).collect(),
+            stand_in: Mutex::new(None),
+            busy: BusyNames::default(),
+        }
     }
 
     /// The first answer that counts. "This name does not exist" counts. After SERVFAIL, REFUSED or silence, the next
     /// server is asked.
     pub(super) async fn ask(&self, name: &Name, kind: RecordType) -> Result<Vec<IpAddr>, Fault> {
-        timeout(TOTAL_TIMEOUT, self.ask_in_turn(name, kind)).await.unwrap_or(Err(Fault::Silent))
+        let question = (name.clone(), kind);
+        if let Some(addresses) = self.busy.answer(&question) {
+            return Ok(addresses);
+        }
+        let found =
+            timeout(TOTAL_TIMEOUT, Box::pin(self.ask_in_turn(name, kind))).await.unwrap_or(Err(Fault::Silent))?;
+        if found.may_be_kept {
+            self.busy.note(question, &found.addresses);
+        }
+        Ok(found.addresses)
     }
 
-    async fn ask_in_turn(&self, name: &Name, kind: RecordType) -> Result<Vec<IpAddr>, Fault> {
+    async fn ask_in_turn(&self, name: &Name, kind: RecordType) -> Result<Found, Fault> {
         let (first, count) = (self.first(), self.servers.len());
         let mut turns = (0..count * ROUNDS).map(|turn| (first + turn) % count);
         let mut running: Vec<Asked<'_>> = Vec::new();

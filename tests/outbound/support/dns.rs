@@ -14,6 +14,8 @@ use tokio::task::JoinSet;
 pub enum Found {
     /// Those of these addresses that belong to the requested family.
     Addresses(Vec<IpAddr>),
+    /// The same with a time to live of 0.
+    Fleeting(Vec<IpAddr>),
     /// An alias and its addresses.
     Alias(&'static str, Vec<IpAddr>),
     /// An error code. `NoError` stands for a name without addresses.
@@ -158,6 +160,10 @@ fn answer(question: &[u8], answers: &Answers, asked: &Mutex<Vec<(String, RecordT
     };
     match found {
         Found::Addresses(ips) => add_addresses(&mut reply, query.name(), &ips, key.1),
+        Found::Fleeting(ips) => {
+            add_addresses(&mut reply, query.name(), &ips, key.1);
+            reply.answers.iter_mut().for_each(|record| record.ttl = 0);
+        }
         Found::Alias(alias, ips) => {
             let alias = Name::from_ascii(alias).unwrap();
             let record = RData::CNAME(rdata::CNAME(alias.clone()));
