@@ -36,6 +36,7 @@ struct Shared {
     to_notify: Mutex<BTreeSet<ChannelName>>,
     something: Notify,
     listening: AtomicBool,
+    sender: OnceLock<String>,
 }
 
 impl std::fmt::Debug for Waker {
@@ -67,6 +68,11 @@ impl Waker {
         self.0.listening.load(Ordering::Relaxed)
     }
 
+    /// The last word of this process's notifications. It is no channel's name, so other processes skip it.
+    fn sender(&self) -> &str {
+        self.0.sender.get_or_init(|| format!("from:{}", Uuid::new_v4().simple()))
+    }
+
     /// Notifies other processes of commits until `end`.
     pub(crate) async fn notify_others(self, pool: PgPool, end: CancellationToken) {
         loop {
@@ -75,7 +81,7 @@ impl Waker {
                 () = self.0.something.notified() => {}
             }
             let channels = std::mem::take(&mut *self.0.to_notify.lock().unwrap_or_else(PoisonError::into_inner));
-            let names: Vec<&str> = channels.iter().map(ChannelName::as_str).collect();
+            let names: Vec<&str> = channels.iter().map(ChannelName::as_str).chain([self.sender()]).collect();
             let notify = sqlx::query(NOTIFY).bind(NOTIFICATION).bind(names.join(",")).execute(&pool);
             tokio::select! {
                 () = end.cancelled() => return,
@@ -157,6 +163,8 @@ impl Waker {
                         self.hint_all(channels);
                     }
                 }
+                // These claimers were woken at the commit, so another claim would find nothing.
+                Ok(Ok(Some(notification))) if notification.payload().ends_with(self.sender()) => {}
                 Ok(Ok(Some(notification))) => self.hint_named(notification.payload()),
                 // The connection was lost and opened again. Notifications in between are lost.
                 Ok(Ok(None)) => self.hint_all(channels),
