@@ -14,7 +14,7 @@ use crate::child::SenderIndex;
 use crate::fault::QueueError;
 use crate::ids::{ClaimToken, DeliveryId};
 use crate::messages::{ClaimerMsg, Unrecorded};
-use crate::ports::{Lease, Recorded, Search};
+use crate::ports::{Lease, Recorded, Search, Successor};
 use crate::stats::{Call, Inbox};
 
 /// A lease whose attempt never began. If `sender` is set, the lease takes up one of its slots.
@@ -28,7 +28,7 @@ pub(crate) struct Unstarted {
 /// A finished call to the queue, with its arguments and the result.
 pub(crate) enum Answer<E> {
     GivenBack { leases: Vec<Unstarted>, answer: Result<(), QueueError> },
-    Recorded { batch: Vec<Unrecorded<E>>, answer: Result<Recorded, QueueError> },
+    Recorded { batch: Vec<Unrecorded<E>>, asked_at: Instant, answer: Result<(Recorded, Vec<Successor>), QueueError> },
     Claimed { search: Search, slots: usize, claimed_at: Instant, answer: Result<Vec<Lease>, QueueError> },
 }
 

@@ -5,7 +5,7 @@
 //! records at the same time, so neither waits for the other. All of its state may be lost. Senders keep each outcome
 //! until it is settled and hand it to the next claimer, and leases that no sender got run out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::iter::repeat;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::ids::{ClaimToken, DeliveryId};
 use crate::messages::{ClaimerMsg, Granted, SenderMsg, Unrecorded};
 use crate::outcome::Settled;
 use crate::policy::ChannelPolicy;
-use crate::ports::{Ended, Lease, Queue, Recorded, Search};
+use crate::ports::{Ended, Lease, Queue, RecordOptions, Recorded, Search, Successor};
 use crate::stats::{ActorStats, Call, Inbox, Timer};
 use crate::store::Outage;
 
@@ -103,16 +103,35 @@ impl<E: Send + Sync + 'static> ClaimerState<E> {
         self.senders.values().map(|credit| credit.free_slots).sum()
     }
 
-    fn settle(&self, settled: impl IntoIterator<Item = (SenderIndex, ClaimToken)>) {
-        let mut by_sender: BTreeMap<SenderIndex, Vec<ClaimToken>> = BTreeMap::new();
+    /// Frees the slots of `settled`, except for those whose token has a successor.
+    fn settle(
+        &mut self,
+        settled: impl IntoIterator<Item = (SenderIndex, ClaimToken)>,
+        mut successors: HashMap<ClaimToken, Granted>,
+    ) {
+        let mut by_sender: BTreeMap<SenderIndex, (Vec<ClaimToken>, Vec<Granted>)> = BTreeMap::new();
         for (sender, token) in settled {
-            by_sender.entry(sender).or_default().push(token);
+            let (tokens, next) = by_sender.entry(sender).or_default();
+            tokens.push(token);
+            next.extend(successors.remove(&token));
         }
-        for (sender, tokens) in by_sender {
-            if let Some(credit) = self.senders.get(&sender) {
-                credit.inbox.send(SenderMsg::Settled(tokens));
+        for (sender, (tokens, successors)) in by_sender {
+            let back: Vec<_> = successors.iter().map(|granted| unstarted(None, granted)).collect();
+            if !self.tell(sender, SenderMsg::Settled { tokens, successors }) {
+                self.unstarted.extend(back);
             }
         }
+    }
+
+    /// Sends a message to a sender. False if the sender is gone.
+    fn tell(&self, sender: SenderIndex, message: SenderMsg<E>) -> bool {
+        self.senders.get(&sender).is_some_and(|credit| credit.inbox.send(message))
+    }
+
+    /// Whether keys may keep their slots. They may only while another slot is free, so that busy keys never shut other
+    /// deliveries out.
+    fn may_hand_over(&self) -> bool {
+        !self.draining && self.free_slots() > 0
     }
 }
 
@@ -169,7 +188,7 @@ impl<Q: Queue> Actor for Claimer<Q> {
                 }
             }
             ClaimerMsg::Ended(unrecorded) => {
-                state.unrecorded.push(unrecorded);
+                state.unrecorded.extend(unrecorded);
                 state.step_soon();
             }
             ClaimerMsg::GiveBack { sender, delivery, token } => {
@@ -191,11 +210,13 @@ impl<Q: Queue> Actor for Claimer<Q> {
                 state.calls.over(call);
                 match answer.ok_or("a call to the queue panicked")? {
                     Answer::GivenBack { leases, answer } => self.given_back(state, leases, answer),
-                    Answer::Recorded { batch, answer } => self.recorded(state, batch, answer),
+                    Answer::Recorded { batch, asked_at, answer } => self.recorded(state, batch, asked_at, answer),
                     Answer::Claimed { search, slots, claimed_at, answer } => {
                         self.claimed(state, (search, slots, claimed_at), answer);
-                        state.forward_drain();
                     }
+                }
+                if call == Call::Claim {
+                    state.forward_drain();
                 }
                 self.look_again(state);
                 state.step_soon();
@@ -225,9 +246,10 @@ impl<Q: Queue> Claimer<Q> {
         self.give_up_what_lapsed(state);
         if state.recording.wait().is_none() {
             self.give_back(state);
-            self.record(state);
+            self.record(state, Call::Record);
             if state.claiming.wait().is_none() {
                 self.claim(state);
+                self.record_instead_of_claim(state);
             }
         }
         let wait = [state.recording.wait(), state.claiming.wait()].into_iter().flatten().min();
@@ -246,7 +268,7 @@ impl<Q: Queue> Claimer<Q> {
         for one in &lapsed {
             tracing::warn!(channel = %self.channel.name, delivery = %one.ended.delivery, "outcome lost: the lease expired before the database was reachable again; the delivery will be sent again");
         }
-        state.settle(lapsed.iter().map(|one| (one.sender, one.ended.token)));
+        state.settle(lapsed.iter().map(|one| (one.sender, one.ended.token)), HashMap::new());
     }
 
     fn give_back(&self, state: &mut ClaimerState<Q::Effect>) {
@@ -263,19 +285,34 @@ impl<Q: Queue> Claimer<Q> {
     /// Settles the leases even if the call failed, because they run out by themselves.
     fn given_back(&self, state: &mut ClaimerState<Q::Effect>, leases: Vec<Unstarted>, answer: Result<(), QueueError>) {
         let _ = state.recording.heard(answer, state.claiming.lasts(), &self.stats);
-        state.settle(leases.into_iter().filter_map(|one| Some((one.sender?, one.token))));
+        state.settle(leases.into_iter().filter_map(|one| Some((one.sender?, one.token))), HashMap::new());
     }
 
-    fn record(&self, state: &mut ClaimerState<Q::Effect>) {
-        if state.unrecorded.is_empty() || state.calls.under_way(Call::Record) {
+    fn record(&self, state: &mut ClaimerState<Q::Effect>, call: Call) {
+        if state.unrecorded.is_empty() || state.calls.under_way(call) {
             return;
         }
         let size = state.unrecorded.len().min(self.config.batch.get());
+        let hand_over = state.may_hand_over().then_some(self.config.lease);
+        let options = RecordOptions { hand_over, instead_of_claim: call == Call::Claim };
         let batch: Vec<_> = state.unrecorded.drain(..size).collect();
         let ended: Vec<Ended<Q::Effect>> = batch.iter().map(|one| one.ended.clone()).collect();
         let (queue, channel) = (Arc::clone(&self.queue), self.channel.clone());
-        let asking = async move { queue.record(&channel, &ended).await };
-        state.calls.make(Call::Record, asking, |answer| Answer::Recorded { batch, answer });
+        let asking = async move { queue.record_with(&channel, &ended, options).await };
+        let asked_at = Instant::now();
+        state.calls.make(call, asking, move |answer| Answer::Recorded { batch, asked_at, answer });
+    }
+
+    /// Makes a second recording if many outcomes wait and no claim is needed. Recording is most of the work, and with
+    /// busy keys all of it. Effects are left out, because they could delay the next claim for long.
+    fn record_instead_of_claim(&self, state: &mut ClaimerState<Q::Effect>) {
+        let size = self.config.batch.get();
+        if !state.calls.under_way(Call::Claim)
+            && state.unrecorded.len() >= LEAST_HALF.min(size)
+            && state.unrecorded.iter().take(size).all(|one| one.ended.effect.is_none())
+        {
+            self.record(state, Call::Claim);
+        }
     }
 
     /// Keeps each unsettled outcome for another recording while its lease lasts, unless the queue itself goes on
@@ -284,9 +321,10 @@ impl<Q: Queue> Claimer<Q> {
         &self,
         state: &mut ClaimerState<Q::Effect>,
         batch: Vec<Unrecorded<Q::Effect>>,
-        answer: Result<Recorded, QueueError>,
+        claimed_at: Instant,
+        answer: Result<(Recorded, Vec<Successor>), QueueError>,
     ) {
-        let Some(recorded) = state.recording.heard(answer, state.claiming.lasts(), &self.stats) else {
+        let Some((recorded, successors)) = state.recording.heard(answer, state.claiming.lasts(), &self.stats) else {
             state.unrecorded.splice(..0, batch);
             state.some_failed = true;
             return;
@@ -302,7 +340,9 @@ impl<Q: Queue> Claimer<Q> {
         for (one, settled) in &done {
             self.log(one.ended.delivery, *settled);
         }
-        state.settle(done.iter().map(|(one, _)| (one.sender, one.ended.token)));
+        let successors =
+            successors.into_iter().map(|Successor { after, lease }| (after, Granted { lease, claimed_at }));
+        state.settle(done.iter().map(|(one, _)| (one.sender, one.ended.token)), successors.collect());
         if !kept.is_empty() {
             state.unrecorded.splice(..0, kept.into_iter().map(|(one, _)| one));
             state.some_failed = true;
@@ -393,8 +433,7 @@ impl<Q: Queue> Claimer<Q> {
         }
         for (index, share) in shares {
             let back: Vec<_> = share.iter().map(|granted| unstarted(Some(index), granted)).collect();
-            let granted = state.senders.get(&index).is_some_and(|credit| credit.inbox.send(SenderMsg::Grant(share)));
-            if !granted {
+            if !state.tell(index, SenderMsg::Grant(share)) {
                 state.senders.remove(&index);
                 state.unstarted.extend(back);
             }

@@ -75,7 +75,10 @@ pub use ids::{ChannelName, ClaimToken, DeliveryId, MalformedId};
 pub use messages::ShutdownReport;
 pub use outcome::{Attempted, Outcome, Settled, Status, UnknownStatus, Verdict};
 pub use policy::{ChannelPolicy, Retention};
-pub use ports::{CleanedUp, Delivery, Ended, Lease, PendingCount, Queue, Recorded, Search, Timing, Transport};
+pub use ports::{
+    CleanedUp, Delivery, Ended, Lease, PendingCount, Queue, RecordOptions, Recorded, Search, Successor, Timing,
+    Transport,
+};
 pub use reason::{ErrorKind, Reason, ReplyCode, UnknownReason};
 pub use running::RunningAttempt;
 pub use trace::{MalformedTraceParent, TraceParent};

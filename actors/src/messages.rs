@@ -33,8 +33,8 @@ pub(crate) enum ClaimerMsg<E: Send + Sync + 'static> {
     Ask { sender: SenderIndex, actor: ActorId, free_slots: usize },
     /// A sender has ended, so no lease may be granted to it.
     SenderGone { sender: SenderIndex, actor: ActorId },
-    /// An attempt ended; record its outcome.
-    Ended(Unrecorded<E>),
+    /// Attempts ended; record their outcomes.
+    Ended(Vec<Unrecorded<E>>),
     /// The attempt of this lease never began; give the lease back.
     GiveBack { sender: SenderIndex, delivery: DeliveryId, token: ClaimToken },
     /// A delivery may have become due.
@@ -54,10 +54,11 @@ pub(crate) enum SenderMsg<E: Send + Sync + 'static> {
     Grant(Vec<Granted>),
     /// The time limit of this sender's attempt was moved.
     AttemptExtended(ClaimToken),
-    /// An attempt of this sender ended.
-    AttemptEnded(Unrecorded<E>),
+    /// Attempts of this sender ended, and left their outcomes with it.
+    AttemptsEnded,
     /// The slots of these tokens are free: the outcomes are recorded, lost or given up, or the leases given back.
-    Settled(Vec<ClaimToken>),
+    /// `successors` take over some of the slots.
+    Settled { tokens: Vec<ClaimToken>, successors: Vec<Granted> },
     /// The channel has a new claimer.
     NewClaimer(Inbox<ClaimerMsg<E>>),
     /// Begin no more attempts, and tell the supervisor when the last one is settled.

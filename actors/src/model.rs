@@ -24,7 +24,7 @@ use crate::ids::{ChannelName, ClaimToken, DeliveryId};
 use crate::laws::Wish;
 use crate::outcome::{Settled, Status, Verdict};
 use crate::policy::{ChannelPolicy, Retention};
-use crate::ports::{CleanedUp, Ended, Lease, PendingCount, Queue, Recorded, Search};
+use crate::ports::{CleanedUp, Ended, Lease, PendingCount, Queue, RecordOptions, Recorded, Search, Successor};
 use crate::reason::Reason;
 
 const LONGEST_LEASE: Duration = Duration::from_secs(3600);
@@ -137,40 +137,9 @@ impl ModelQueue {
         self.calls.load(Ordering::SeqCst)
     }
 
-    /// Simulates a call: it takes a moment, and fails while the queue is unreachable.
-    async fn reach(&self, during: &'static str) -> Result<(), QueueError> {
-        self.calls.fetch_add(1, Ordering::SeqCst);
-        tokio::time::sleep(Duration::from_millis(1)).await;
-        if self.unreachable.load(Ordering::SeqCst) {
-            return Err(QueueError::Unreachable { during, source: "the model is unreachable".into() });
-        }
-        Ok(())
-    }
-}
-
-impl Queue for ModelQueue {
-    type Effect = MarkEffect;
-
-    async fn claim(
-        &self,
-        channel: &ChannelName,
-        slots: NonZeroUsize,
-        lease: Duration,
-        search: Search,
-    ) -> Result<Vec<Lease>, QueueError> {
-        self.reach("claiming").await?;
-        let (mut store, now) = self.store();
+    /// Leases rows, each given by the time since which it is due and by its place.
+    fn lease(&self, store: &mut Store, now: Duration, due: Vec<(Duration, u64)>, lease: Duration) -> Vec<Lease> {
         let defect = store.defect;
-        let mut due: Vec<(Duration, u64)> = store
-            .rows
-            .values()
-            .filter(|row| row.delivery.channel == *channel && store.may_be_claimed(row, now))
-            // The port allows a search ahead to miss leases that ran out, so this one misses all of them.
-            .filter(|row| search == Search::All || row.token.is_none())
-            .map(|row| (row.due, row.place))
-            .collect();
-        due.sort_unstable();
-        due.truncate(slots.get());
         let mut leases = Vec::new();
         for (due, place) in due {
             let Some(row) = store.rows.get_mut(&place) else { continue };
@@ -198,7 +167,43 @@ impl Queue for ModelQueue {
         if !leases.is_empty() {
             store.note(now);
         }
-        Ok(leases)
+        leases
+    }
+
+    /// Simulates a call: it takes a moment, and fails while the queue is unreachable.
+    async fn reach(&self, during: &'static str) -> Result<(), QueueError> {
+        self.calls.fetch_add(1, Ordering::SeqCst);
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        if self.unreachable.load(Ordering::SeqCst) {
+            return Err(QueueError::Unreachable { during, source: "the model is unreachable".into() });
+        }
+        Ok(())
+    }
+}
+
+impl Queue for ModelQueue {
+    type Effect = MarkEffect;
+
+    async fn claim(
+        &self,
+        channel: &ChannelName,
+        slots: NonZeroUsize,
+        lease: Duration,
+        search: Search,
+    ) -> Result<Vec<Lease>, QueueError> {
+        self.reach("claiming").await?;
+        let (mut store, now) = self.store();
+        let mut due: Vec<(Duration, u64)> = store
+            .rows
+            .values()
+            .filter(|row| row.delivery.channel == *channel && store.may_be_claimed(row, now))
+            // The port allows a search ahead to miss leases that ran out, so this one misses all of them.
+            .filter(|row| search == Search::All || row.token.is_none())
+            .map(|row| (row.due.max(row.unblocked_at), row.place))
+            .collect();
+        due.sort_unstable();
+        due.truncate(slots.get());
+        Ok(self.lease(&mut store, now, due, lease))
     }
 
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
@@ -258,6 +263,7 @@ impl Queue for ModelQueue {
             if let Some(next) = store.rows.values().find(of_key).filter(|_| ended_key.is_some()).map(|next| next.place)
             {
                 recorded.released += 1;
+                store.rows.entry(next).and_modify(|row| row.unblocked_at = now);
                 if defect == Some(Defect::NextNotWoken) {
                     store.never_woken.insert(next);
                 }
@@ -265,6 +271,31 @@ impl Queue for ModelQueue {
         }
         store.note(now);
         Ok(recorded)
+    }
+
+    async fn record_with(
+        &self,
+        channel: &ChannelPolicy,
+        ended: &[Ended<MarkEffect>],
+        options: RecordOptions,
+    ) -> Result<(Recorded, Vec<Successor>), QueueError> {
+        let mut recorded = self.record(channel, ended).await?;
+        let Some(lease) = options.hand_over else { return Ok((recorded, Vec::new())) };
+        let (mut store, now) = self.store();
+        let mut successors = Vec::new();
+        for (one, settled) in ended.iter().zip(&recorded.settled) {
+            let key = store.find(one.delivery).and_then(|row| row.delivery.ordering_key.clone());
+            if key.is_none() || !matches!(settled, Settled::Recorded(Status::Succeeded | Status::Cancelled)) {
+                continue;
+            }
+            let of_key = |row: &&Row| row.delivery.channel == channel.name && row.delivery.ordering_key == key;
+            let next = store.rows.values().filter(of_key).find(|row| store.may_be_claimed(row, now));
+            let due = next.map(|row| (now, row.place)).into_iter().collect();
+            let leases = self.lease(&mut store, now, due, lease);
+            successors.extend(leases.into_iter().map(|lease| Successor { after: one.token, lease }));
+        }
+        recorded.released = recorded.released.saturating_sub(successors.len());
+        Ok((recorded, successors))
     }
 
     async fn give_back(&self, _channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {

@@ -110,6 +110,25 @@ pub struct Recorded {
     pub released: usize,
 }
 
+/// The options of [`Queue::record_with`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct RecordOptions {
+    /// If set, the queue may hand over: claim the next delivery of each key whose head ends, with a lease this long.
+    pub hand_over: Option<Duration>,
+    /// Another recording of the channel may be under way, and no claim is made during this one. So the queue can use
+    /// the connection that it keeps for claims.
+    pub instead_of_claim: bool,
+}
+
+/// The next delivery of an ordering key, claimed together with the outcome of the one before it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Successor {
+    /// The token of the attempt that ended. The successor takes over its slot.
+    pub after: ClaimToken,
+    /// The lease of the next delivery.
+    pub lease: Lease,
+}
+
 /// The result of one pass of cleanup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CleanedUp {
@@ -177,6 +196,19 @@ pub trait Queue: Send + Sync + 'static {
         channel: &ChannelPolicy,
         ended: &[Ended<Self::Effect>],
     ) -> impl Future<Output = Result<Recorded, QueueError>> + Send;
+
+    /// Like [`record`](Self::record), but may also claim the deliveries that the outcomes unblock, in the same commit
+    /// and by the rules of [`claim`](Self::claim). A busy key then needs one call for each delivery instead of two.
+    /// Successors do not count as [`released`](Recorded::released). By default there are none.
+    fn record_with(
+        &self,
+        channel: &ChannelPolicy,
+        ended: &[Ended<Self::Effect>],
+        options: RecordOptions,
+    ) -> impl Future<Output = Result<(Recorded, Vec<Successor>), QueueError>> + Send {
+        let _ = options;
+        async move { Ok((self.record(channel, ended).await?, Vec::new())) }
+    }
 
     /// Whether the queue itself goes on recording an outcome that [`record`](Self::record) left unrecorded. If so, the
     /// sender's slot is free.

@@ -1,9 +1,9 @@
 //! Lets a transport change the time limit of the attempt that it makes, and the wait before a retry.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use crate::config::EngineConfig;
@@ -16,7 +16,8 @@ pub struct RunningAttempt(Arc<Shared>);
 struct Shared {
     recording_margin: Duration,
     longest_backoff: Duration,
-    term: watch::Sender<Term>,
+    term: Mutex<Term>,
+    extended: Notify,
     least_wait: Mutex<Duration>,
 }
 
@@ -34,7 +35,8 @@ impl RunningAttempt {
         Self(Arc::new(Shared {
             recording_margin: config.recording_margin,
             longest_backoff: config.backoff.cap,
-            term: watch::Sender::new(term),
+            term: Mutex::new(term),
+            extended: Notify::new(),
             least_wait: Mutex::default(),
         }))
     }
@@ -49,13 +51,15 @@ impl RunningAttempt {
     pub fn extend(&self, asked_at: Instant, lease: Duration) {
         let lease_ends = asked_at + lease;
         let limit = asked_at + lease.saturating_sub(self.0.recording_margin);
-        self.0.term.send_if_modified(|term| {
-            let later = limit > term.limit;
-            if later {
-                *term = Term { limit, lease_ends };
-            }
-            later
-        });
+        let mut term = self.term();
+        if limit > term.limit {
+            *term = Term { limit, lease_ends };
+            self.0.extended.notify_one();
+        }
+    }
+
+    fn term(&self) -> MutexGuard<'_, Term> {
+        self.0.term.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets the least wait before a retry, whatever the backoff. Unlike a Retry-After, it applies to this delivery
@@ -74,19 +78,18 @@ impl RunningAttempt {
     }
 
     pub(crate) fn lease_ends(&self) -> Instant {
-        self.0.term.borrow().lease_ends
+        self.term().lease_ends
     }
 
     /// Runs `send` up to the time limit, and calls `extended` when that is moved. `None` if the limit came first.
     pub(crate) async fn limit<T>(&self, send: impl Future<Output = T>, extended: impl Fn()) -> Option<T> {
         let mut send = std::pin::pin!(send);
-        let mut term = self.0.term.subscribe();
         loop {
-            let limit = term.borrow_and_update().limit;
+            let limit = self.term().limit;
             tokio::select! {
                 biased;
                 done = &mut send => return Some(done),
-                Ok(()) = term.changed() => extended(),
+                () = self.0.extended.notified() => extended(),
                 () = sleep_until(limit) => return None,
             }
         }

@@ -4,7 +4,7 @@
 //! slot becomes free only when its attempt's outcome is settled, or when the attempt got more time than usual.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::task::JoinSet;
@@ -34,10 +34,14 @@ pub(crate) struct Sender<E: Send + Sync + 'static> {
     pub(crate) supervisor: Inbox<SupervisorMsg>,
 }
 
+/// The outcomes that a sender has not taken up yet. Attempts that end together share one message.
+type Outcomes<E> = Arc<Mutex<Vec<Unrecorded<E>>>>;
+
 pub(crate) struct SenderState<E: Send + Sync + 'static> {
     me: Inbox<SenderMsg<E>>,
     claimer: Option<Inbox<ClaimerMsg<E>>>,
     attempts: JoinSet<()>,
+    outcomes: Outcomes<E>,
     // By token, not by delivery: a delivery that an operator retried during an attempt can be here twice.
     in_flight: BTreeSet<ClaimToken>,
     unsettled: BTreeMap<ClaimToken, Unrecorded<E>>,
@@ -72,6 +76,7 @@ impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
             me: Inbox::new(me, Arc::clone(&self.stats)),
             claimer,
             attempts: JoinSet::new(),
+            outcomes: Arc::default(),
             in_flight: BTreeSet::new(),
             unsettled: BTreeMap::new(),
             returning: BTreeSet::new(),
@@ -97,32 +102,14 @@ impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
                     self.ask(state, 1);
                 }
             }
-            SenderMsg::AttemptEnded(unrecorded) => {
-                let token = unrecorded.ended.token;
-                if state.in_flight.remove(&token) {
-                    state.unsettled.insert(token, unrecorded.clone());
-                    self.tell_claimer(state, ClaimerMsg::Ended(unrecorded));
-                }
-                while state.attempts.try_join_next().is_some() {}
-            }
-            SenderMsg::Settled(tokens) => {
-                let taken = state.taken_slots();
-                for token in &tokens {
-                    state.unsettled.remove(token);
-                    state.returning.remove(token);
-                    state.extended.remove(token);
-                }
-                let freed = taken - state.taken_slots();
-                self.ask(state, freed);
-            }
+            SenderMsg::AttemptsEnded => self.take_outcomes(state).await,
+            SenderMsg::Settled { tokens, successors } => self.settled(&tokens, successors, state),
             SenderMsg::NewClaimer(claimer) => {
                 state.claimer = Some(claimer);
                 // The old claimer may not have given these leases back. They run out by themselves.
                 state.returning.clear();
                 self.register(state);
-                for unrecorded in state.unsettled.values() {
-                    self.tell_claimer(state, ClaimerMsg::Ended(unrecorded.clone()));
-                }
+                self.tell_claimer(state, ClaimerMsg::Ended(state.unsettled.values().cloned().collect()));
             }
             SenderMsg::Drain => state.draining = true,
         }
@@ -156,6 +143,40 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
         }
     }
 
+    async fn take_outcomes(&self, state: &mut SenderState<E>) {
+        if state.in_flight.len() > 1 {
+            // Other attempts may be ready to end. The runtime would otherwise run this actor after each of them.
+            tokio::task::yield_now().await;
+        }
+        let mut outcomes = std::mem::take(&mut *state.outcomes.lock().unwrap_or_else(PoisonError::into_inner));
+        outcomes.retain(|one| state.in_flight.remove(&one.ended.token));
+        state.unsettled.extend(outcomes.iter().map(|one| (one.ended.token, one.clone())));
+        self.tell_claimer(state, ClaimerMsg::Ended(outcomes));
+        while state.attempts.try_join_next().is_some() {}
+    }
+
+    /// Frees the slots of `tokens`, begins `successors` in them, and asks for leases for the rest.
+    fn settled(&self, tokens: &[ClaimToken], successors: Vec<Granted>, state: &mut SenderState<E>) {
+        let taken = state.taken_slots();
+        for token in tokens {
+            state.unsettled.remove(token);
+            state.returning.remove(token);
+            state.extended.remove(token);
+        }
+        let mut freed = taken - state.taken_slots();
+        for granted in successors {
+            if freed > 0 {
+                freed -= 1;
+                self.begin(granted, state);
+            } else {
+                // The attempt before it had given its slot away, or was made before this sender restarted.
+                let (delivery, token) = (granted.lease.delivery.id, granted.lease.token);
+                self.tell_claimer(state, ClaimerMsg::GiveBack { sender: self.index, delivery, token });
+            }
+        }
+        self.ask(state, freed);
+    }
+
     fn begin(&self, granted: Granted, state: &mut SenderState<E>) {
         let (delivery, token) = (granted.lease.delivery.id, granted.lease.token);
         // Check the lease a last time before the send, by elapsed time, because a process that stood still must not
@@ -170,6 +191,7 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
         let picked_up_after = granted.lease.waited.saturating_add(granted.claimed_at.elapsed());
         let slot = Slot {
             me: state.me.clone(),
+            outcomes: Arc::clone(&state.outcomes),
             sender: self.index,
             running: RunningAttempt::begin(&self.config, granted.claimed_at),
             granted,
@@ -178,7 +200,7 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
             timing: Timing { picked_up_after, sent_in: None },
         };
         let (transport, max_age) = (Arc::clone(&self.transport), self.channel.max_age);
-        state.attempts.spawn(attempt(slot, transport, max_age).instrument(span));
+        state.attempts.spawn(attempt(Box::new(slot), transport, max_age).instrument(span));
     }
 }
 
@@ -198,7 +220,7 @@ fn span_of(lease: &Lease) -> tracing::Span {
 
 /// Makes one attempt within its time limit. A delivery past its maximum age fails without a send.
 async fn attempt<E: Send + Sync + 'static>(
-    mut slot: Slot<E>,
+    mut slot: Box<Slot<E>>, // boxed, because the runtime copies a task several times
     transport: Arc<dyn Transport<E>>,
     max_age: std::time::Duration,
 ) {
@@ -221,6 +243,7 @@ async fn attempt<E: Send + Sync + 'static>(
 /// Reports the end of the attempt when it drops, so that even a panic frees the slot.
 struct Slot<E: Send + Sync + 'static> {
     me: Inbox<SenderMsg<E>>,
+    outcomes: Outcomes<E>,
     sender: SenderIndex,
     granted: Granted,
     running: RunningAttempt,
@@ -246,6 +269,11 @@ impl<E: Send + Sync + 'static> Drop for Slot<E> {
         let ended = Ended { effect: attempted.effect, timing: self.timing, ..lease.ended(verdict) };
         // The claimer drops an outcome when its lease has ended. A renewed lease counts as claimed later.
         let claimed_at = self.running.lease_ends().checked_sub(self.config.lease).unwrap_or(*claimed_at);
-        self.me.send(SenderMsg::AttemptEnded(Unrecorded { ended, claimed_at, sender: self.sender }));
+        let mut outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
+        outcomes.push(Unrecorded { ended, claimed_at, sender: self.sender });
+        if outcomes.len() == 1 {
+            drop(outcomes);
+            self.me.send(SenderMsg::AttemptsEnded);
+        }
     }
 }

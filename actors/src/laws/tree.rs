@@ -233,6 +233,38 @@ pub async fn the_next_of_a_key_goes_out_as_soon_as_its_head_has_ended<H: Harness
     engine.shut_down().await;
 }
 
+pub async fn busy_keys_never_shut_other_deliveries_out<H: Harness>(harness: H) {
+    let receiver = Receiver::new(|_| Act::Wait);
+    harness.record([wishes(20, Some("a")), wishes(20, Some("b"))].concat()).await;
+    let patient = EngineConfig { send_timeout: LEASE / 2, shutdown_deadline: LEASE / 2, ..config() };
+    let engine = start(&harness, &receiver, patient).await;
+    eventually("the keys have both slots", async || receiver.under_way() == 2).await;
+    let other = harness.record(wishes(1, None)).await;
+    receiver.open(1);
+    eventually("a third attempt begins", async || receiver.log().len() == 3).await;
+    assert_eq!(receiver.sent(other[0]), 1, "it was ready before the key's next delivery");
+    receiver.open(100);
+    engine.shut_down().await;
+}
+
+pub async fn many_busy_keys_are_sent_once_and_within_the_slots<H: Harness>(harness: H) {
+    let receiver = Receiver::new(|lease| match lease.delivery.ordering_key {
+        Some(_) => Act::Answer(Outcome::Succeeded),
+        None => Act::Wait,
+    });
+    let ids = harness.record((0..12).flat_map(|key| wishes(12, Some(&key.to_string()))).collect()).await;
+    // Small batches make the claimer record two of them at once.
+    let (slots_per_sender, batch) = (NonZeroUsize::new(8).unwrap(), NonZeroUsize::new(3).unwrap());
+    let engine = start(&harness, &receiver, EngineConfig { slots_per_sender, batch, ..config() }).await;
+    becomes(&harness, &ids, Status::Succeeded).await;
+    assert_eq!(receiver.log().len(), ids.len());
+    harness.record(wishes(40, None)).await;
+    eventually("no slot was lost", async || receiver.under_way() >= 16).await;
+    receiver.open(40);
+    engine.shut_down().await;
+    assert_eq!(receiver.most_under_way.load(Ordering::SeqCst), 16);
+}
+
 pub async fn no_more_is_claimed_than_there_are_free_slots<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Wait);
     let long = Duration::from_secs(20);

@@ -18,6 +18,8 @@ pub(super) struct Row {
     pub(super) status: Status,
     pub(super) status_since: Duration,
     pub(super) due: Duration,
+    /// When the outcome before it in its key was recorded. It waits for a claim only since then.
+    pub(super) unblocked_at: Duration,
     pub(super) token: Option<ClaimToken>,
     pub(super) attempt: u32,
     pub(super) attempts_at_retry: u32,
@@ -43,6 +45,7 @@ impl Row {
             status: Status::Pending,
             status_since: now,
             due: now,
+            unblocked_at: Duration::ZERO,
             token: None,
             attempt: 0,
             attempts_at_retry: 0,

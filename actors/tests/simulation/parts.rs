@@ -9,7 +9,7 @@ use postrider_actors::checker::{Answer, Receipt, Settlement, Worker};
 use postrider_actors::model::MarkEffect;
 use postrider_actors::{
     Attempted, AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DeliveryId, Ended, FindingCount, Lease,
-    Outcome, PendingCount, Queue, QueueError, Reason, Recorded, Retention, Search, Transport,
+    Outcome, PendingCount, Queue, QueueError, Reason, RecordOptions, Recorded, Retention, Search, Successor, Transport,
 };
 
 use crate::nemesis;
@@ -73,17 +73,26 @@ impl Queue for SimQueue {
     }
 
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
+        Ok(self.record_with(channel, ended, RecordOptions::default()).await?.0)
+    }
+
+    async fn record_with(
+        &self,
+        channel: &ChannelPolicy,
+        ended: &[Ended<MarkEffect>],
+        options: RecordOptions,
+    ) -> Result<(Recorded, Vec<Successor>), QueueError> {
         nemesis::reached(&self.world, self.replica, Gap::BeforeRecord);
         self.there("recording outcomes").await?;
-        let recorded = self.world.queue.record(channel, ended).await?;
+        let recorded = self.world.queue.record_with(channel, ended, options).await?;
         nemesis::reached(&self.world, self.replica, Gap::InRecord);
-        let recorded = self.back("recording outcomes", recorded).await?;
+        let (recorded, successors) = self.back("recording outcomes", recorded).await?;
         for (one, settled) in ended.iter().zip(&recorded.settled) {
             let settlement = Settlement { delivery: one.delivery, token: one.token, settled: *settled };
             self.world.lock().history.settlements.push(settlement);
         }
         nemesis::reached(&self.world, self.replica, Gap::AfterRecord);
-        Ok(recorded)
+        Ok((recorded, successors))
     }
 
     async fn give_back(&self, channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {

@@ -174,6 +174,8 @@ impl World {
             queue_timeout: Duration::from_secs(1),
             poll_interval: millis(500),
             slots_per_sender: 2.try_into().unwrap(),
+            // With batches of one, a claimer also records instead of claiming.
+            batch: if number % 3 == 2 { 1 } else { 500 }.try_into().unwrap(),
             shutdown_deadline: Duration::from_secs(3),
             backoff: Backoff { first: Duration::from_secs(1), cap: Duration::from_secs(10) },
             jitter,
