@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use postrider_actors::{
     AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DatabaseFault, DeliveryId, Ended, ErrorKind,
-    FindingCount, Lease, PendingCount, Queue, QueueError, Recorded, Retention, Search,
+    FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, Retention, Search, Successor,
 };
 use sqlx::{PgConnection, PgPool};
 use uuid::Uuid;
@@ -44,8 +44,8 @@ use self::claim::attention::{self, Attention};
 use self::claim::cursors::ClaimCursors;
 use self::claim::standby::Standby;
 use self::claim::suspects::Suspects;
-use self::connection::by_channel::ChannelConnections;
 pub use self::connection::by_channel::Connections;
+use self::connection::by_channel::{ChannelConnections, Use};
 use self::connection::database_error::{acquire, fault_of, queue_error};
 use self::connection::guard::{BorrowedConnection, ConnectionGuard};
 pub(crate) use self::connection::reads::{READING_CONNECTIONS, UNTIL_READABLE};
@@ -84,6 +84,7 @@ pub(crate) use self::ordering::of_owner::{InFlight, cancel_listed, unfinished_of
 pub use self::ordering::of_owner::{OwnerState, owner_state};
 pub(crate) use self::ordering::stream_events;
 pub use self::ordering::supersede::supersede;
+use self::outcome::Recording;
 pub use self::outcome::effect::{Effect, EffectFailed};
 pub use self::outcome::history::{AttemptOutcome, AttemptRow, attempts};
 use self::outcome::locked::LockedOutcomes;
@@ -191,6 +192,13 @@ impl PgQueue {
         Ok(ConnectionGuard::new(BorrowedConnection::Pooled(connection), backend, during, self.pool.clone()))
     }
 
+    fn note_claimed(&self, channel: &ChannelName, deliveries: usize) {
+        self.meters.of(channel).claimed(deliveries);
+        if let Some(look) = self.attention.claimed(channel, deliveries) {
+            self.lanes.look_in(channel, look);
+        }
+    }
+
     /// Notes that attempts have ended, successfully or not.
     fn attempts_ended(&self, channel: &ChannelName, tokens: impl Iterator<Item = ClaimToken>) {
         if self.suspects.ended(channel, tokens) {
@@ -249,18 +257,30 @@ impl Queue for PgQueue {
         let server = OnceLock::new();
         let claiming = Claiming { queue: self, channel, lease, search, server: &server };
         let leases = self.meters.time(Call::Claim, retry_on_deadlock(|| claiming.once(slots))).await?;
-        self.meters.of(channel).claimed(leases.len());
-        if let Some(look) = self.attention.claimed(channel, leases.len()) {
-            self.lanes.look_in(channel, look);
-        }
+        self.note_claimed(channel, leases.len());
         Ok(leases)
     }
 
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<Effect>]) -> Result<Recorded, QueueError> {
-        self.attempts_ended(&channel.name, ended.iter().map(|one| one.token));
-        let recorded = self.meters.time(Call::Record, outcome::record(self, channel, ended)).await?;
-        self.observers.tell_of(&channel.name, ended, &recorded.settled);
-        Ok(recorded)
+        Ok(self.record_with(channel, ended, RecordOptions::default()).await?.0)
+    }
+
+    async fn record_with(
+        &self,
+        channel: &ChannelPolicy,
+        ended: &[Ended<Effect>],
+        options: RecordOptions,
+    ) -> Result<(Recorded, Vec<Successor>), QueueError> {
+        let over = if options.instead_of_claim { Use::SecondRecordings } else { Use::Recordings };
+        let recording = Recording { queue: self, channel, over, lease: options.hand_over };
+        let channel = &channel.name;
+        self.attempts_ended(channel, ended.iter().map(|one| one.token));
+        let (recorded, successors) = self.meters.time(Call::Record, outcome::record(recording, ended)).await?;
+        self.observers.tell_of(channel, ended, &recorded.settled);
+        if !successors.is_empty() {
+            self.note_claimed(channel, successors.len());
+        }
+        Ok((recorded, successors))
     }
 
     fn next_look(&self, channel: &ChannelName) -> Option<Duration> {

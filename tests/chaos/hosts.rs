@@ -66,7 +66,9 @@ impl Host {
                 return;
             }
             tokio::time::sleep(dice.millis(0, pause)).await;
-            let key = dice.percent(75).then(|| format!("k{}", dice.below(size.keys)));
+            // A few keys get so many deliveries that these pile up during faults, and are then sent in runs.
+            let keys = if dice.percent(20) { size.keys / 50 } else { size.keys };
+            let key = dice.percent(75).then(|| format!("k{}", dice.below(keys.max(1))));
             let unordered = key.is_none() || dice.percent(20);
             let happened = Happened { key, unordered, text: dice.next(), destination: self.destination.clone() };
             let rolls_back = dice.percent(5);

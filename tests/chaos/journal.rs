@@ -34,13 +34,22 @@ pub async fn attach(connection: &mut PgConnection) {
          );
          create function chaos.state_of(d postrider.deliveries) returns chaos.state language sql as
              -- A delivery in its owner's lane is as claimable as before, though another index leads to it.
-             $$ select row(d.status, d.claim_token, d.attempt, d.due_at, d.claimable or d.parked)::chaos.state $$;
+             $$ select row(d.status, d.claim_token, d.attempt, d.due_at,
+                           d.claimable or d.parked or d.claim_token is not null)::chaos.state $$;
          create function chaos.note() returns trigger language plpgsql as $$
+         declare
+             unblocked chaos.state;
          begin
              if tg_op = 'INSERT' then
                  insert into chaos.journal (delivery, after) values (new.id, chaos.state_of(new));
              elsif tg_op = 'UPDATE' and chaos.state_of(old) is not distinct from chaos.state_of(new) then
                  return null;
+             elsif tg_op = 'UPDATE' and new.claim_token is not null and not (chaos.state_of(old)).claimable then
+                 -- A handover unblocks and claims in one change. The checker still tests that it was the key's turn.
+                 unblocked := chaos.state_of(old);
+                 unblocked.claimable := true;
+                 insert into chaos.journal (delivery, before, after)
+                     values (new.id, chaos.state_of(old), unblocked), (new.id, unblocked, chaos.state_of(new));
              elsif tg_op = 'UPDATE' then
                  insert into chaos.journal (delivery, before, after)
                      values (new.id, chaos.state_of(old), chaos.state_of(new));

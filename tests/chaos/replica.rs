@@ -14,7 +14,8 @@ use postrider::queue::{Effect, PgQueue, Reads, connect_options, pool_options};
 use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::{
     AuditPolicy, ChannelName, ChannelPolicy, ChildId, ClaimToken, CleanedUp, DeliveryId, Ended, Engine, EngineChannel,
-    FindingCount, Lease, PendingCount, Queue, QueueError, Recorded, Retention, Search, SenderIndex,
+    FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, Retention, Search, SenderIndex,
+    Successor,
 };
 use serde::{Deserialize, Serialize};
 use sqlx::ConnectOptions;
@@ -172,14 +173,23 @@ impl Queue for Watched {
     }
 
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<Effect>]) -> Result<Recorded, QueueError> {
+        Ok(self.record_with(channel, ended, RecordOptions::default()).await?.0)
+    }
+
+    async fn record_with(
+        &self,
+        channel: &ChannelPolicy,
+        ended: &[Ended<Effect>],
+        options: RecordOptions,
+    ) -> Result<(Recorded, Vec<Successor>), QueueError> {
         for one in ended {
             self.log.recording(one);
         }
-        let recorded = self.queue.record(channel, ended).await?;
+        let (recorded, successors) = self.queue.record_with(channel, ended, options).await?;
         for (one, settled) in ended.iter().zip(&recorded.settled) {
             self.log.settled(one, *settled);
         }
-        Ok(recorded)
+        Ok((recorded, successors))
     }
 
     async fn give_back(&self, channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {

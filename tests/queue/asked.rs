@@ -8,13 +8,16 @@ use postrider::channel::{Channel, Channels};
 use postrider::queue::{self, DeliveryRow, Effect, Reads};
 use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder};
 use postrider_actors::laws::channel_named;
-use postrider_actors::{ChannelName, DeliveryId, Lease, Queue, Reason, Search, Settled, Transport, Verdict};
+use postrider_actors::{
+    ChannelName, DeliveryId, Lease, Queue, Reason, RecordOptions, Search, Settled, Transport, Verdict,
+};
 use serde_json::json;
 use sqlx::PgConnection;
 
 use crate::harness::{Postgres, Wishing};
 
 pub const LEASE: Duration = Duration::from_secs(60);
+pub const HANDOVER: RecordOptions = RecordOptions { hand_over: Some(LEASE), instead_of_claim: false };
 pub const DOWN: Verdict = Verdict::Failed { reason: Reason::Connection };
 
 /// An event that causes these deliveries.

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use postrider::queue::{self, OperateError, PgQueue, Relocation};
 use postrider_actors::laws::{Harness, channel, channel_named, wishes};
-use postrider_actors::{DeliveryId, Queue, QueueError, Reason, Recorded, Retention, Search, Settled, Status, Verdict};
+use postrider_actors::{
+    DeliveryId, Queue, QueueError, Reason, RecordOptions, Recorded, Retention, Search, Settled, Status, Verdict,
+};
 use sqlx::{AssertSqlSafe, PgPool};
 
 use crate::audit::nothing_is_found;
@@ -84,7 +86,9 @@ impl Session {
             ];
             let ends: Vec<_> =
                 leases.iter().map(|lease| lease.ended(verdicts[self.dice.below(verdicts.len())])).collect();
-            let recorded = self.queue.record(&channel(), &ends).await.unwrap();
+            // The leases of successors run out.
+            let options = RecordOptions { hand_over: Some(lease), instead_of_claim: false };
+            let (recorded, _) = self.queue.record_with(&channel(), &ends, options).await.unwrap();
             done += recorded.settled.iter().filter(|settled| matches!(settled, Settled::Recorded(_))).count();
             let back: Vec<_> = back.iter().map(|lease| (lease.delivery.id, lease.token)).collect();
             self.queue.give_back(&channel().name, &back).await.unwrap();

@@ -11,6 +11,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use sqlx::{Postgres as Database, Transaction};
 
+use crate::asked::HANDOVER;
 use crate::harness::{Postgres, Wished, postgres, recorder};
 
 const LEASE: Duration = Duration::from_secs(60);
@@ -21,7 +22,7 @@ const KEYS: [&str; 3] = ["a", "b", "c"];
 
 #[derive(Debug, Clone)]
 enum Step {
-    Record { session: usize, key: usize },
+    Record { session: usize, key: usize, count: usize },
     Commit { session: usize },
     RollBack { session: usize },
     Claim,
@@ -38,7 +39,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let session = 0..SESSIONS;
     let nth = 0usize..8;
     let step = prop_oneof![
-        6 => (session.clone(), 0..KEYS.len()).prop_map(|(session, key)| Step::Record { session, key }),
+        5 => (session.clone(), 0..KEYS.len()).prop_map(|(session, key)| Step::Record { session, key, count: 1 }),
+        // Enough for a run.
+        1 => (session.clone(), 0..KEYS.len()).prop_map(|(session, key)| Step::Record { session, key, count: 11 }),
         5 => session.clone().prop_map(|session| Step::Commit { session }),
         1 => session.prop_map(|session| Step::RollBack { session }),
         6 => Just(Step::Claim),
@@ -80,7 +83,7 @@ impl World {
 
     async fn step(&mut self, postgres: &Postgres, step: Step) {
         match step {
-            Step::Record { session, key } => {
+            Step::Record { session, key, count } => {
                 if self.key_held_by.get(&key).is_some_and(|holder| *holder != session) {
                     return; // would wait for the other session
                 }
@@ -89,9 +92,9 @@ impl World {
                     Entry::Occupied(open) => open.into_mut(),
                     Entry::Vacant(none) => none.insert((postgres.database.pool().begin().await.unwrap(), Vec::new())),
                 };
-                let event = Wished(wishes(1, Some(&name)));
-                let id = recorder().record(transaction, &event).await.unwrap().deliveries[0];
-                recorded.push((key, id));
+                let event = Wished(wishes(count, Some(&name)));
+                let ids = recorder().record(transaction, &event).await.unwrap().deliveries;
+                recorded.extend(ids.into_iter().map(|id| (key, id)));
                 self.key_held_by.insert(key, session);
             }
             Step::Commit { session } => {
@@ -147,7 +150,11 @@ impl World {
         let slots = 10.try_into().unwrap();
         // A replica that has just started looks for postponed releases at once. The others do so within seconds.
         let replica = PgQueue::new(postgres.queue.pool().clone());
-        for lease in replica.claim(&channel().name, slots, LEASE, Search::All).await.unwrap() {
+        self.hold(replica.claim(&channel().name, slots, LEASE, Search::All).await.unwrap());
+    }
+
+    fn hold(&mut self, leases: impl IntoIterator<Item = Lease>) {
+        for lease in leases {
             let id = lease.delivery.id;
             let (key, order) =
                 self.committed.iter().find(|(_, ids)| ids.contains(&id)).expect("only what is committed");
@@ -165,17 +172,22 @@ impl World {
     }
 
     async fn end(&mut self, postgres: &Postgres, nth: usize, verdict: Verdict) {
-        let late = nth >= self.held.len();
+        let late = nth >= self.held.len() && !self.zombies.is_empty();
         let from = if late { &mut self.zombies } else { &mut self.held };
         if from.is_empty() {
             return;
         }
         let lease = from.swap_remove(nth % from.len());
         let delivery = lease.delivery.id;
-        let settled = postgres.queue.record(&channel(), &[lease.ended(verdict)]).await.unwrap().settled[0];
-        if settled == Settled::Recorded(Status::Succeeded) {
+        let ended = [lease.ended(verdict)];
+        let (recorded, successors) = match nth % 3 {
+            1 => (postgres.queue.record(&channel(), &ended).await.unwrap(), Vec::new()),
+            _ => postgres.queue.record_with(&channel(), &ended, HANDOVER).await.unwrap(),
+        };
+        if recorded.settled[0] == Settled::Recorded(Status::Succeeded) {
             self.ended.insert(delivery);
         }
+        self.hold(successors.into_iter().map(|successor| successor.lease));
     }
 
     /// Ends everything that is in the way, and checks that every key is delivered to its end.

@@ -58,7 +58,7 @@ async fn record(postgres: &Postgres, owner: &str, count: usize) -> Vec<DeliveryI
     postgres.ask("laws", vec![delivery(owner, "subject"); count]).await
 }
 
-fn limited(postgres: &Postgres, limits: Limits) -> PgQueue {
+pub fn limited(postgres: &Postgres, limits: Limits) -> PgQueue {
     PgQueue::new(postgres.queue.pool().clone()).with_limits(vec![(channel(), limits)])
 }
 
@@ -251,6 +251,52 @@ async fn who_is_new_need_not_wait_until_all_of_a_big_one_are_sorted() {
     record(&postgres, "new", 1).await;
     let first = queue.claim(&channel().name, 10.try_into().unwrap(), LEASE, Search::All).await.unwrap();
     assert_eq!(by_owner(&first), [("big", 1), ("new", 1)].into());
+}
+
+async fn sorted(postgres: &Postgres) -> i64 {
+    let count = "select count(*) from postrider.deliveries where parked and owner = 'big'";
+    sqlx::query_scalar(count).fetch_one(postgres.database.pool()).await.unwrap()
+}
+
+async fn claim_ahead(queue: &PgQueue) -> Vec<Lease> {
+    queue.claim(&channel().name, 10.try_into().unwrap(), LEASE, Search::Ahead).await.unwrap()
+}
+
+#[tokio::test]
+async fn an_owner_in_the_middle_of_a_backlog_is_served_by_the_second_claim() {
+    let postgres = postgres().await;
+    let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
+    for (owner, count) in [("big", 2_000), ("buried", 1), ("big", 2_000)] {
+        record(&postgres, owner, count).await;
+    }
+    assert_eq!(by_owner(&claim_ahead(&queue).await), [("big", 1)].into());
+    assert_eq!(by_owner(&claim_ahead(&queue).await), [("buried", 1)].into());
+}
+
+#[tokio::test]
+async fn a_new_delivery_waits_for_no_sorting_and_a_stream_of_them_starves_no_lane() {
+    let postgres = postgres().await;
+    let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
+    record(&postgres, "big", 2_000).await;
+    end(&queue, &claim_ahead(&queue).await, Verdict::Succeeded).await;
+    let before = sorted(&postgres).await;
+    record(&postgres, "a", 1).await;
+    assert_eq!(by_owner(&claim_ahead(&queue).await), [("a", 1)].into());
+    assert_eq!(sorted(&postgres).await, before);
+    record(&postgres, "b", 1).await;
+    let sorting_and_serving = [claim_ahead(&queue).await, claim_ahead(&queue).await].concat();
+    assert_eq!(by_owner(&sorting_and_serving), [("b", 1), ("big", 1)].into());
+}
+
+#[tokio::test]
+async fn an_unsorted_backlog_is_no_finding_while_its_lane_is_served() {
+    let postgres = postgres().await;
+    let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
+    record(&postgres, "big", 1_000).await;
+    postgres.let_pass(2 * MINUTE).await;
+    assert_eq!(claim_ahead(&queue).await.len(), 1);
+    assert!(sorted(&postgres).await < 1_000);
+    crate::audit::nothing_is_found(&postgres, "beside a backlog").await;
 }
 
 #[tokio::test]

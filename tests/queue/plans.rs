@@ -59,7 +59,7 @@ impl Plans {
 }
 
 /// Every node of a plan.
-fn nodes(plan: &Value) -> Vec<&Value> {
+pub fn nodes(plan: &Value) -> Vec<&Value> {
     let mut found = vec![plan];
     for child in plan["Plans"].as_array().into_iter().flatten() {
         found.extend(nodes(child));
@@ -78,9 +78,7 @@ fn walks_in_vain_at_most(allowed: u64, plans: &[Value]) {
             let kind = node["Node Type"].as_str().unwrap();
             let of_deliveries = node["Relation Name"] == "deliveries";
             assert!(!(of_deliveries && kind == "Seq Scan"), "scans the table: {plan:#}");
-            // A recording locks the keys' next deliveries in the order of their ids, at most one for each outcome.
-            let heads = node["Sort Key"] == serde_json::json!(["head.id"]);
-            assert!(heads || !kind.contains("Sort"), "sorts: {plan:#}");
+            assert!(!kind.contains("Sort"), "sorts: {plan:#}");
             let thrown_away = node["Rows Removed by Filter"].as_u64().unwrap_or(0);
             assert!(!of_deliveries || thrown_away <= allowed, "walks {thrown_away} rows in vain: {plan:#}");
         }
@@ -107,7 +105,7 @@ async fn large() -> Explained {
     explained(postgres)
 }
 
-async fn fill(postgres: &Postgres) {
+pub async fn fill(postgres: &Postgres) {
     let fill = "
         insert into postrider.delivery_orderings (channel, ordering_key, last_ordinal, unfinished) values ('laws', 'long', 20000, 20000);
         insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status, status_since, claimable, due_at, ready_at, claim_token, attempt, ordering_key, ordinal)
@@ -198,8 +196,7 @@ async fn a_recording_looks_up_each_row_by_its_key() {
         assert_eq!(recorded.settled.len(), leases.len());
         assert_eq!(recorded.released, usize::from(ordered));
         let plans = large.plans.take();
-        // One statement each for the outcome, the key and the key's next delivery, all in one transaction.
-        assert_eq!(plans.len(), if ordered { 3 } else { 1 }, "statements of one recording");
+        assert_eq!(plans.len(), 1, "statements of one recording");
         walks_only_what_it_needs(&plans);
     }
 }

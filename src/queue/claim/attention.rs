@@ -12,7 +12,8 @@ use postrider_actors::ChannelName;
 use tokio::time::Instant;
 
 use crate::queue::PgQueue;
-use crate::queue::connection::by_channel::{Plans, Use};
+use crate::queue::connection::by_channel::Use;
+use crate::queue::connection::plans::Plans;
 use crate::queue::rows::interval;
 
 /// A channel with this many claimed deliveries in a second is busy.
@@ -74,7 +75,7 @@ pub(in crate::queue) async fn promise_if_busy(queue: &PgQueue, channel: &Channel
 }
 
 async fn promise(queue: &PgQueue, channel: &ChannelName) -> Result<(), postrider_actors::QueueError> {
-    let mut held = queue.kept(channel, Use::Claims, Plans::EachTime).await?;
+    let mut held = queue.kept(channel, Use::Claims, Plans::Once).await?;
     let answer = sqlx::query(
         "update postrider.channels c
             set watched_until = statement_timestamp() + $2

@@ -4,68 +4,12 @@ use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use postrider_actors::{ChannelName, ClaimToken, Delivery, DeliveryId, Lease};
-use sqlx::postgres::PgRow;
-use sqlx::{FromRow, PgConnection, Row};
-use uuid::Uuid;
+use postrider_actors::{ChannelName, Lease};
+use sqlx::{FromRow, PgConnection};
 
+use crate::queue::claim::claimed_row::{ClaimedRow, claimed_columns, new_token};
 use crate::queue::claim::suspects::Suspect;
-use crate::queue::rows::{from_micros, interval, unsigned};
-
-/// The columns that a claim returns for a row `d`, as a [`ClaimedRow`] reads them.
-macro_rules! claimed_columns {
-    () => {
-        "d.id, d.claim_token, d.owner, d.subject, d.ordering_key, d.destination, d.payload::text as payload,
-         d.traceparent, d.attempt, d.attempts_at_retry, d.ready_at, statement_timestamp() as claimed_at,
-         d.lapsed_leases >= 2 as suspect,
-         -- Past its own maximum age it counts as older than any channel allows.
-         (extract(epoch from case when d.expires_at <= statement_timestamp() then interval '1000 years'
-                                  else statement_timestamp() - d.status_since end) * 1000000)::bigint as age_micros"
-    };
-}
-pub(in crate::queue) use claimed_columns;
-
-#[derive(sqlx::FromRow)]
-pub(in crate::queue) struct ClaimedRow {
-    id: Uuid,
-    claim_token: Uuid,
-    owner: String,
-    subject: Option<String>,
-    ordering_key: Option<String>,
-    destination: String,
-    payload: String,
-    traceparent: Option<String>,
-    attempt: i32,
-    attempts_at_retry: i32,
-    ready_at: DateTime<Utc>,
-    claimed_at: DateTime<Utc>,
-    /// The last two leases ran out: see [`suspects`](super::suspects).
-    suspect: bool,
-    age_micros: i64,
-}
-
-/// One row of a claim's answer: facts about the channel, and a claimed delivery if there is one.
-struct ClaimAnswer {
-    lanes: bool,
-    releases: bool,
-    suspects: bool,
-    server: Option<DateTime<Utc>>,
-    claimed: Option<ClaimedRow>,
-}
-
-impl FromRow<'_, PgRow> for ClaimAnswer {
-    fn from_row(row: &PgRow) -> Result<Self, sqlx::Error> {
-        let is_claimed = row.try_get::<Option<Uuid>, _>("id")?.is_some();
-        let claimed = if is_claimed { Some(ClaimedRow::from_row(row)?) } else { None };
-        Ok(Self {
-            lanes: row.try_get("lanes")?,
-            releases: row.try_get("releases")?,
-            suspects: row.try_get("suspects")?,
-            server: row.try_get("server")?,
-            claimed,
-        })
-    }
-}
+use crate::queue::rows::interval;
 
 /// The result of one claim.
 #[derive(Default)]
@@ -115,12 +59,19 @@ pub(in crate::queue) async fn claim(
     owner_in_flight: Option<NonZeroU32>,
     last_suspect: Option<Suspect>,
 ) -> Result<Claimed, sqlx::Error> {
-    let seen: Vec<ClaimAnswer> = sqlx::query_as(concat!(
-        "with due as materialized (
+    let answer = sqlx::query(concat!(
+        "with channel as materialized (
+             select c.held_since is not null as is_held, c.released_at,
+                    exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
+                        or exists (select from postrider.delivery_holds h where h.channel = $1)
+                        or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes
+               from (select) one
+               left join postrider.channels c on c.name = $1),
+         due as materialized (
              select due.ctid, due.owner, due.claim_token is not null and due.lapsed_leases > 0 as suspect
                from postrider.deliveries due
               where due.channel = $1 and due.status = 'pending' and due.claimable
-                and (select not exists (select from postrider.channels c where c.name = $1 and c.held_since is not null))
+                and (select not channel.is_held from channel)
                 and due.ready_at >= coalesce($4, '-infinity'::timestamptz) and due.ready_at <= statement_timestamp()
                 and due.due_at <= statement_timestamp()
                 and (due.claim_token is null or due.lapsed_leases = 0
@@ -130,9 +81,7 @@ pub(in crate::queue) async fn claim(
                 -- If this lock is taken, the sending process still has to write the outcome: see outcome/locked.rs.
                 and (due.claim_token is null
                      or pg_try_advisory_xact_lock(hashtextextended(due.claim_token::text, 0)))
-                and ((select not exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
-                         and not exists (select from postrider.delivery_holds h where h.channel = $1)
-                         and not exists (select from postrider.owner_rates r where r.channel = $1))
+                and ((select not channel.has_lanes from channel)
                      or (not exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner = due.owner)
                          and not exists (select from postrider.delivery_holds h where h.channel = $1 and h.owner = due.owner)
                          and not exists (select from postrider.owner_rates r where r.channel = $1 and r.owner = due.owner)))
@@ -146,11 +95,15 @@ pub(in crate::queue) async fn claim(
                 and (select count(*)
                        from (select
                                from postrider.deliveries d
-                              where d.channel = $1 and d.owner = o.owner and d.status = 'pending'
+                              where d.channel = $1 and d.status <> 'succeeded'
+                                and d.owner >= o.owner and d.owner <= o.owner and d.status >= 'pending'
+                              order by d.owner, d.status
                               limit $5::bigint + 1) few) > $5::bigint),
          claimed as (
              update postrider.deliveries d
-                set claim_token = gen_random_uuid(),
+                set claim_token = ",
+        new_token!(),
+        ",
                     -- After a lease that ran out, the next one is longer, so that a delivery that kills its workers
                     -- backs off.
                     due_at = statement_timestamp() + case when d.claim_token is null then $3
@@ -158,8 +111,7 @@ pub(in crate::queue) async fn claim(
                     lapsed_leases = case when d.claim_token is null then 0 else least(d.lapsed_leases + 1, 6) end,
                     attempt = d.attempt + 1,
                     -- After the hold of a channel, the age of its deliveries starts over.
-                    status_since = greatest(d.status_since, (
-                        select c.released_at from postrider.channels c where c.name = $1)),
+                    status_since = greatest(d.status_since, (select channel.released_at from channel)),
                     parked = d.parked or $5::bigint is not null -- counted as under way
               where d.ctid = any (array(
                     select due.ctid
@@ -174,14 +126,12 @@ pub(in crate::queue) async fn claim(
                 (select set_config('synchronous_commit', 'off', true)
                   where current_setting('synchronous_standby_names') = ''
                     and not exists (select from claimed c where c.ordering_key is not null))
-           from (select exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
-                            or exists (select from postrider.delivery_holds h where h.channel = $1)
-                            or exists (select from postrider.owner_rates r where r.channel = $1)
-                            or exists (select from crowded) as lanes,
-                        exists (select from postrider.delivery_releases) as releases,
+           from (select channel.has_lanes or exists (select from crowded) as lanes,
+                        exists (select from postrider.delivery_releases r where r.due_at <= statement_timestamp()) as releases,
                         (select count(*) > 1 from due where due.suspect) as suspects,
                         case when current_setting('synchronous_standby_names') <> '' then pg_postmaster_start_time() end as server
-                ) beside
+                   from channel
+                 offset 0) beside -- evaluated once, not for each row
            left join claimed on true"
     ))
     .bind(channel.as_str())
@@ -193,43 +143,13 @@ pub(in crate::queue) async fn claim(
     .bind(last_suspect.map(|last| last.token))
     .fetch_all(connection)
     .await?;
-    let (lanes, releases, suspects_left, server) =
-        seen.first().map(|seen| (seen.lanes, seen.releases, seen.suspects, seen.server)).unwrap_or_default();
-    let mut rows: Vec<ClaimedRow> = seen.into_iter().filter_map(|seen| seen.claimed).collect();
+    let beside = answer.first().ok_or(sqlx::Error::RowNotFound)?;
+    let (lanes, releases, suspects_left, server) = FromRow::from_row(beside)?;
+    let mut rows = ClaimedRow::read_all(&answer, 4)?;
     rows.sort_by_key(|row| row.ready_at);
     let at = rows.first().map(|row| row.claimed_at);
     let more_from = rows.last().filter(|_| rows.len() >= slots.get()).map(|row| row.ready_at);
     let suspect = rows.iter().find_map(ClaimedRow::suspect);
     let leases = rows.into_iter().map(|row| row.lease(channel)).collect();
     Ok(Claimed { leases, at, more_from, lanes, releases, suspect, suspects_left, server })
-}
-
-impl ClaimedRow {
-    pub(in crate::queue) fn suspect(&self) -> Option<Suspect> {
-        self.suspect.then_some(Suspect { delivery: self.id, token: self.claim_token })
-    }
-
-    pub(in crate::queue) fn lease(self, channel: &ChannelName) -> Lease {
-        let attempt = unsigned(self.attempt);
-        let age = from_micros(self.age_micros);
-        let ready = (self.claimed_at - self.ready_at).to_std().unwrap_or_default();
-        Lease {
-            token: ClaimToken::from_uuid(self.claim_token),
-            attempt,
-            attempt_since_retry: attempt.saturating_sub(unsigned(self.attempts_at_retry)),
-            age,
-            // The age starts over when a hold ends, so the delivery may have been ready for longer than that.
-            waited: ready.min(age),
-            delivery: Delivery {
-                id: DeliveryId::from_uuid(self.id),
-                channel: channel.clone(),
-                owner: self.owner,
-                subject: self.subject,
-                ordering_key: self.ordering_key,
-                destination: self.destination,
-                payload: self.payload,
-                traceparent: self.traceparent.and_then(|text| text.parse().ok()),
-            },
-        }
-    }
 }

@@ -20,7 +20,8 @@ pub(in crate::queue) async fn give_back(
               order by d.id
                 for no key update skip locked)
          update postrider.deliveries d
-            set claim_token = null, parked = false, due_at = statement_timestamp(), ready_at = statement_timestamp(), attempt = d.attempt - 1
+            set claim_token = null, claimable = true, parked = false,
+                due_at = statement_timestamp(), ready_at = statement_timestamp(), attempt = d.attempt - 1
            from unnest($1::uuid[], $2::uuid[]) as l (id, token)
           where d.id = l.id and d.claim_token = l.token and d.id in (select free.id from free)",
     )

@@ -2,6 +2,7 @@
 //! unblocked earlier. Then it takes deliveries from the owners' lanes, and then from all others that are due.
 
 pub(super) mod attention;
+pub(super) mod claimed_row;
 pub(super) mod cursors;
 pub(super) mod due;
 pub(super) mod give_back;
@@ -18,7 +19,8 @@ use postrider_actors::{ChannelName, Lease, QueueError, Search};
 use sqlx::PgConnection;
 
 use crate::queue::claim::suspects::Suspect;
-use crate::queue::connection::by_channel::{Plans, Use};
+use crate::queue::connection::by_channel::Use;
+use crate::queue::connection::plans::Plans;
 use crate::queue::{PgQueue, owners};
 
 /// The pause between claims while they find something. Deliveries that failed together become due little by little.
@@ -84,17 +86,13 @@ impl Claiming<'_> {
     async fn in_one_statement(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
         let Self { queue, channel, .. } = self;
         queue.lanes.looking(channel);
-        // With a limit per owner, the statement counts an owner's deliveries. There may be any number of them, so it is
-        // planned each time.
-        let counts = queue.lanes.limits(channel).owner_in_flight.is_some();
-        let plans = if counts { Plans::EachTime } else { Plans::Once };
-        let mut held = queue.kept(channel, Use::Claims, plans).await?;
+        let mut held = queue.kept(channel, Use::Claims, Plans::Once).await?;
         let answer = self.due(held.get()?, slots).await;
         held.end(answer)
     }
 
     async fn within_limits(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
-        let mut held = self.queue.kept(self.channel, Use::Claims, Plans::EachTime).await?;
+        let mut held = self.queue.kept(self.channel, Use::Claims, Plans::Once).await?;
         let answer = self.within_rate(held.get()?, slots).await;
         held.end(answer)
     }
@@ -155,6 +153,13 @@ impl Claiming<'_> {
         let mut leases = Vec::new();
         if queue.lanes.in_use(channel) {
             let begin = queue.cursors.begin(channel, search);
+            if let Some(shortcut) = queue.lanes.take_shortcut(channel).filter(|_| search == Search::Ahead) {
+                let new = self.due_from(&mut *connection, slots, shortcut.begin.or(begin)).await?;
+                if !new.leases.is_empty() {
+                    queue.lanes.look_in(channel, Duration::ZERO);
+                    return Ok(new.leases);
+                }
+            }
             let suspects = queue.suspects.last(channel);
             let from_lanes = queue.lanes.claim(&mut *connection, channel, slots, lease, begin, suspects).await?;
             queue.releases.note(from_lanes.releases);
@@ -172,14 +177,10 @@ impl Claiming<'_> {
         Ok(leases)
     }
 
-    /// Claims due deliveries of owners that have no lane.
+    /// Claims due deliveries of owners that have no lane, and moves the cursor.
     async fn due(self, connection: &mut PgConnection, slots: NonZeroUsize) -> Result<Vec<Lease>, sqlx::Error> {
-        let Self { queue, channel, lease, search, .. } = self;
-        let begin = queue.cursors.begin(channel, search);
-        let in_flight = queue.lanes.limits(channel).owner_in_flight;
-        let suspects = queue.suspects.last(channel);
-        let claimed = due::claim(connection, channel, slots, lease, begin, in_flight, suspects).await?;
-        self.suspect(claimed.suspect);
+        let Self { queue, channel, search, .. } = self;
+        let claimed = self.due_from(connection, slots, queue.cursors.begin(channel, search)).await?;
         match claimed.at {
             // The suspects that were left out took up slots, and other deliveries may be behind them.
             _ if claimed.suspects_left => queue.lanes.look_in(channel, Duration::ZERO),
@@ -187,9 +188,26 @@ impl Claiming<'_> {
             None => {}
         }
         queue.lanes.seen(channel, claimed.lanes);
+        Ok(claimed.leases)
+    }
+
+    async fn due_from(
+        self,
+        connection: &mut PgConnection,
+        slots: NonZeroUsize,
+        begin: Option<DateTime<Utc>>,
+    ) -> Result<due::Claimed, sqlx::Error> {
+        let Self { queue, channel, lease, .. } = self;
+        let in_flight = queue.lanes.limits(channel).owner_in_flight;
+        let suspects = queue.suspects.last(channel);
+        let claimed = due::claim(connection, channel, slots, lease, begin, in_flight, suspects).await?;
+        self.suspect(claimed.suspect);
         queue.releases.note(claimed.releases);
         self.made_on(claimed.server);
-        Ok(claimed.leases)
+        if !claimed.leases.is_empty() {
+            queue.lanes.others_claimed(channel);
+        }
+        Ok(claimed)
     }
 
     fn made_on(&self, server: Option<DateTime<Utc>>) {

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::queue::connection::guard::{BorrowedConnection, ConnectionGuard};
+use crate::queue::connection::plans::{Plans, REPLAN_AFTER};
 use crate::queue::{PgQueue, acquire, queue_error};
 
 /// A connection that was used this recently is not tested before it is used again.
@@ -29,46 +30,32 @@ const UNTIL_UNLOCKED: Duration = Duration::from_secs(1);
 pub(in crate::queue) enum Use {
     Claims,
     Recordings,
+    /// Recordings on the connection for claims, while no claim is made.
+    SecondRecordings,
 }
 
 impl Use {
     pub(in crate::queue) const fn during(self) -> &'static str {
         match self {
             Self::Claims => "claiming",
-            Self::Recordings => "recording outcomes",
+            Self::Recordings | Self::SecondRecordings => "recording outcomes",
         }
     }
 
-    /// Sets up a new connection, and returns the process id of the server's backend. Recordings wait only 100 ms for a
+    /// The use whose connection serves this one.
+    const fn connection(self) -> Self {
+        match self {
+            Self::Claims | Self::SecondRecordings => Self::Claims,
+            Self::Recordings => Self::Recordings,
+        }
+    }
+
+    /// Sets up a connection, and returns the process id of the server's backend. Recordings wait only 100 ms for a
     /// row that another session has locked: see [`locked`](crate::queue::outcome::locked).
     const fn settings(self) -> &'static str {
         match self {
             Self::Claims => "set lock_timeout = 0; select pg_backend_pid()",
-            Self::Recordings => "set lock_timeout = '100ms'; select pg_backend_pid()",
-        }
-    }
-}
-
-/// When statements are planned.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::queue) enum Plans {
-    /// Each time, for the actual values, as everywhere else: see [`pool_options`](crate::queue::pool_options).
-    EachTime,
-    /// Once, for all values and all sizes of the table. This suits a statement that runs so often that its planning
-    /// counts, and whose tables have one index that fits. Without sorts and bitmap scans, the planner can only read
-    /// that index in its order.
-    Once,
-}
-
-impl Plans {
-    const fn settings(self) -> &'static str {
-        match self {
-            Self::EachTime => {
-                "set plan_cache_mode = force_custom_plan; set enable_sort = on; set enable_bitmapscan = on"
-            }
-            Self::Once => {
-                "set plan_cache_mode = force_generic_plan; set enable_sort = off; set enable_bitmapscan = off"
-            }
+            Self::Recordings | Self::SecondRecordings => "set lock_timeout = '100ms'; select pg_backend_pid()",
         }
     }
 }
@@ -92,8 +79,12 @@ pub(in crate::queue) struct ChannelConnection {
     pub(in crate::queue) connection: PgConnection,
     backend: i32,
     of: ConnectionKey,
+    set_up_for: Use,
     plans: Plans,
+    /// The time that calls have spent with the present plans.
+    spent: Duration,
     made: Instant,
+    /// When it was last lent or given back.
     used: Instant,
     _counted: Arc<()>,
 }
@@ -162,6 +153,7 @@ impl ChannelConnections {
 
     /// Keeps the connection, unless it is too old or another one has its place by now.
     pub(in crate::queue) fn put(&self, mut connected: ChannelConnection) {
+        connected.spent += connected.used.elapsed();
         connected.used = Instant::now();
         if connected.used - connected.made < LONGEST {
             self.idle().entry(connected.of.clone()).or_insert(connected);
@@ -181,7 +173,7 @@ pub struct Connections {
 }
 
 impl PgQueue {
-    /// The number of connections that each channel keeps: one for each [`Use`].
+    /// The number of connections that each channel keeps: one for claims and one for recordings.
     pub(crate) const KEPT_BY_A_CHANNEL: u32 = 2;
 
     pub(crate) fn connections(&self) -> Connections {
@@ -216,7 +208,7 @@ impl PgQueue {
         plans: Plans,
     ) -> Result<ConnectionGuard, QueueError> {
         let failed = |error| queue_error(of.during(), error);
-        let of_channel = (channel.clone(), of);
+        let of_channel = (channel.clone(), of.connection());
         let idle = self.kept.idle().remove(&of_channel);
         let mut connected = match idle {
             Some(connected) if connected.used.elapsed() < FRESH => connected,
@@ -225,10 +217,21 @@ impl PgQueue {
                 None => self.connect(of_channel).await.map_err(failed)?,
             },
         };
-        if connected.plans != plans {
-            sqlx::raw_sql(plans.settings()).execute(&mut connected.connection).await.map_err(failed)?;
-            connected.plans = plans;
+        let replans = connected.spent > REPLAN_AFTER;
+        if replans {
+            connected.spent = Duration::ZERO;
         }
+        let changes = [
+            (connected.set_up_for != of, of.settings()),
+            (connected.plans != plans, plans.settings()),
+            (replans, "discard plans"),
+        ];
+        for (is_needed, change) in changes {
+            if is_needed {
+                sqlx::raw_sql(change).execute(&mut connected.connection).await.map_err(failed)?;
+            }
+        }
+        (connected.set_up_for, connected.plans, connected.used) = (of, plans, Instant::now());
         let backend = connected.backend;
         let lent = BorrowedConnection::OfChannel(connected, Arc::clone(&self.kept));
         Ok(ConnectionGuard::new(lent, backend, of.during(), self.pool.clone()))
@@ -244,8 +247,10 @@ impl PgQueue {
         Ok(ChannelConnection {
             connection,
             backend,
+            set_up_for: of.1,
             of,
             plans: Plans::EachTime,
+            spent: Duration::ZERO,
             made: now,
             used: now,
             _counted: counted,

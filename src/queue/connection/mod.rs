@@ -3,6 +3,7 @@
 pub(super) mod by_channel;
 pub(super) mod database_error;
 pub(super) mod guard;
+pub(super) mod plans;
 pub(super) mod reads;
 pub(super) mod retry_on_deadlock;
 pub(super) mod rights;

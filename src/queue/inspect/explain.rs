@@ -202,7 +202,7 @@ async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing
     sqlx::query_as(
         "select d.channel, d.status, d.owner,
                 case when d.status = 'pending' then greatest(d.status_since, c.released_at) else d.status_since end as status_since,
-                d.ordering_key, d.ordinal, d.claimable,
+                d.ordering_key, d.ordinal, d.claimable or d.claim_token is not null as claimable,
                 d.parked and not d.claimable as in_lane, d.claim_token is not null as claimed, d.due_at, d.attempt,
                 d.attempts_at_retry,
                 -- The channel's own error kinds are shown with the meaning that it declared.

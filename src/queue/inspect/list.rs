@@ -78,7 +78,8 @@ macro_rules! stored {
 macro_rules! columns {
     () => {
         "d.id, d.channel, d.status, d.status_since, d.owner, d.subject, d.ordering_key, d.ordinal, d.destination,
-         d.claimable, d.parked and not d.claimable and d.status = 'pending' as in_lane, d.attempt as attempts,
+         d.claimable or d.claim_token is not null as claimable,
+         d.parked and not d.claimable and d.status = 'pending' as in_lane, d.attempt as attempts,
          d.last_error, d.created_at, d.dedup_key, d.metadata,
          case when d.status = 'pending' and d.claimable and d.claim_token is null then d.due_at end as due_at,
          case when d.claim_token is not null then d.due_at end as leased_until"

@@ -8,7 +8,7 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use crate::queue::operate::single::{Operator, note_event};
-use crate::queue::ordering::unblock::{EndedOrdered, Locked, release};
+use crate::queue::ordering::unblock::{EndedOrdered, release};
 
 /// The result for one batch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -110,7 +110,7 @@ pub async fn cancel_all(
             Some(EndedOrdered::cancelled(&channel, &ordering_key?, leased_until))
         })
         .collect();
-    release(&mut transaction, &ended, Locked::Postpones).await?;
+    release(&mut transaction, &ended).await?;
     note(&mut transaction, "deliveries_cancelled", &cancelled, by).await?;
     transaction.commit().await?;
     Ok(Operated { done: cancelled.into_iter().map(DeliveryId::from_uuid).collect(), under_way })

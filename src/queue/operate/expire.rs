@@ -23,12 +23,13 @@ pub async fn expire(
              select d.id, e.reason
                from unnest($1::uuid[], $2::text[]) as e (id, reason)
                join postrider.deliveries d on d.id = e.id
-              where d.status = 'pending' and (d.claimable or d.parked)
+              where d.status = 'pending' and (d.claimable or d.parked or d.claim_token is not null)
                 and (d.ordering_key is null or d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
               order by d.id
                 for no key update of d)
          update postrider.deliveries d
-            set status = 'failed', status_since = pg_catalog.statement_timestamp(), claim_token = null, last_error = e.reason
+            set status = 'failed', status_since = pg_catalog.statement_timestamp(), claim_token = null, last_error = e.reason,
+                claimable = d.claimable or d.claim_token is not null
            from expired e
           where d.id = e.id
       returning d.id",

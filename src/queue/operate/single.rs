@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::unblock::{EndedOrdered, Locked, release};
+use crate::queue::ordering::unblock::{EndedOrdered, release};
 use crate::queue::record::insert::{NewEvent, insert_event};
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.
@@ -139,7 +139,7 @@ pub async fn cancel(connection: &mut PgConnection, id: DeliveryId, by: &Operator
     .await?;
     if let Some(ordering_key) = found.ordering_key {
         let ended = EndedOrdered::cancelled(&found.channel, &ordering_key, found.leased_until);
-        release(&mut transaction, &[ended], Locked::Postpones).await?;
+        release(&mut transaction, &[ended]).await?;
     }
     note(&mut transaction, "delivery_cancelled", id, by).await?;
     transaction.commit().await?;

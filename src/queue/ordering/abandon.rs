@@ -82,7 +82,7 @@ pub(in crate::queue) async fn abandon(
     sqlx::query(
         "update postrider.delivery_orderings o
             set unfinished = (select pg_catalog.count(*) from postrider.delivery_releases r
-                               where r.channel = o.channel and r.ordering_key = o.ordering_key)
+                               where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity')
           where o.channel = $1 and o.ordering_key = any ($2)",
     )
     .bind(channel)

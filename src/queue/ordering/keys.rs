@@ -6,7 +6,7 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::unblock::{EndedOrdered, Locked, release};
+use crate::queue::ordering::unblock::{EndedOrdered, release};
 
 /// The most deliveries that one transaction cancels.
 const ROWS: i64 = 5000;
@@ -109,7 +109,7 @@ pub async fn cancel_through(
         .await?;
         let ended: Vec<EndedOrdered> =
             found.iter().map(|one| EndedOrdered::cancelled(channel.as_str(), ordering_key, one.leased_until)).collect();
-        release(&mut transaction, &ended, Locked::Postpones).await?;
+        release(&mut transaction, &ended).await?;
         transaction.commit().await?;
         cancelled += found.len() as u64;
     }

@@ -40,7 +40,7 @@ pub(crate) async fn under_way(
         "select exists (
              select from postrider.deliveries d
               where d.channel = $1 and d.owner = $2 and d.subject = any ($3) and d.status = 'pending'
-                and (d.claimable or d.parked))",
+                and (d.claimable or d.parked or d.claim_token is not null))",
     )
     .bind(channel.as_str())
     .bind(owner)

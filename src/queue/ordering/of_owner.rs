@@ -6,7 +6,7 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::unblock::{EndedOrdered, Locked, release};
+use crate::queue::ordering::unblock::{EndedOrdered, release};
 
 /// The most deliveries that one transaction cancels.
 const ROWS: usize = 5000;
@@ -138,7 +138,7 @@ pub(crate) async fn cancel_listed(
         let ended = found.into_iter().filter_map(|Unfinished { ordering_key, leased_until, .. }| {
             Some(EndedOrdered::cancelled(channel.as_str(), &ordering_key?, leased_until))
         });
-        release(&mut transaction, &ended.collect::<Vec<_>>(), Locked::Postpones).await?;
+        release(&mut transaction, &ended.collect::<Vec<_>>()).await?;
         transaction.commit().await?;
     }
     Ok(cancelled)

@@ -72,7 +72,7 @@ pub(crate) async fn is_preceded(
 ) -> Result<bool, sqlx::Error> {
     sqlx::query_scalar(
         "with earlier as materialized ( -- read only as far as the answer needs
-             select e.ordering_key, e.claimable or e.parked as is_first,
+             select e.ordering_key, e.claimable or e.parked or e.claim_token is not null as is_first,
                     e.claim_token is not null and e.due_at > pg_catalog.statement_timestamp() as under_way
                from postrider.deliveries e
               where e.channel = 'ssf_push' and e.owner = $1 and e.status = 'pending' and e.status <> 'succeeded'
@@ -86,7 +86,7 @@ pub(crate) async fn is_preceded(
              or ($3 and exists (
                     select from earlier e
                      where e.is_first or e.ordering_key in (select r.ordering_key from postrider.delivery_releases r
-                                                             where r.channel = 'ssf_push')))
+                                                             where r.channel = 'ssf_push' and r.due_at = '-infinity')))
              or ($4 and exists (select from earlier e where e.under_way))",
     )
     .bind(owner)

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::{Connection, PgConnection};
 
-use crate::queue::ordering::unblock::{EndedOrdered, Locked, release};
+use crate::queue::ordering::unblock::{EndedOrdered, release};
 
 /// The columns that decide which deliveries are older.
 #[derive(sqlx::FromRow)]
@@ -71,7 +71,7 @@ pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Resu
     .fetch_all(&mut *transaction)
     .await?;
     let ordered = keys.iter().filter_map(|key| Some(EndedOrdered::now(&channel, key.as_deref()?)));
-    release(&mut transaction, &ordered.collect::<Vec<_>>(), Locked::Postpones).await?;
+    release(&mut transaction, &ordered.collect::<Vec<_>>()).await?;
     transaction.commit().await?;
     Ok(keys.len() as u64)
 }

@@ -3,11 +3,15 @@
 //! This happens in the transaction that ends the first delivery, under the key's lock. Another session may hold that
 //! lock, for example a host that records another delivery of the key, or may have locked the next delivery. Then a row
 //! in `delivery_releases` postpones the unblocking until both are free, so an outcome never waits for a host.
+//!
+//! Most outcomes do all this in their own statement instead: see [`hand_over`](crate::queue::outcome::hand_over).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chrono::{DateTime, Utc};
 use sqlx::{Connection, PgConnection};
+
+use crate::queue::connection::plans::BEGIN_AND_PLAN_EACH_TIME;
 
 /// An ordered delivery that succeeded or was cancelled in the current transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,15 +35,6 @@ impl EndedOrdered {
     }
 }
 
-/// Decides what happens if another session has locked the next delivery.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::queue) enum Locked {
-    /// Wait for it, as long as the session's `lock_timeout` allows. This takes a simpler statement.
-    Waits,
-    /// Postpone the unblocking of its key.
-    Postpones,
-}
-
 /// The result of unblocking keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::queue) struct Released {
@@ -53,7 +48,6 @@ pub(in crate::queue) struct Released {
 pub(in crate::queue) async fn release(
     connection: &mut PgConnection,
     ended: &[EndedOrdered],
-    locked: Locked,
 ) -> Result<Released, sqlx::Error> {
     if ended.is_empty() {
         return Ok(Released::default());
@@ -98,7 +92,7 @@ pub(in crate::queue) async fn release(
     let distinct: std::collections::HashSet<_> = ended.iter().map(|one| (&one.channel, &one.ordering_key)).collect();
     let postponed = distinct.len() - free.len();
     let waiting: Vec<Free> = free.into_iter().filter(|key| key.more).collect();
-    let heads = make_heads_claimable(connection, &waiting, locked).await?;
+    let heads = make_heads_claimable(connection, &waiting).await?;
     Ok(Released { claimable: heads.claimable, postponed: postponed + heads.postponed })
 }
 
@@ -113,37 +107,6 @@ struct Free {
     ages_from: Option<DateTime<Utc>>,
 }
 
-/// The first unfinished delivery of each key, if it is not claimable yet.
-macro_rules! heads {
-    () => {
-        "heads as materialized (
-             select head.id, k.channel, k.ordering_key, k.held_until, k.ages_from
-               from unnest($1::text[], $2::text[], $3::timestamptz[], $4::timestamptz[])
-                    as k (channel, ordering_key, held_until, ages_from)
-              cross join lateral (
-                    select head.id, head.claimable
-                      from postrider.deliveries head
-                     where head.channel = k.channel and head.ordering_key = k.ordering_key
-                       and head.status in ('pending', 'failed')
-                     order by head.ordinal
-                     limit 1) head
-              where not head.claimable
-              order by head.id) "
-    };
-}
-
-macro_rules! make_claimable {
-    () => {
-        "update postrider.deliveries d
-            set claimable = true,
-                status_since = greatest(d.status_since, heads.ages_from),
-                due_at = greatest(d.due_at, heads.held_until),
-                ready_at = greatest(d.due_at, heads.held_until, pg_catalog.statement_timestamp())
-           from heads
-          where d.id = heads.id and d.status = 'pending' and not d.claimable and not d.parked"
-    };
-}
-
 /// Runs as a statement of its own, so that it sees what was committed before the keys were locked.
 ///
 /// It finds all first deliveries before it writes to any of them. A search marks the index entries of ended deliveries,
@@ -151,11 +114,7 @@ macro_rules! make_claimable {
 ///
 /// If the next delivery is locked, the unblocking is postponed. Until then that delivery counts as unfinished twice:
 /// once for itself, and once for the delivery before it, whose end is not complete.
-async fn make_heads_claimable(
-    connection: &mut PgConnection,
-    keys: &[Free],
-    locked: Locked,
-) -> Result<Released, sqlx::Error> {
+async fn make_heads_claimable(connection: &mut PgConnection, keys: &[Free]) -> Result<Released, sqlx::Error> {
     if keys.is_empty() {
         return Ok(Released::default());
     }
@@ -163,23 +122,42 @@ async fn make_heads_claimable(
     let names: Vec<&str> = keys.iter().map(|key| &*key.ordering_key).collect();
     let held: Vec<_> = keys.iter().map(|key| key.held_until).collect();
     let ages: Vec<_> = keys.iter().map(|key| key.ages_from).collect();
-    if locked == Locked::Waits {
-        let statement = concat!("with ", heads!(), make_claimable!());
-        let made = sqlx::query(statement).bind(channels).bind(names).bind(held).bind(ages).execute(connection).await?;
-        return Ok(Released { claimable: usize::try_from(made.rows_affected()).unwrap_or_default(), postponed: 0 });
-    }
-    let statement = concat!(
-        "with ",
-        heads!(),
-        ", free as materialized (
+    let statement = "
+        with resting as materialized (
+             -- An operator may have cancelled an attempt since the key was locked. Its row does not show that yet.
+             select r.channel, r.ordering_key, r.held_until
+               from postrider.delivery_releases r
+              where r.due_at = '-infinity' and r.held_until > '-infinity'),
+         heads as materialized (
+             select head.id, k.channel, k.ordering_key, k.ages_from,
+                    greatest(k.held_until, (select pg_catalog.max(r.held_until) from resting r
+                                             where r.channel = k.channel and r.ordering_key = k.ordering_key)) as held_until
+               from unnest($1::text[], $2::text[], $3::timestamptz[], $4::timestamptz[])
+                    as k (channel, ordering_key, held_until, ages_from)
+              cross join lateral (
+                    select head.id, head.claimable, head.claim_token
+                      from postrider.deliveries head
+                     where head.channel = k.channel and head.ordering_key = k.ordering_key
+                       and head.status in ('pending', 'failed')
+                     order by head.ordinal
+                     limit 1) head
+              where not head.claimable and head.claim_token is null),
+         free as materialized (
              select d.id
                from postrider.deliveries d
               where d.id = any (array(select heads.id from heads))
               order by d.id
                 for no key update skip locked),
-         made as (",
-        make_claimable!(),
-        " and d.id in (select free.id from free) returning 1),
+         made as (
+             update postrider.deliveries d
+                set claimable = true,
+                    status_since = greatest(d.status_since, heads.ages_from),
+                    due_at = greatest(d.due_at, heads.held_until),
+                    ready_at = greatest(d.due_at, heads.held_until, pg_catalog.statement_timestamp())
+               from heads
+              where d.id = heads.id and d.status = 'pending' and not d.claimable and not d.parked
+                and d.id in (select free.id from free)
+          returning 1),
          taken as materialized (
              select heads.channel, heads.ordering_key from heads where heads.id not in (select free.id from free)),
          postponed as (
@@ -190,8 +168,7 @@ async fn make_heads_claimable(
                 set unfinished = o.unfinished + 1
                from taken
               where o.channel = taken.channel and o.ordering_key = taken.ordering_key)
-         select (select pg_catalog.count(*) from made), (select pg_catalog.count(*) from taken)"
-    );
+         select (select pg_catalog.count(*) from made), (select pg_catalog.count(*) from taken)";
     let (claimable, postponed): (i64, i64) =
         sqlx::query_as(statement).bind(channels).bind(names).bind(held).bind(ages).fetch_one(connection).await?;
     let number = |count: i64| usize::try_from(count).unwrap_or_default();
@@ -219,14 +196,16 @@ impl PostponedUnblocks {
     }
 
     /// Unblocks the postponed keys that are free now, and skips all others. The next claim sees whether any are left.
+    /// Deleting the guard of a run ends the run, by a trigger: see [`hand_over`](crate::queue::outcome::hand_over).
     pub(in crate::queue) async fn release(&self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-        let mut transaction = connection.begin().await?;
+        let mut transaction = connection.begin_with(BEGIN_AND_PLAN_EACH_TIME).await?;
         let taken: Vec<(String, String, Option<DateTime<Utc>>, bool)> = sqlx::query_as(
             "with free as materialized (
                  select r.id
                    from postrider.delivery_releases r
                    join postrider.delivery_orderings o on o.channel = r.channel and o.ordering_key = r.ordering_key
-                  order by r.id
+                  where r.due_at <= statement_timestamp()
+                  order by r.due_at, r.id
                   limit 500
                     for update of r, o skip locked)
              delete from postrider.delivery_releases r
@@ -245,7 +224,7 @@ impl PostponedUnblocks {
                 restarts_ages,
             })
             .collect();
-        release(&mut transaction, &ended, Locked::Postpones).await?;
+        release(&mut transaction, &ended).await?;
         transaction.commit().await
     }
 }

@@ -4,25 +4,32 @@
 use postrider_actors::{ChannelName, DeliveryId, Ended, QueueError, Settled, Verdict};
 
 use crate::queue::PgQueue;
-use crate::queue::connection::by_channel::{Plans, Use};
+use crate::queue::connection::by_channel::Use;
+use crate::queue::connection::plans::Plans;
 use crate::queue::outcome::effect::Effect;
 
 /// Notes the outcomes that came too late. Nothing depends on them, so an error is only logged.
-pub(super) async fn note_late(queue: &PgQueue, channel: &ChannelName, ended: &[Ended<Effect>], settled: &[Settled]) {
+pub(super) async fn note_late(
+    queue: &PgQueue,
+    channel: &ChannelName,
+    over: Use,
+    ended: &[Ended<Effect>],
+    settled: &[Settled],
+) {
     let lost = ended.iter().zip(settled).filter(|(_, settled)| **settled == Settled::LeaseLost);
     // A deferral was no attempt.
     let late: Vec<_> = lost.map(|(one, _)| one).filter(|one| !matches!(one.verdict, Verdict::Defer { .. })).collect();
     if !late.is_empty()
-        && let Err(error) = write(queue, channel, &late).await
+        && let Err(error) = write(queue, channel, over, &late).await
     {
         tracing::debug!(%error, %channel, "cannot note how the attempts of cancelled deliveries ended");
     }
 }
 
-async fn write(queue: &PgQueue, channel: &ChannelName, late: &[&Ended<Effect>]) -> Result<(), QueueError> {
+async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended<Effect>]) -> Result<(), QueueError> {
     let (outcomes, errors): (Vec<&str>, Vec<Option<String>>) = late.iter().map(|one| told(&one.verdict)).unzip();
     let took = late.iter().map(|one| one.timing.sent_in.unwrap_or_default().as_millis());
-    let mut held = queue.kept(channel, Use::Recordings, Plans::EachTime).await?;
+    let mut held = queue.kept(channel, over, Plans::EachTime).await?;
     let written = sqlx::query(
         "update postrider.deliveries d
             set history = (array_append(d.history, concat_ws(' ', o.attempt, (extract(epoch from statement_timestamp()) * 1000)::bigint,

@@ -5,6 +5,7 @@
 //! [`locked`].
 
 pub(super) mod effect;
+pub(super) mod hand_over;
 pub(super) mod history;
 mod late;
 pub(super) mod locked;
@@ -13,16 +14,19 @@ pub(super) mod transaction_guard;
 pub(super) mod transition;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
 
-use postrider_actors::{ChannelPolicy, Ended, QueueError, Recorded, Settled, Verdict};
+use postrider_actors::{ChannelPolicy, Ended, QueueError, Recorded, Settled, Successor, Verdict};
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use crate::queue::PgQueue;
-use crate::queue::connection::by_channel::{Plans, Use};
+use crate::queue::connection::by_channel::Use;
+use crate::queue::connection::plans::Plans;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
-use crate::queue::ordering::unblock::{Locked, release};
+use crate::queue::ordering::unblock::release;
 use crate::queue::outcome::effect::{Effect, EffectFailed};
+use crate::queue::outcome::hand_over::{WentOn, write_and_go_on};
 use crate::queue::outcome::late::note_late;
 use crate::queue::outcome::locked::{is_locked, lock_free};
 use crate::queue::outcome::transition::{WrittenRow, ended_ordered, transition};
@@ -32,20 +36,33 @@ use crate::queue::owners::Heard;
 /// The longest wait for a delivery's row.
 const LOCK_TIMEOUT: &str = "set local lock_timeout = '100ms'";
 
+/// The parameters of a recording.
+#[derive(Clone, Copy)]
+pub(in crate::queue) struct Recording<'a> {
+    pub(in crate::queue) queue: &'a PgQueue,
+    pub(in crate::queue) channel: &'a ChannelPolicy,
+    /// The connection that it uses.
+    pub(in crate::queue) over: Use,
+    /// The lease of successors, if keys may hand over.
+    pub(in crate::queue) lease: Option<Duration>,
+}
+
 pub(in crate::queue) async fn record(
-    queue: &PgQueue,
-    channel: &ChannelPolicy,
+    recording: Recording<'_>,
     ended: &[Ended<Effect>],
-) -> Result<Recorded, QueueError> {
+) -> Result<(Recorded, Vec<Successor>), QueueError> {
+    let Recording { queue, channel, over, .. } = recording;
     let mut recorded = Recorded { settled: vec![Settled::Unrecorded; ended.len()], released: 0 };
     let mut plain: Vec<usize> = (0..ended.len()).filter(|index| ended[*index].effect.is_none()).collect();
     // Rows are locked in the order of their ids, whatever order the outcomes came in.
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
-    record_group(queue, channel, ended, &plain, &mut recorded).await?;
+    // Effects can take until the call's deadline, and the leases of successors would be lost with the call.
+    let lease = recording.lease.filter(|_| plain.len() == ended.len());
+    let successors = record_group(Recording { lease, ..recording }, ended, &plain, &mut recorded).await?;
     for (index, one) in ended.iter().enumerate() {
         if let Some(effect) = &one.effect {
             let recording = || async {
-                let mut held = queue.kept(&channel.name, Use::Recordings, Plans::EachTime).await?;
+                let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
                 let answer = record_with_effect(queue, held.get()?, channel, one, effect).await;
                 held.end(answer)
             };
@@ -62,14 +79,15 @@ pub(in crate::queue) async fn record(
         }
     }
     queue.meters.of(&channel.name).recorded(ended, &recorded.settled);
-    note_answers(queue, channel, ended, &recorded.settled).await;
-    note_late(queue, &channel.name, ended, &recorded.settled).await;
+    note_answers(recording, ended, &recorded.settled).await;
+    note_late(queue, &channel.name, over, ended, &recorded.settled).await;
     queue.lanes.attempts_ended(&channel.name);
-    Ok(recorded)
+    Ok((recorded, successors))
 }
 
 /// Notes what the answers say about their receivers. The outcomes are recorded already, so an error is only logged.
-async fn note_answers(queue: &PgQueue, channel: &ChannelPolicy, ended: &[Ended<Effect>], settled: &[Settled]) {
+async fn note_answers(recording: Recording<'_>, ended: &[Ended<Effect>], settled: &[Settled]) {
+    let Recording { queue, channel, over, .. } = recording;
     let hold_after = queue.lanes.limits(&channel.name).hold_after;
     let mut heard: BTreeMap<&str, Heard> = BTreeMap::new();
     for (one, settled) in ended.iter().zip(settled) {
@@ -82,7 +100,7 @@ async fn note_answers(queue: &PgQueue, channel: &ChannelPolicy, ended: &[Ended<E
         return;
     }
     let noted = retry_on_deadlock(|| async {
-        let mut held = queue.kept(&channel.name, Use::Recordings, Plans::EachTime).await?;
+        let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
         let answer = owners::note_answers(held.get()?, &channel.name, &heard, hold_after).await;
         held.end(answer)
     });
@@ -98,46 +116,44 @@ async fn note_answers(queue: &PgQueue, channel: &ChannelPolicy, ended: &[Ended<E
 /// Records a group of outcomes. If the server refuses the group, each is recorded alone, so that one cannot hold up the
 /// others.
 async fn record_group(
-    queue: &PgQueue,
-    channel: &ChannelPolicy,
+    recording: Recording<'_>,
     ended: &[Ended<Effect>],
     group: &[usize],
     recorded: &mut Recorded,
-) -> Result<(), QueueError> {
+) -> Result<Vec<Successor>, QueueError> {
     if group.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
-    match record_plain(queue, channel, ended, group, recorded).await {
+    match record_plain(recording, ended, group, recorded).await {
         Err(error @ QueueError::Refused { .. }) if group.len() > 1 && !is_locked(&error) => {
             for index in group {
-                record_plain(queue, channel, ended, &[*index], recorded).await?;
+                record_plain(Recording { lease: None, ..recording }, ended, &[*index], recorded).await?;
             }
-            Ok(())
+            Ok(Vec::new())
         }
         done => done,
     }
 }
 
 async fn record_plain(
-    queue: &PgQueue,
-    channel: &ChannelPolicy,
+    recording: Recording<'_>,
     ended: &[Ended<Effect>],
     group: &[usize],
     recorded: &mut Recorded,
-) -> Result<(), QueueError> {
+) -> Result<Vec<Successor>, QueueError> {
     let outcomes: Vec<&Ended<Effect>> = group.iter().map(|index| &ended[*index]).collect();
-    let written = match retry_on_deadlock(|| write_all(queue, channel, &outcomes)).await {
-        Err(error) if is_locked(&error) => retry_on_deadlock(|| write_free(queue, channel, &outcomes)).await?,
+    let written = match retry_on_deadlock(|| write_all(recording, &outcomes)).await {
+        Err(error) if is_locked(&error) => retry_on_deadlock(|| write_free(recording, &outcomes)).await?,
         written => written?,
     };
     for (index, settled) in group.iter().zip(written.settled(&outcomes)) {
         if settled == Settled::Unrecorded {
-            queue.keep_locked(channel, &ended[*index]);
+            recording.queue.keep_locked(recording.channel, &ended[*index]);
         }
         recorded.settled[*index] = settled;
     }
     recorded.released += written.released;
-    Ok(())
+    Ok(written.successors)
 }
 
 /// The result of writing a group.
@@ -148,6 +164,7 @@ pub(in crate::queue) struct Written {
     locked: HashSet<Uuid>,
     /// Deliveries that became claimable.
     pub(in crate::queue) released: usize,
+    successors: Vec<Successor>,
 }
 
 impl Written {
@@ -164,36 +181,33 @@ impl Written {
 }
 
 /// Writes a group. Fails if a row stays locked for longer than the session's `lock_timeout` allows.
-async fn write_all(
-    queue: &PgQueue,
-    channel: &ChannelPolicy,
-    outcomes: &[&Ended<Effect>],
-) -> Result<Written, QueueError> {
-    let mut held = queue.kept(&channel.name, Use::Recordings, Plans::EachTime).await?;
+async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Result<Written, QueueError> {
+    let Recording { queue, channel, over, lease } = recording;
+    let mut held = queue.kept(&channel.name, over, Plans::Once).await?;
     let connection = held.get()?;
     let answer = async {
         if outcomes.iter().all(|one| !one.ordered) {
             let rows = transition(&mut *connection, channel, outcomes, &queue.replica).await?;
             return Ok(Written { rows, ..Written::default() });
         }
-        let mut transaction = connection.begin().await?;
-        let rows = transition(&mut transaction, channel, outcomes, &queue.replica).await?;
-        let released = release(&mut transaction, &ended_ordered(channel, &rows), Locked::Waits).await?;
-        transaction.commit().await?;
+        let limits = queue.lanes.limits(&channel.name);
+        let WentOn { rows, released, successors } =
+            write_and_go_on(connection, channel, outcomes, &queue.replica, limits, lease).await?;
         queue.releases.postponed(&released);
-        Ok(Written { rows, released: released.claimable, ..Written::default() })
+        if released.postponed > 0 {
+            // The other session may have committed already, and then no hint follows.
+            queue.lanes.look_in(&channel.name, Duration::ZERO);
+        }
+        Ok(Written { rows, released: released.claimable, successors, ..Written::default() })
     };
     let answer = answer.await;
     held.end(answer)
 }
 
 /// Writes the outcomes whose rows no other session has locked.
-async fn write_free(
-    queue: &PgQueue,
-    channel: &ChannelPolicy,
-    outcomes: &[&Ended<Effect>],
-) -> Result<Written, QueueError> {
-    let mut held = queue.kept(&channel.name, Use::Recordings, Plans::EachTime).await?;
+async fn write_free(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Result<Written, QueueError> {
+    let Recording { queue, channel, over, .. } = recording;
+    let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
     let connection = held.get()?;
     let answer = async {
         let mut transaction = connection.begin().await?;
@@ -218,9 +232,9 @@ pub(in crate::queue) async fn write_free_within(
     let free: Vec<&Ended<Effect>> =
         outcomes.iter().copied().filter(|one| !locked.contains(&one.token.as_uuid())).collect();
     let rows = transition(&mut *transaction, channel, &free, &queue.replica).await?;
-    let released = release(transaction, &ended_ordered(channel, &rows), Locked::Postpones).await?;
+    let released = release(transaction, &ended_ordered(channel, &rows)).await?;
     queue.releases.postponed(&released);
-    Ok(Written { rows, locked, released: released.claimable })
+    Ok(Written { rows, locked, released: released.claimable, successors: Vec::new() })
 }
 
 /// The result for an outcome with an effect.
@@ -259,7 +273,7 @@ pub(in crate::queue) async fn record_with_effect(
         effect.apply(&mut transaction).await?;
         transaction_guard::close(&mut transaction).await??;
         let ended = ended_ordered(channel, &rows);
-        Ok::<_, EffectFailed>(release(&mut transaction, &ended, Locked::Postpones).await?)
+        Ok::<_, EffectFailed>(release(&mut transaction, &ended).await?)
     };
     let committed = match applied.await {
         Ok(released) => match transaction.commit().await {

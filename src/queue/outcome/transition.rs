@@ -1,29 +1,29 @@
 //! Writes outcomes in one statement, each only if its claim token still holds the row.
 
-use postrider_actors::{ChannelPolicy, DeliveryId, Ended, Status, Verdict};
-use sqlx::postgres::PgRow;
-use sqlx::{FromRow, PgConnection, Row};
+use postrider_actors::{ChannelPolicy, Ended, Status, Verdict};
+use sqlx::postgres::{PgArguments, PgRow};
+use sqlx::query::Query;
+use sqlx::{FromRow, PgConnection, Postgres, Row};
 use uuid::Uuid;
 
 use crate::queue::ordering::unblock::EndedOrdered;
 use crate::queue::outcome::effect::Effect;
 use crate::queue::rows::interval;
 
-/// An outcome that was written.
+/// An outcome that was written: the first columns that [`write_outcomes`] returns.
 #[derive(Debug)]
 pub(in crate::queue) struct WrittenRow {
     pub(in crate::queue) token: Uuid,
     pub(in crate::queue) status: Status,
     ordering_key: Option<String>,
-    /// An operator has retried the delivery.
+    /// An operator has retried the delivery. This matters only with an ordering key.
     retried: bool,
 }
 
 impl FromRow<'_, PgRow> for WrittenRow {
     fn from_row(row: &PgRow) -> Result<Self, sqlx::Error> {
-        let status = row.try_get::<&str, _>("status")?.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
-        let (token, ordering_key) = (row.try_get("token")?, row.try_get("ordering_key")?);
-        Ok(Self { token, status, ordering_key, retried: row.try_get("retried")? })
+        let status = row.try_get::<&str, _>(1)?.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+        Ok(Self { token: row.try_get(0)?, status, ordering_key: row.try_get(2)?, retried: row.try_get(3)? })
     }
 }
 
@@ -37,27 +37,11 @@ pub(in crate::queue) fn ended_ordered(channel: &ChannelPolicy, rows: &[WrittenRo
     rows.iter().filter_map(ended).collect()
 }
 
-/// Writes outcomes. A retry that would be due later than the channel's or the delivery's own maximum age allows becomes a
-/// failure. A deferral is due at that age at the latest.
-pub(in crate::queue) async fn transition(
-    connection: &mut PgConnection,
-    channel: &ChannelPolicy,
-    outcomes: &[&Ended<Effect>],
-    replica: &str,
-) -> Result<Vec<WrittenRow>, sqlx::Error> {
-    let ids: Vec<Uuid> = outcomes.iter().map(|one| DeliveryId::as_uuid(one.delivery)).collect();
-    let tokens: Vec<Uuid> = outcomes.iter().map(|one| one.token.as_uuid()).collect();
-    let written: Vec<Columns> = outcomes.iter().map(|one| Columns::of(one.verdict)).collect();
-    let statuses: Vec<&str> = written.iter().map(|one| one.status.as_str()).collect();
-    let retries: Vec<bool> = written.iter().map(|one| one.retries).collect();
-    let waits: Vec<_> = written.iter().map(|one| interval(one.wait)).collect();
-    let given_back: Vec<i32> = written.iter().map(|one| one.given_back).collect();
-    let took: Vec<i64> = outcomes
-        .iter()
-        .map(|one| i64::try_from(one.timing.sent_in.unwrap_or_default().as_millis()).unwrap_or(i64::MAX))
-        .collect();
-    let errors: Vec<Option<String>> = written.into_iter().map(|one| one.error).collect();
-    sqlx::query_as(
+/// The statement that writes outcomes. [`with_outcomes`] binds its ten parameters. A retry that would be due later than
+/// the channel's or the delivery's own maximum age allows becomes a failure. A deferral is due at that age at the
+/// latest.
+macro_rules! write_outcomes {
+    () => {
         "update postrider.deliveries d
             set status = case when o.retries and statement_timestamp() + o.wait > least(d.status_since + $8, d.expires_at)
                               then 'failed' else o.status end,
@@ -71,6 +55,7 @@ pub(in crate::queue) async fn transition(
                 parked = d.parked and o.status <> 'pending',
                 attempt = d.attempt - o.given_back,
                 claim_token = null,
+                claimable = true, -- a delivery in a run was not yet
                 last_error = o.error,
                 -- A first attempt that succeeds needs no entry, because its row says everything.
                 history = case when o.status <> 'succeeded' or d.history is not null then
@@ -80,22 +65,86 @@ pub(in crate::queue) async fn transition(
            from unnest($1::uuid[], $2::uuid[], $3::text[], $4::boolean[], $5::interval[], $6::integer[], $7::text[],
                        $10::bigint[])
                 as o (id, token, status, retries, wait, given_back, error, took)
-          where d.id = o.id
+          where d.id = any (array[o.id])
             and d.claim_token = o.token -- the fence
-      returning o.token, d.status, d.ordering_key, d.attempts_at_retry > 0 as retried",
+      returning o.token, d.status, d.ordering_key, d.attempts_at_retry > 0 as retried"
+    };
+}
+pub(super) use write_outcomes;
+
+/// Writes outcomes. The caller unblocks their keys.
+pub(in crate::queue) async fn transition(
+    connection: &mut PgConnection,
+    channel: &ChannelPolicy,
+    outcomes: &[&Ended<Effect>],
+    replica: &str,
+) -> Result<Vec<WrittenRow>, sqlx::Error> {
+    if outcomes.iter().all(|one| one.verdict == Verdict::Succeeded && !one.ordered) {
+        return write_successes(connection, outcomes, replica).await;
+    }
+    let query = with_outcomes(write_outcomes!(), channel, outcomes, replica);
+    query.try_map(|row| WrittenRow::from_row(&row)).fetch_all(connection).await
+}
+
+/// Does what [`write_outcomes`] does for the usual batch, successes without ordering keys, with a tenth less work.
+async fn write_successes(
+    connection: &mut PgConnection,
+    outcomes: &[&Ended<Effect>],
+    replica: &str,
+) -> Result<Vec<WrittenRow>, sqlx::Error> {
+    let (ids, tokens, took) = attempts(outcomes);
+    let written: Vec<Uuid> = sqlx::query_scalar(
+        "update postrider.deliveries d
+            set status = 'succeeded', status_since = statement_timestamp(), claim_token = null, last_error = null,
+                history = case when d.history is not null then
+                          (array_append(d.history, concat_ws(' ', d.attempt, (extract(epoch from statement_timestamp()) * 1000)::bigint,
+                              ($3::bigint[])[o.nth], 'succeeded', $4::text)))[greatest(1, cardinality(d.history) - 18):] end
+           from generate_subscripts($1::uuid[], 1) as o (nth)
+          where d.id = any (array[$1[o.nth]])
+            and d.claim_token = ($2::uuid[])[o.nth] -- the fence
+      returning $2[o.nth]",
     )
     .bind(ids)
     .bind(tokens)
-    .bind(statuses)
-    .bind(retries)
-    .bind(waits)
-    .bind(given_back)
-    .bind(errors)
-    .bind(interval(channel.max_age))
-    .bind(replica)
     .bind(took)
+    .bind(replica)
     .fetch_all(connection)
-    .await
+    .await?;
+    let row = |token| WrittenRow { token, status: Status::Succeeded, ordering_key: None, retried: false };
+    Ok(written.into_iter().map(row).collect())
+}
+
+/// The delivery's id, the claim token and the milliseconds of each attempt.
+fn attempts(outcomes: &[&Ended<Effect>]) -> (Vec<Uuid>, Vec<Uuid>, Vec<i64>) {
+    let took = |one: &Ended<Effect>| one.timing.sent_in.unwrap_or_default().as_millis().try_into().unwrap_or(i64::MAX);
+    outcomes.iter().map(|one| (one.delivery.as_uuid(), one.token.as_uuid(), took(one))).collect()
+}
+
+/// Binds outcomes to a statement that contains [`write_outcomes`].
+pub(super) fn with_outcomes(
+    statement: &'static str,
+    channel: &ChannelPolicy,
+    outcomes: &[&Ended<Effect>],
+    replica: &str,
+) -> Query<'static, Postgres, PgArguments> {
+    let (ids, tokens, took) = attempts(outcomes);
+    let written: Vec<Columns> = outcomes.iter().map(|one| Columns::of(one.verdict)).collect();
+    let statuses: Vec<&str> = written.iter().map(|one| one.status.as_str()).collect();
+    let retries: Vec<bool> = written.iter().map(|one| one.retries).collect();
+    let waits: Vec<_> = written.iter().map(|one| interval(one.wait)).collect();
+    let given_back: Vec<i32> = written.iter().map(|one| one.given_back).collect();
+    let errors: Vec<Option<String>> = written.into_iter().map(|one| one.error).collect();
+    sqlx::query(statement)
+        .bind(ids)
+        .bind(tokens)
+        .bind(statuses)
+        .bind(retries)
+        .bind(waits)
+        .bind(given_back)
+        .bind(errors)
+        .bind(interval(channel.max_age))
+        .bind(replica)
+        .bind(took)
 }
 
 /// A verdict as values for the columns.

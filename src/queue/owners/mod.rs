@@ -5,11 +5,12 @@
 //! receiver asks for a pause. In a channel with limits for each owner, every owner with due deliveries gets one. A lane
 //! ends when it is empty. A claim does two things with lanes. It moves due deliveries from the common index into them
 //! ([`sort`]), a bounded number at a time, and it claims from them in turn ([`serve`]). Deliveries in a lane are in no
-//! index that other claims walk.
+//! index that other claims walk. [`backlog`] keeps other owners from waiting while many deliveries are moved.
 //!
 //! Operators write only to `delivery_holds`, and claims only read that table, so no claim ever waits for an operator.
 
 mod answers;
+mod backlog;
 mod budget;
 pub(super) mod channel_holds;
 pub(super) mod counts;
@@ -17,6 +18,7 @@ mod expire;
 pub(super) mod holds;
 mod pace;
 mod restore;
+mod scout;
 mod serve;
 mod sort;
 
@@ -28,10 +30,12 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, ChannelPolicy, Lease};
 use sqlx::PgConnection;
+use uuid::Uuid;
 
 use crate::limits::Limits;
 use crate::queue::claim::suspects::Suspect;
 pub(super) use crate::queue::owners::answers::{Heard, note_answers};
+use crate::queue::owners::backlog::{Backlog, Shortcut};
 pub(super) use crate::queue::owners::budget::take as take_budget;
 pub(super) use crate::queue::owners::restore::mend;
 
@@ -48,10 +52,11 @@ pub(super) struct OwnerLimits {
     known: Mutex<HashMap<ChannelName, Known>>,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Default)]
 struct Known {
     in_use: bool,
     look_at: Option<Instant>,
+    backlog: Backlog,
 }
 
 /// The result of a claim from the lanes of a channel.
@@ -131,6 +136,31 @@ impl OwnerLimits {
         }
     }
 
+    fn backlog<T>(&self, channel: &ChannelName, with: impl FnOnce(&mut Backlog) -> T) -> T {
+        with(&mut self.known().entry(channel.clone()).or_default().backlog)
+    }
+
+    /// Whether this claim may serve owners without a lane first. A rate for each owner needs a lane for each.
+    pub(super) fn take_shortcut(&self, channel: &ChannelName) -> Option<Shortcut> {
+        self.backlog(channel, Backlog::take_shortcut).filter(|_| self.limits(channel).owner_per_second.is_none())
+    }
+
+    /// Notes that a claim took deliveries of owners without a lane.
+    pub(super) fn others_claimed(&self, channel: &ChannelName) {
+        if self.limits(channel).in_turn() {
+            self.backlog(channel, Backlog::others_claimed);
+        }
+    }
+
+    /// Deliveries in the middle of a backlog whose owners have no turn yet.
+    async fn scout(&self, connection: &mut PgConnection, channel: &ChannelName) -> Result<Vec<Uuid>, sqlx::Error> {
+        let Some(after) = self.backlog(channel, |backlog| backlog.scout_after()) else { return Ok(Vec::new()) };
+        let began = Instant::now();
+        let scouted = scout::scout(connection, channel, &after).await?;
+        self.backlog(channel, |backlog| backlog.scouted(scouted.last_owner, began.elapsed()));
+        Ok(scouted.deliveries)
+    }
+
     /// Moves deliveries that are due from `begin` on into lanes, and claims from the lanes whose turn has come.
     pub(super) async fn claim(
         &self,
@@ -142,10 +172,20 @@ impl OwnerLimits {
         last_suspect: Option<Suspect>,
     ) -> Result<OwnersClaim, sqlx::Error> {
         let limits = self.limits(channel);
-        let sorted = sort::sort(&mut *connection, channel, begin, limits.in_turn()).await?;
+        let (sorted, serves_later) = match self.backlog(channel, Backlog::take_unserved) {
+            Some(sorted) => (sorted, false),
+            None => {
+                let pass = self.backlog(channel, |backlog| backlog.pass());
+                let scouted = self.scout(&mut *connection, channel).await?;
+                let sorted = sort::sort(&mut *connection, channel, begin, limits.in_turn(), pass, &scouted).await?;
+                (sorted, self.backlog(channel, |backlog| backlog.serves_later(sorted)))
+            }
+        };
         self.seen(channel, sorted.lanes);
         let (mut leases, mut suspect, mut server) = (Vec::new(), None, None);
-        if sorted.lanes {
+        if serves_later {
+            self.look_in(channel, Duration::ZERO);
+        } else if sorted.lanes {
             let max_age = self.of(channel).map(|(policy, _)| policy.max_age);
             let served = serve::serve(connection, channel, slots.get(), lease, &limits, max_age, last_suspect).await?;
             let next = served.next_turn.into_iter().chain(sorted.next_turn).min();
@@ -160,7 +200,10 @@ impl OwnerLimits {
             self.seen(channel, served.left || sorted.more || sorted.next_turn.is_some());
         }
         if sorted.more {
-            self.look_in(channel, Duration::ZERO);
+            self.look_in(channel, self.backlog(channel, |backlog| backlog.pause()));
+        }
+        if limits.in_turn() && !serves_later {
+            self.backlog(channel, |backlog| backlog.claimed(&sorted, leases.len(), slots.get()));
         }
         let sorted_to = limits.in_turn().then_some((sorted.at, sorted.more_from));
         Ok(OwnersClaim { leases, sorted_to, releases: sorted.releases, suspect, server })

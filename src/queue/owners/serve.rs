@@ -9,7 +9,7 @@ use postrider_actors::{ChannelName, Lease};
 use sqlx::{Connection, PgConnection};
 
 use crate::limits::Limits;
-use crate::queue::claim::due::{ClaimedRow, claimed_columns};
+use crate::queue::claim::claimed_row::{ClaimedRow, claimed_columns, new_token};
 use crate::queue::claim::suspects::Suspect;
 use crate::queue::owners::expire::expire;
 use crate::queue::owners::pace::{HoldKind, Lane, Turn};
@@ -216,7 +216,7 @@ async fn claim(
     let asked = lanes.iter().filter(|lane| lane.left() > 0);
     let (owners, most): (Vec<&str>, Vec<i64>) =
         asked.map(|lane| (lane.owner.as_str(), i64::from(lane.left().min(share)))).unzip();
-    sqlx::query_as(concat!(
+    let rows = sqlx::query(concat!(
         "with picked as materialized (
              select waiting.ctid, waiting.suspect
                from unnest($2::text[], $3::bigint[]) as l (owner, most)
@@ -231,13 +231,18 @@ async fn claim(
                      order by d.ready_at
                      limit case when $4::bigint is null then l.most else least(l.most, greatest(0, $4 - (
                            select count(*)
-                             from postrider.deliveries f
-                            where f.channel = $1 and f.owner = l.owner and f.status = 'pending' and f.parked
-                              and f.claimable and f.claim_token is not null and f.due_at > statement_timestamp()))) end
+                             from (select
+                                     from postrider.deliveries f
+                                    where f.channel = $1 and f.owner = l.owner and f.status = 'pending' and f.parked
+                                      and f.claimable > false and f.claim_token is not null
+                                      and f.due_at > statement_timestamp()
+                                    order by f.claimable) under_way))) end
                        for update skip locked) waiting
               limit $5)
          update postrider.deliveries d
-            set claimable = true, claim_token = gen_random_uuid(),
+            set claimable = true, claim_token = ",
+        new_token!(),
+        ",
                 -- If a delivery kills its workers, its lease is longer each time.
                 due_at = statement_timestamp() + greatest($6, least($6 * power(2, d.lapsed_leases), interval '1 hour')),
                 attempt = d.attempt + 1,
@@ -261,7 +266,8 @@ async fn claim(
     .bind(last_suspect.map(|last| last.delivery))
     .bind(last_suspect.map(|last| last.token))
     .fetch_all(connection)
-    .await
+    .await?;
+    ClaimedRow::read_all(&rows, 0)
 }
 
 #[derive(Default)]
@@ -329,9 +335,10 @@ async fn write_down(
         "delete from postrider.delivery_lanes l
           where l.channel = $1 and l.owner = any ($2)
             and not exists (select from postrider.delivery_holds h where h.channel = l.channel and h.owner = l.owner)
-            and not exists (select from postrider.deliveries d
-                             where d.channel = l.channel and d.owner = l.owner and d.status = 'pending'
-                               and d.parked and not d.claimable)",
+            and (select d.ready_at from postrider.deliveries d
+                  where d.channel = l.channel and d.owner = l.owner and d.status = 'pending' and d.parked and not d.claimable
+                  order by d.ready_at
+                  limit 1) is null",
     )
     .bind(channel.as_str())
     .bind(locked)

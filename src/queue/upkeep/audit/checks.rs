@@ -26,12 +26,16 @@ pub(super) async fn overdue(
                                or greatest(d.due_at, o.released_at, o.held_until, p.released_at) >= pg_catalog.now() - $3 then null
                              when d.claimed then 'lease_expired'
                              when c.max_age is null then 'channel_not_registered'
+                             -- It is not sorted yet, but its owner's lane is being served.
+                             when exists (select from postrider.delivery_lanes l
+                                           where l.channel = c.name and l.owner = d.owner
+                                             and l.turn_at >= pg_catalog.now() - $3) then null
                              when greatest(d.status_since, p.released_at) + c.max_age + $3 < pg_catalog.now() then 'overdue_past_max_age'
                              else 'overdue' end as kind
                    from unnest($1::text[], $2::interval[]) as c (name, max_age)
                    left join postrider.channels p on p.name = c.name
                   cross join lateral (
-                        select due.id, due.due_at, due.status_since, due.ordering_key,
+                        select due.id, due.owner, due.due_at, due.status_since, due.ordering_key,
                                due.claim_token is not null as claimed
                           from postrider.deliveries due
                          where due.channel = c.name and due.status = 'pending' and due.claimable

@@ -34,13 +34,18 @@ pub(super) async fn heads(
                                            where o.channel = k.channel and o.ordering_key = k.ordering_key)
                          then 'key_missing'
                          when head.claimable or head.parked or head.status = 'failed' then null
+                         when head.claimed and exists (select from postrider.delivery_releases r
+                                                        where r.channel = k.channel and r.ordering_key = k.ordering_key
+                                                          and r.due_at > '-infinity')
+                         then null
                          when not exists (select from postrider.delivery_releases r
-                                           where r.channel = k.channel and r.ordering_key = k.ordering_key)
+                                           where r.channel = k.channel and r.ordering_key = k.ordering_key
+                                             and r.due_at = '-infinity')
                          then 'key_without_head' end as kind
                from (select step.channel, step.ordering_key from step
                       where step.ordering_key is not null limit $2) k
               cross join lateral (
-                    select d.id, d.status, d.claimable, d.parked
+                    select d.id, d.status, d.claimable, d.parked, d.claim_token is not null as claimed
                       from postrider.deliveries d
                      where d.channel = k.channel and d.ordering_key = k.ordering_key
                        and d.status in ('pending', 'failed')
@@ -68,7 +73,8 @@ pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy
                              when least(o.unfinished, $2) = first.found then null
                              when least(o.unfinished, $2) <> least(first.found + (
                                       select pg_catalog.count(*) from postrider.delivery_releases r
-                                       where r.channel = o.channel and r.ordering_key = o.ordering_key), $2)
+                                       where r.channel = o.channel and r.ordering_key = o.ordering_key
+                                         and r.due_at = '-infinity'), $2)
                              then 'key_miscounted' end as kind
                    from (select o.channel, o.ordering_key, o.last_ordinal, o.unfinished
                            from postrider.delivery_orderings o order by o.channel, o.ordering_key limit $1) o
@@ -104,8 +110,9 @@ pub(super) async fn releases(connection: &mut PgConnection, policy: &AuditPolicy
                 coalesce((pg_catalog.array_agg(r.waiting) filter (where r.waiting is not null))[1:$3], '{}') as examples
            from (select r.channel, head.id as waiting,
                         case when r.postponed_at < pg_catalog.now() - $1 then 'release_postponed' end as kind
-                   from (select r.id, r.channel, r.ordering_key, r.postponed_at
-                           from postrider.delivery_releases r order by r.id limit $2) r
+                   from (select r.id, r.channel, r.ordering_key, greatest(r.postponed_at, r.due_at) as postponed_at
+                           from postrider.delivery_releases r
+                          where r.due_at <= pg_catalog.now() order by r.due_at, r.id limit $2) r
                    left join lateral (
                         select d.id
                           from postrider.deliveries d

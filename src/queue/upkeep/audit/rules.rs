@@ -17,7 +17,7 @@ const CONSTRAINTS: [&str; 8] = [
     "deliveries_error_is_a_kind",
     "delivery_orderings_pkey",
 ];
-const INDEXES: [&str; 8] = [
+const INDEXES: [&str; 9] = [
     "deliveries_pkey",
     "deliveries_due",
     "deliveries_order",
@@ -26,6 +26,7 @@ const INDEXES: [&str; 8] = [
     "deliveries_by_owner",
     "deliveries_dedup",
     "delivery_orderings_pkey",
+    "delivery_releases_guards",
 ];
 
 pub(super) async fn missing(connection: &mut PgConnection) -> Result<Option<Finding>, sqlx::Error> {

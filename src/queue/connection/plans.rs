@@ -1,0 +1,46 @@
+//! Decides when the statements of a channel's connections are planned.
+//!
+//! Planning a claim or a recording takes longer than running it for a few rows, so their plans are kept. But a plan may
+//! be made while the table is empty, when every index looks equally cheap. So these statements leave the planner one
+//! way to each delivery:
+//!
+//! - They ask for an order that only the right index has. A column that is compared by `=` does not count for the
+//!   order, so they compare it by `>=` and `<=` if necessary.
+//! - They join by `ctid` or by `= any (array[…])`, which allow only a look-up for each row.
+//! - They put other conditions in `(…) is true`, which matches no partial index.
+//!
+//! tests/queue/kept_plans.rs checks this.
+
+use std::time::Duration;
+
+/// Plans are made anew when calls have spent this long with them. That limits the harm of a plan that its table has
+/// outgrown, and adds less than a hundredth to the time of good ones.
+pub(super) const REPLAN_AFTER: Duration = Duration::from_millis(500);
+
+/// Begins a transaction that plans as [`Plans::EachTime`] does, on any connection.
+pub(in crate::queue) const BEGIN_AND_PLAN_EACH_TIME: &str = "begin; set local plan_cache_mode = force_custom_plan;
+     set local enable_sort = on; set local enable_incremental_sort = on; set local enable_bitmapscan = on";
+
+/// When statements are planned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::queue) enum Plans {
+    /// Each time, for the actual values, as everywhere else: see [`pool_options`](crate::queue::pool_options).
+    EachTime,
+    /// Once, for all values and all sizes of the table, without sorts and bitmap scans.
+    Once,
+}
+
+impl Plans {
+    pub(super) const fn settings(self) -> &'static str {
+        match self {
+            Self::EachTime => {
+                "set plan_cache_mode = force_custom_plan;
+                 set enable_sort = on; set enable_incremental_sort = on; set enable_bitmapscan = on"
+            }
+            Self::Once => {
+                "set plan_cache_mode = force_generic_plan; set enable_seqscan = off;
+                 set enable_sort = off; set enable_incremental_sort = off; set enable_bitmapscan = off"
+            }
+        }
+    }
+}
