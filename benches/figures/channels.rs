@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 use std::future::pending;
-use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use postrider::observers::{Observer, Transition};
 use postrider::queue::{Effect, Reads};
 use postrider::{Channel, Limits, NewDelivery, Occurred, RecordError};
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
@@ -18,11 +18,11 @@ use crate::fairness;
 use crate::hosting::Happened;
 use crate::process::{Moments, now};
 use crate::rows::PAYLOAD;
-use crate::worker::Sending;
+use crate::worker::{Orders, Sending};
 
 pub struct Measured {
     pub name: ChannelName,
-    pub sending: Sending,
+    pub orders: Orders,
 }
 
 impl Measured {
@@ -39,13 +39,8 @@ impl Channel for Measured {
         Self::MAX_AGE
     }
 
-    /// Gives one owner half of the slots, as `serve` does for one receiver.
     fn limits(&self) -> Limits {
-        let owner_in_flight = match self.sending {
-            Sending::SlowForOne => NonZeroU32::new(fairness::SLOTS_PER_SENDER),
-            _ => None,
-        };
-        Limits { owner_in_flight, ..Limits::default() }
+        Limits { owner_in_flight: self.orders.owner_in_flight, ..Limits::default() }
     }
 
     async fn deliveries(&self, _: &mut PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
@@ -54,11 +49,12 @@ impl Channel for Measured {
         }
         let payload: serde_json::Value = serde_json::from_str(PAYLOAD).unwrap();
         let owner = format!("owner-{}", Uuid::now_v7().as_u128() % 100);
-        Ok(vec![NewDelivery::new(owner, "nowhere", &payload)?])
+        let delivery = NewDelivery::new(owner, "nowhere", &payload)?;
+        Ok(vec![if self.orders.dedup { delivery.deduplicated_by(Uuid::new_v4().to_string())? } else { delivery }])
     }
 
     fn transport(&self, _: &Reads) -> Arc<dyn Transport<Effect>> {
-        Arc::new(Sent(self.sending.clone()))
+        Arc::new(Sent(self.orders.sending.clone()))
     }
 }
 
@@ -76,6 +72,20 @@ impl Transport<Effect> for Sent {
             Sending::FailsOnce if lease.attempt == 1 => Outcome::retry(Reason::Connection).into(),
             _ => Outcome::Succeeded.into(),
         }
+    }
+}
+
+/// An observer that does nothing, so that only the cost of telling it is measured.
+pub struct IdleObserver;
+
+#[async_trait]
+impl Observer for IdleObserver {
+    fn name(&self) -> &'static str {
+        "idle"
+    }
+
+    async fn settled(&self, _: &Transition) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        Ok(())
     }
 }
 

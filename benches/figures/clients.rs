@@ -49,7 +49,7 @@ impl Directory for Https {
         let number = session.0.as_u128() as usize;
         let kind = self.kinds[number % self.kinds.len()];
         Ok(vec![SessionClient {
-            client_id: format!("application-{}", number % 10),
+            client_id: format!("{kind:?}-{}", number % 10),
             backchannel_logout_uri: self.receiver.url(kind).replace('%', &(number / 10 % 10).to_string()),
             sub: Some("248289761001".into()),
             sid: Some(session.0.to_string()),

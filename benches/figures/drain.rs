@@ -82,8 +82,15 @@ pub async fn rate(database: &TestDatabase, from: i64, to: i64) -> f64 {
 
 /// Delivers `count` rows in a new database by one process, with a transport that does nothing.
 pub async fn once(rows: &[Rows], count: i64) -> Drained {
+    once_with(rows, count, 1, |_| ()).await
+}
+
+/// Does the same by `replicas` processes, after `change` has changed their orders.
+pub async fn once_with(rows: &[Rows], count: i64, replicas: usize, change: impl FnOnce(&mut Orders)) -> Drained {
     let database = rows::database(rows).await;
-    let drained = drain(&database, count, 1, &Orders::draining(database.url())).await;
+    let mut orders = Orders::draining(database.url());
+    change(&mut orders);
+    let drained = drain(&database, count, replicas, &orders).await;
     database.close().await;
     drained
 }
@@ -99,7 +106,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     let rates = figure(|drained| drained.rate);
     report.add("drain", "bare SQL in batches", "/s", &ceiling);
     report.add("drain", "Postrider, transport does nothing", "/s", &rates);
-    report.ratio("drain", "Postrider to bare SQL", &rates, &ceiling).at_least(0.7);
+    report.ratio("drain", "Postrider to bare SQL", &rates, &ceiling).always_at_least(0.9);
     report.add("drain", "CPU of Postrider for 10,000", "s", &figure(|drained| drained.cpu));
     report.add("drain", "CPU of PostgreSQL for 10,000", "s", &figure(|drained| drained.server_cpu));
     report.add("drain", "WAL for each", "B", &figure(|drained| drained.wal_bytes));

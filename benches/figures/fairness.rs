@@ -1,54 +1,65 @@
-//! Measures whether one owner with many deliveries and a slow receiver holds back the other owners.
+//! Measures whether one owner with many new deliveries and a slow receiver holds back the other owners.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
+use sqlx::Connection;
+
 use crate::hosting::{Hosted, Hosting};
-use crate::pickup::Latency;
-use crate::process::{Moments, now};
+use crate::pickup::{Latency, starts};
 use crate::report::Report;
-use crate::rows::{self, Rows};
+use crate::rows::{self, Rows, State};
 use crate::settings::Settings;
 use crate::worker::{Order, Orders, Sending};
 
 /// The owner whose receiver takes [`SLOWLY`] for each delivery.
 pub const BIG: &str = "owner-big";
 pub const SLOWLY: Duration = Duration::from_millis(100);
-pub const SLOTS_PER_SENDER: u32 = 25;
-/// How long to wait for the others' deliveries to start. If the big owner held them back, that would take minutes. One
-/// that has not started by then counts as if it started at the end of the wait.
-const PATIENCE: Duration = Duration::from_secs(5);
+const SLOTS_PER_SENDER: u32 = 25;
+const TIME: Duration = Duration::from_secs(8);
 
 pub async fn run(settings: &Settings, report: &mut Report) {
-    let waiting = settings.rows(100_000);
-    let (mut alone, mut beside) = (Vec::new(), Vec::new());
-    for _ in 0..settings.rounds.min(2) {
-        alone.push(of_a_hundred(&[]).await);
-        beside.push(of_a_hundred(&[Rows { owner: Some(BIG), ..Rows::due(waiting) }]).await);
+    let (mut alone, mut beside, mut of_big) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..settings.rounds {
+        alone.push(of_a_hundred(0).await.0);
+        let (latency, rate) = of_a_hundred(settings.rows(100_000)).await;
+        beside.push(latency);
+        of_big.push(rate);
     }
+    let quantiles = |all: &[Latency], part| all.iter().map(|one| one.quantile(part)).collect::<Vec<_>>();
     for (what, all) in [("alone", &alone), ("beside one with 100,000 and a slow receiver", &beside)] {
         for (name, part) in [("p50", 0.5), ("p99", 0.99)] {
-            let quantiles: Vec<f64> = all.iter().map(|one| one.quantile(part)).collect();
-            report.add("fairness", format!("100 owners, 50 a second, {what}: {name}"), "ms", &quantiles);
+            report.add("fairness", format!("100 owners, 50 a second, {what}: {name}"), "ms", &quantiles(all, part));
         }
     }
+    report
+        .ratio("fairness", "p99 beside it, to alone", &quantiles(&beside, 0.99), &quantiles(&alone, 0.99))
+        .at_most(2.0);
+    report.add("fairness", "the large owner, whose limit allows 250 a second", "/s", &of_big);
 }
 
-/// Latency from commit to start, for deliveries of a hundred owners.
-async fn of_a_hundred(rows: &[Rows]) -> Latency {
-    let database = rows::database(rows).await;
+/// Latency from commit to start for deliveries of a hundred owners, from the moment when `arriving` deliveries of the
+/// large owner are committed. Also returns the large owner's attempts a second.
+async fn of_a_hundred(arriving: i64) -> (Latency, f64) {
+    let database = rows::database(&[]).await;
     let orders = Orders {
         sending: Sending::SlowForOne,
         slots_per_sender: SLOTS_PER_SENDER as usize,
+        // One owner gets half of the slots, as in `serve`.
+        owner_in_flight: NonZeroU32::new(SLOTS_PER_SENDER),
         ..Orders::draining(database.url())
     };
     let mut process = orders.start().await;
-    let hosting = Hosting::Paced { per_second: 50.0, time: Duration::from_secs(5) };
-    let Hosted { committed, .. } = process.ask(&Order::Host(hosting)).await;
-    tokio::time::sleep(PATIENCE).await;
-    let starts: Moments = process.ask(&Order::TellStarts).await;
-    let (end, started) = (now(), |id| starts.get(id).copied());
-    let starts = committed.keys().map(|id| (*id, started(id).unwrap_or(end))).collect();
+    let paced = |time| Order::Host(Hosting::Paced { per_second: 50.0, time });
+    let mut connection = database.connect().await;
+    let mut transaction = connection.begin().await.unwrap();
+    rows::insert(&mut transaction, &Rows { owner: Some(BIG), ..Rows::of(arriving, State::New) }).await;
+    let before: Hosted = process.ask(&paced(Duration::from_millis(500))).await;
+    transaction.commit().await.unwrap();
+    let Hosted { committed, count, seconds } = process.ask(&paced(TIME)).await;
+    let of_big = process.ask::<u64>(&Order::CountStarts).await.saturating_sub(before.count + count);
+    let latency = Latency::between(&committed, &starts(&mut process, &committed).await);
     drop(process);
     database.close().await;
-    Latency::between(&committed, &starts)
+    (latency, of_big as f64 / seconds)
 }

@@ -3,28 +3,36 @@
 
 use std::time::Duration;
 
+use crate::bare_client;
 use crate::clients::Https;
 use crate::drain::{Drained, MIB, drain};
 use crate::hosting::{Hosted, Hosting};
 use crate::pickup::Latency;
-use crate::process::{self, Moments};
+use crate::process::{self, Moments, Part};
 use crate::receiver::{self, Accepted, Kind, Listening};
 use crate::report::Report;
 use crate::rows::{self, Rows};
 use crate::settings::Settings;
 use crate::worker::{Order, Orders, Sending};
 
+/// The bare client has as many connections as both senders have slots.
+const SLOTS_PER_SENDER: usize = 128;
+
 pub async fn run(settings: &Settings, report: &mut Report) {
-    let count = settings.rows(30_000);
-    let (mut drained, mut receivers) = (Vec::new(), Vec::new());
+    let count = settings.rows(50_000);
+    let (mut drained, mut receivers, mut bare) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..settings.rounds {
         let (receiver, listening) = receiver::start().await;
         drained.push(deliver(&listening, count).await);
         receivers.push(process::cpu_time(receiver.id()).as_secs_f64() / count as f64 * 10_000.0);
+        let orders = bare_client::Orders { receiver: listening, count, connections: 2 * SLOTS_PER_SENDER };
+        bare.push(Part::BareClient(orders).start().hear().await);
         receiver.end().await;
     }
     let figure = |read: fn(&Drained) -> f64| drained.iter().map(read).collect::<Vec<_>>();
     report.add("https", "logout tokens to 10 receivers' URLs", "/s", &figure(|drained| drained.rate));
+    report.add("https", "the same by a bare client", "/s", &bare);
+    report.ratio("https", "Postrider to the bare client", &figure(|drained| drained.rate), &bare).at_least(0.5);
     report.add("https", "CPU of Postrider for 10,000", "s", &figure(|drained| drained.cpu));
     report.add("https", "CPU of PostgreSQL for 10,000", "s", &figure(|drained| drained.server_cpu));
     report.add("https", "CPU of the receivers for 10,000", "s", &receivers);
@@ -44,9 +52,9 @@ pub fn orders(database: String, listening: &Listening, kinds: &[Kind], slots_per
     Orders { sending: Sending::Https(https), slots_per_sender, ..Orders::draining(database) }
 }
 
-async fn deliver(listening: &Listening, count: i64) -> Drained {
+pub async fn deliver(listening: &Listening, count: i64) -> Drained {
     let database = rows::database(&[tokens(listening, Kind::Fast, count)]).await;
-    let drained = drain(&database, count, 1, &orders(database.url(), listening, &[Kind::Fast], 32)).await;
+    let drained = drain(&database, count, 1, &orders(database.url(), listening, &[Kind::Fast], SLOTS_PER_SENDER)).await;
     database.close().await;
     drained
 }

@@ -5,6 +5,7 @@
 //! time and memory of each can be measured. docs/performance.md explains each figure.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod bare_client;
 #[path = "../../tests/outbound/support/ca.rs"]
 mod ca;
 mod ceiling;
@@ -16,12 +17,15 @@ mod costs;
 mod dns;
 mod drain;
 mod fairness;
+mod features;
 mod growth;
 mod herd;
 mod hosting;
+mod http_peer;
 mod https;
 mod idle;
 mod memory;
+mod ordered;
 mod peers;
 mod pgbench;
 mod pickup;
@@ -30,11 +34,14 @@ mod receiver;
 mod record;
 mod report;
 mod rows;
+mod scale;
 mod settings;
 mod small;
+mod soak;
 #[path = "../../tests/support/mod.rs"]
 mod support;
 mod table;
+mod wal;
 mod worker;
 
 use report::Report;
@@ -62,6 +69,9 @@ async fn measure(settings: &Settings) {
             })*
         };
     }
-    cases!(small, ceiling, drain, peers, record, pickup, growth, fairness, https, memory, idle, herd);
+    cases!(
+        small, ceiling, drain, ordered, peers, http_peer, record, pickup, growth, fairness, https, features, wal,
+        memory, idle, herd, scale, soak
+    );
     report.finish(settings).await;
 }

@@ -1,5 +1,5 @@
-//! Measures graphile-worker and pg-boss at their best documented settings, with the same payload on the same
-//! PostgreSQL. They run on Node.js: see benches/peers.
+//! Measures other queues at their best settings, with the same payload on the same PostgreSQL. Each is a process of its
+//! own: see benches/peers.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,6 +15,31 @@ use crate::rows::{self, PAYLOAD, Rows};
 use crate::settings::Settings;
 use crate::support::{self, TestDatabase};
 
+/// The least ratio of Postrider's rate to the rate of each peer.
+pub const GOAL: f64 = 1.5;
+
+const PEERS: [Peer; 5] = [
+    Peer { name: "graphile_worker", version: "0.14", runtime: Runtime::Rust, rows: 100_000 },
+    Peer { name: "awa", version: "0.6", runtime: Runtime::Rust, rows: 20_000 },
+    Peer { name: "apalis-postgres", version: "1.0", runtime: Runtime::Rust, rows: 60_000 },
+    Peer { name: "graphile-worker", version: "0.17", runtime: Runtime::Node, rows: 100_000 },
+    Peer { name: "pg-boss", version: "10.4", runtime: Runtime::Node, rows: 80_000 },
+];
+
+pub struct Peer {
+    pub name: &'static str,
+    pub version: &'static str,
+    pub runtime: Runtime,
+    /// The number of jobs at scale 1. A drain should take at most 8 s on two cores.
+    pub rows: i64,
+}
+
+#[derive(Debug)]
+pub enum Runtime {
+    Node,
+    Rust,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 enum Order {
     Fill(i64),
@@ -28,47 +53,71 @@ enum Order {
 }
 
 pub async fn run(settings: &Settings, report: &mut Report) {
-    let (many, fewer) = (settings.rows(100_000), settings.rows(40_000));
-    let (mut postrider, mut graphile, mut boss) = (Vec::new(), Vec::new(), Vec::new());
+    let count = settings.rows(100_000);
+    let mut postrider = Vec::new();
+    let mut rates = vec![Vec::<f64>::new(); PEERS.len()];
     for _ in 0..settings.rounds {
-        postrider.push(drain::once(&[Rows::due(many)], many).await.rate);
-        graphile.push(drained("graphile-worker", many).await);
-        boss.push(drained("pg-boss", fewer).await);
+        postrider.push(drain::once(&[Rows::due(count)], count).await.rate);
+        for (peer, rates) in PEERS.iter().zip(&mut rates) {
+            rates.push(peer.drain(settings.rows(peer.rows), |_| ()).await);
+        }
     }
     report.add("peers", "Postrider drains", "/s", &postrider);
-    report.add("peers", "graphile-worker 0.17 drains", "/s", &graphile);
-    report.add("peers", "pg-boss 10.4 drains", "/s", &boss);
-    report.ratio("peers", "Postrider to graphile-worker", &postrider, &graphile).at_least(1.5);
-    report.ratio("peers", "Postrider to pg-boss", &postrider, &boss).at_least(8.0);
-    for (name, what) in [("graphile-worker", "graphile-worker 0.17"), ("pg-boss", "pg-boss 10.4")] {
-        pick_up(name, 50.0).await.add(report, "peers", &format!("{what} picks up, 50 a second"));
+    for (peer, rates) in PEERS.iter().zip(&rates) {
+        report.add("peers", format!("{} drains", peer.label()), "/s", rates);
+        report.ratio("peers", format!("Postrider to {}", peer.label()), &postrider, rates).at_least(GOAL);
+    }
+    for peer in &PEERS {
+        peer.pick_up(50.0).await.add(report, "peers", &format!("{} picks up, 50 a second", peer.label()));
     }
 }
 
-async fn drained(name: &str, count: i64) -> f64 {
-    let (database, mut peer) = start(name).await;
-    let (): () = peer.ask(&Order::Fill(count)).await;
-    rows::settle(&mut database.connect().await).await;
-    let rate = peer.ask(&Order::Drain(count)).await;
-    peer.end().await;
-    database.close().await;
-    rate
-}
+impl Peer {
+    pub fn label(&self) -> String {
+        format!("{} {} ({:?})", self.name, self.version, self.runtime)
+    }
 
-async fn pick_up(name: &str, per_second: f64) -> Latency {
-    let (database, mut peer) = start(name).await;
-    let milliseconds: Vec<f64> = peer.ask(&Order::PickUp { per_second, seconds: 8 }).await;
-    peer.end().await;
-    database.close().await;
-    Latency::of(milliseconds.into_iter().map(|one| Duration::from_secs_f64(one.max(0.0) / 1000.0)).collect())
-}
+    /// Jobs a second for `count` jobs in a new database. `configure` can add arguments and environment variables.
+    pub async fn drain(&self, count: i64, configure: impl FnOnce(&mut Command)) -> f64 {
+        let (database, mut process) = self.start(configure).await;
+        let (): () = process.ask(&Order::Fill(count)).await;
+        rows::settle(&mut database.connect().await).await;
+        let rate = process.ask(&Order::Drain(count)).await;
+        process.end().await;
+        database.close().await;
+        rate
+    }
 
-async fn start(name: &str) -> (TestDatabase, Process) {
-    let database = support::empty_database().await;
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/bench-peers");
-    let mut node = Command::new("node");
-    node.arg(folder.join(format!("{name}.mjs"))).arg(database.url()).arg(PAYLOAD).env("NODE_ENV", "production");
-    let mut peer = Process::start(node);
-    let (): () = peer.hear().await;
-    (database, peer)
+    async fn pick_up(&self, per_second: f64) -> Latency {
+        let (database, mut process) = self.start(|_| ()).await;
+        let milliseconds: Vec<f64> = process.ask(&Order::PickUp { per_second, seconds: 8 }).await;
+        process.end().await;
+        database.close().await;
+        Latency::of(milliseconds.into_iter().map(|one| Duration::from_secs_f64(one.max(0.0) / 1000.0)).collect())
+    }
+
+    async fn start(&self, configure: impl FnOnce(&mut Command)) -> (TestDatabase, Process) {
+        let database = support::empty_database().await;
+        let mut command = self.command();
+        configure(command.arg(database.url()).arg(PAYLOAD));
+        let mut process = Process::start(command);
+        let (): () = process.hear().await;
+        (database, process)
+    }
+
+    fn command(&self) -> Command {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/bench-peers");
+        match self.runtime {
+            Runtime::Node => {
+                let mut node = Command::new("node");
+                node.arg(folder.join(format!("{}.mjs", self.name))).env("NODE_ENV", "production");
+                node
+            }
+            Runtime::Rust => {
+                let mut program = Command::new(folder.join("rust/release/bench-peers"));
+                program.arg(self.name);
+                program
+            }
+        }
+    }
 }

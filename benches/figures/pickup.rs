@@ -49,11 +49,11 @@ pub async fn run(settings: &Settings, report: &mut Report) {
         let at = |what: &str| format!("{what}, {per_second} a second");
         let p50 = report.add("pickup", at("woken in the same process") + ": p50", "ms", &quantile(&here, 0.5));
         if per_second == 50.0 {
-            p50.at_most(2.0);
+            p50.at_most(1.0);
         }
         let p99 = report.add("pickup", at("woken in the same process") + ": p99", "ms", &quantile(&here, 0.99));
         if per_second == 50.0 {
-            p99.at_most(6.0);
+            p99.at_most(4.0);
         }
         report.add("pickup", at("woken in another process") + ": p50", "ms", &quantile(&there, 0.5));
         report.add("pickup", at("woken in another process") + ": p99", "ms", &quantile(&there, 0.99));
@@ -98,7 +98,7 @@ async fn host(process: &mut Process, per_second: f64) -> Moments {
 }
 
 /// The start of every committed delivery. Waits until all have started.
-async fn starts(process: &mut Process, committed: &Moments) -> Moments {
+pub async fn starts(process: &mut Process, committed: &Moments) -> Moments {
     loop {
         let starts: Moments = process.ask(&Order::TellStarts).await;
         if committed.keys().all(|id| starts.contains_key(id)) {

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use uuid::Uuid;
 
-use crate::{receiver, worker};
+use crate::{bare_client, receiver, worker};
 
 const PART: &str = "POSTRIDER_BENCH_PART";
 
@@ -20,6 +20,7 @@ const PART: &str = "POSTRIDER_BENCH_PART";
 pub enum Part {
     Worker(worker::Orders),
     Receiver,
+    BareClient(bare_client::Orders),
 }
 
 /// The role of this process. `None` if it is the one that measures.
@@ -33,6 +34,7 @@ impl Part {
         runtime.block_on(async {
             match self {
                 Self::Worker(orders) => worker::run(orders).await,
+                Self::BareClient(orders) => bare_client::run(orders).await,
                 Self::Receiver => receiver::run().await,
             }
         });

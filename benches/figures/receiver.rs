@@ -62,6 +62,11 @@ impl Listening {
     pub fn url(&self, kind: Kind) -> String {
         format!("https://client-%.receivers.example:{}/{kind:?}/logout", self.port)
     }
+
+    /// A URL for a sender that cannot use the receiver's name server.
+    pub fn url_by_address(&self, kind: Kind) -> String {
+        format!("https://127.0.0.1:{}/{kind:?}/logout", self.port)
+    }
 }
 
 /// An order to the receiver's process.
@@ -91,7 +96,7 @@ pub async fn start() -> (Process, Listening) {
 
 pub async fn run() {
     let ca = Ca::new();
-    let mut tls = ca.certify(&["*.receivers.example"]).server_config();
+    let mut tls = ca.certify(&["*.receivers.example", "127.0.0.1"]).server_config();
     tls.alpn_protocols = vec![b"http/1.1".to_vec()];
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let dns = Dns::saying(Found::at(&["127.0.0.1"])).await;
@@ -124,8 +129,9 @@ async fn listen(listener: TcpListener, tls: TlsAcceptor, state: Arc<State>) {
 
 async fn answer(request: Request<Incoming>, state: Arc<State>) -> Result<Response<Empty<Bytes>>, Infallible> {
     let kind = Kind::of(request.uri().path());
+    let event = webhooksmith_event(&request);
     let body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
-    let delivery = delivery(&body);
+    let delivery = event.unwrap_or_else(|| delivery(&body));
     state.under_way.fetch_add(1, Ordering::Relaxed);
     let status = match kind {
         Kind::Busy if state.refused.lock().unwrap().insert(delivery, now()).is_none() => 429,
@@ -144,6 +150,11 @@ async fn answer(request: Request<Incoming>, state: Arc<State>) -> Result<Respons
     let answer = Response::builder().status(status);
     let answer = if status == 429 { answer.header("retry-after", "1") } else { answer };
     Ok(answer.body(Empty::new()).unwrap())
+}
+
+/// The event's id, if the request is from webhooksmith.
+fn webhooksmith_event(request: &Request<Incoming>) -> Option<Uuid> {
+    Some(Uuid::try_parse_ascii(request.headers().get("x-hooksmith-event-id")?.as_bytes()).unwrap())
 }
 
 /// The delivery's id: `jti` of the token in the form field `logout_token`.

@@ -6,8 +6,9 @@ use std::time::Duration;
 use crate::hosting::{Hosted, Hosting};
 use crate::pgbench::{self, Until};
 use crate::report::Report;
-use crate::rows::{self, PAYLOAD};
+use crate::rows::{self, PAYLOAD, Rows, State};
 use crate::settings::Settings;
+use crate::support::TestDatabase;
 use crate::worker::{Order, Orders, Sending};
 
 const WRITERS: usize = 16;
@@ -17,8 +18,8 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     let (mut bare, mut polled, mut woken) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..settings.rounds {
         bare.push(inserts().await);
-        polled.push(recorded(false).await);
-        woken.push(recorded(true).await);
+        polled.push(recorded(|orders| orders.wake_ups = false).await);
+        woken.push(recorded(|_| ()).await);
     }
     report.add("record", "bare SQL, 16 writers", "/s", &bare);
     report.add("record", "Postrider, 16 writers, without wake-ups", "/s", &polled);
@@ -28,9 +29,10 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 }
 
 /// Transactions a second of a host. All sender slots are taken, so that nothing else runs.
-async fn recorded(wake_ups: bool) -> f64 {
-    let database = rows::database(&[]).await;
-    let orders = Orders { sending: Sending::Never, slots_per_sender: 1, wake_ups, ..Orders::draining(database.url()) };
+pub async fn recorded(change: impl FnOnce(&mut Orders)) -> f64 {
+    let database = in_use().await;
+    let mut orders = Orders { sending: Sending::Never, slots_per_sender: 1, ..Orders::draining(database.url()) };
+    change(&mut orders);
     let mut host = orders.start().await;
     let hosting = Hosting::Flat { writers: WRITERS, time: Duration::from_secs(SECONDS) };
     let hosted: Hosted = host.ask(&Order::Host(hosting)).await;
@@ -39,8 +41,13 @@ async fn recorded(wake_ups: bool) -> f64 {
     hosted.count as f64 / hosted.seconds
 }
 
+/// A database with some finished deliveries. For an empty table, the writers' sessions would keep plans that scan it.
+async fn in_use() -> TestDatabase {
+    rows::database(&[Rows::of(10_000, State::Succeeded)]).await
+}
+
 async fn inserts() -> f64 {
-    let database = rows::database(&[]).await;
+    let database = in_use().await;
     let script = format!(
         "begin;
          with event as (

@@ -90,6 +90,11 @@ impl Figure {
         (self.goal, self.reached) = (Some(Goal::AtLeast(least)), Some(self.median >= least));
     }
 
+    /// Like [`at_least`](Self::at_least), for every repeat instead of the median.
+    pub fn always_at_least(&mut self, least: f64) {
+        (self.goal, self.reached) = (Some(Goal::AtLeast(least)), Some(self.min >= least));
+    }
+
     pub fn at_most(&mut self, most: f64) {
         (self.goal, self.reached) = (Some(Goal::AtMost(most)), Some(self.median <= most));
     }

@@ -22,15 +22,23 @@ pub struct Rows {
     pub state: State,
     /// The channel of all rows. `None` uses the bench's own channels.
     pub channel: Option<&'static str>,
-    /// The owner of all rows. `None` spreads them over a hundred owners.
+    /// The owner of all rows. `None` spreads them over `owners`.
     pub owner: Option<&'static str>,
+    pub owners: i64,
+    /// Each row has a dedup key.
+    pub dedup: bool,
+    /// Each row has an entry in its history, so that its outcome adds another.
+    pub history: bool,
     /// The destination. `%` is replaced by a digit.
     pub destination: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
+    /// Due for a minute.
     Due,
+    /// Recorded just now.
+    New,
     /// Due in a day.
     DueLater,
     Succeeded,
@@ -47,6 +55,9 @@ impl Rows {
             state: State::Due,
             channel: None,
             owner: None,
+            owners: 100,
+            dedup: false,
+            history: false,
             destination: "nowhere".into(),
         }
     }
@@ -76,21 +87,24 @@ pub async fn settle(connection: &mut PgConnection) {
 }
 
 /// Inserts rows. The ids are ascending UUIDv7, as `record` makes them.
-async fn insert(connection: &mut PgConnection, rows: &Rows) {
+pub async fn insert(connection: &mut PgConnection, rows: &Rows) {
     sqlx::query(
         "insert into postrider.deliveries
                 (id, event_id, channel, owner, ordering_key, ordinal, destination, payload, status, status_since, claimable,
-                 due_at, ready_at, created_at, last_error)
-         select r.id, r.id, coalesce($5, $6 || n % $2), coalesce($9, 'owner-' || n % 100), case when $3 > 0 then 'key-' || n % $3 end,
+                 due_at, ready_at, created_at, last_error, dedup_key, dedup_after, history)
+         select r.id, r.id, coalesce($5, $6 || n % $2), coalesce($9, 'owner-' || n % $10), case when $3 > 0 then 'key-' || n % $3 end,
                 case when $3 > 0 then n / $3 + 1 end, replace($7, '%', (n % 10)::text), $8::jsonb,
                 case when $4 = 'succeeded' then 'succeeded' when $4 = 'behind' and n < $3 then 'failed' else 'pending' end,
                 r.at, $3 = 0 or n < $3, r.at + r.later, r.at + r.later, r.at,
-                case when $4 = 'behind' and n < $3 then 'connection' end
+                case when $4 = 'behind' and n < $3 then 'connection' end,
+                case when $11 then md5(n::text) end, case when $11 then '00000000-0000-0000-0000-000000000000'::uuid end,
+                case when $12 then array['1 1800000000000 12 deferred ab12cd34 database'] end
            from generate_series(0, $1 - 1) n
           cross join lateral (
                 select (lpad(to_hex((extract(epoch from now()) * 1000)::bigint - $1 / 4 + n / 4), 12, '0') || '7'
                         || lpad(to_hex(n & 4095), 3, '0') || substr(gen_random_uuid()::text, 20))::uuid as id,
-                       now() - interval '1 minute' + n * interval '1 microsecond' as at,
+                       now() - case when $4 = 'new' then interval '0' else interval '1 minute' end
+                             + n * interval '1 microsecond' as at,
                        case when $4 = 'later' then interval '1 day' else interval '0' end as later) r",
     )
     .bind(rows.count)
@@ -98,6 +112,7 @@ async fn insert(connection: &mut PgConnection, rows: &Rows) {
     .bind(rows.keys)
     .bind(match rows.state {
         State::Due => "due",
+        State::New => "new",
         State::DueLater => "later",
         State::Succeeded => "succeeded",
         State::BehindAFailure => "behind",
@@ -107,6 +122,9 @@ async fn insert(connection: &mut PgConnection, rows: &Rows) {
     .bind(&rows.destination)
     .bind(PAYLOAD)
     .bind(rows.owner)
+    .bind(rows.owners)
+    .bind(rows.dedup)
+    .bind(rows.history)
     .execute(&mut *connection)
     .await
     .unwrap();
@@ -128,7 +146,8 @@ async fn insert(connection: &mut PgConnection, rows: &Rows) {
 /// Waits until every outcome is recorded.
 pub async fn recorded(database: &TestDatabase) {
     let mut connection = database.connect().await;
-    let under_way = "select exists (select from postrider.deliveries where claim_token is not null)";
+    let under_way =
+        "select exists (select from postrider.deliveries where status = 'pending' and claim_token is not null)";
     while sqlx::query_scalar::<_, bool>(under_way).fetch_one(&mut connection).await.unwrap() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -1,8 +1,10 @@
 //! The worker's process: the subsystem as a host embeds it, with the channel to measure.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use postrider::observers::Observers;
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{ChannelPolicy, EngineConfig};
 use serde::{Deserialize, Serialize};
@@ -10,7 +12,7 @@ use sqlx::ConnectOptions;
 use sqlx::postgres::PgConnectOptions;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::channels::{Measured, Seen, Watched};
+use crate::channels::{IdleObserver, Measured, Seen, Watched};
 use crate::clients::Https;
 use crate::hosting::{self, Hosting};
 use crate::process::{Part, Process, tell};
@@ -26,6 +28,13 @@ pub struct Orders {
     pub slots_per_sender: usize,
     pub sending: Sending,
     pub wake_ups: bool,
+    pub owner_in_flight: Option<NonZeroU32>,
+    /// An observer hears of each outcome.
+    pub observed: bool,
+    /// Each recorded delivery has a dedup key.
+    pub dedup: bool,
+    /// How long succeeded deliveries are kept, if not as long as usual.
+    pub keep: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -54,7 +63,17 @@ pub enum Order {
 impl Orders {
     /// One channel with a transport that does nothing, set up for throughput.
     pub fn draining(database: String) -> Self {
-        Self { database, channels: 1, slots_per_sender: 1000, sending: Sending::Nothing, wake_ups: true }
+        Self {
+            database,
+            channels: 1,
+            slots_per_sender: 1000,
+            sending: Sending::Nothing,
+            wake_ups: true,
+            owner_in_flight: None,
+            observed: false,
+            dedup: false,
+            keep: None,
+        }
     }
 
     pub fn policies(&self) -> Vec<ChannelPolicy> {
@@ -76,8 +95,8 @@ impl Orders {
     fn channels(&self, seen: &Arc<Seen>) -> Channels {
         let channels: Vec<Arc<dyn Channel>> = match &self.sending {
             Sending::Https(https) => vec![https.channel()],
-            sending => {
-                let named = |policy: ChannelPolicy| Measured { name: policy.name, sending: sending.clone() };
+            _ => {
+                let named = |policy: ChannelPolicy| Measured { name: policy.name, orders: self.clone() };
                 self.policies().into_iter().map(|policy| Arc::new(named(policy)) as Arc<dyn Channel>).collect()
             }
         };
@@ -92,7 +111,11 @@ impl Orders {
             let long = Duration::from_secs(3600);
             (engine.lease, engine.send_timeout, engine.shutdown_deadline) = (2 * long, long, long);
         }
-        SubsystemConfig { engine, wake_ups: self.wake_ups, ..SubsystemConfig::default() }
+        if let Some(keep) = self.keep {
+            (engine.retention.succeeded, engine.cleanup_interval) = (keep, keep / 60);
+        }
+        let observers = Observers::new(if self.observed { vec![Arc::new(IdleObserver)] } else { Vec::new() });
+        SubsystemConfig { engine, observers, wake_ups: self.wake_ups, ..SubsystemConfig::default() }
     }
 }
 
