@@ -192,11 +192,15 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     // The host's own endpoint is added now, so that it does not take the answers above.
     let own = site.add("postrider", &["--event", "endpoint.*"]).await;
     testing::let_pass(&mut connection, Duration::from_secs(4 * 86_400)).await.unwrap();
-    // What was recorded then is too old by now. A newer message has been tried for two hours.
-    site.send("acme", "invoice.paid", json!({ "number": 2 })).await;
+    // What was recorded then is too old by now. A newer message has been tried for two hours. It gets that age in the
+    // transaction that records it, so that no attempt sees it younger.
+    let mut transaction = site.database.pool().begin().await.unwrap();
+    let send = r#"select postrider.send_webhook('acme', 'invoice.paid', '{"number": 2}')"#;
+    sqlx::query(send).execute(&mut *transaction).await.unwrap();
     let two_hours = "update postrider.deliveries set status_since = status_since - interval '2 hours', due_at = now(), ready_at = now()
                       where status = 'pending' and owner = $1";
-    sqlx::query(two_hours).bind(&id).execute(&mut connection).await.unwrap();
+    sqlx::query(two_hours).bind(&id).execute(&mut *transaction).await.unwrap();
+    transaction.commit().await.unwrap();
     eventually(PATIENCE, "it is held", async || state("held_by").await == "postrider").await;
     eventually(PATIENCE, "the host is told", async || {
         let told = site.messages().into_iter().map(|(_, body)| serde_json::from_str::<Value>(&body).unwrap());

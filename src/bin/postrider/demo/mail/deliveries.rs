@@ -105,12 +105,13 @@ pub(super) struct Pending {
     pub(super) all: usize,
     /// Pending deliveries with a recorded attempt that failed.
     pub(super) tried: usize,
+    pub(super) under_way: usize,
 }
 
 /// Counts pending deliveries in the mail channels, for all owners.
 pub(super) async fn pending(connection: &mut PgConnection) -> Result<Pending, sqlx::Error> {
-    let (all, tried): (i64, i64) = sqlx::query_as(
-        "select count(*), count(*) filter (where d.last_error is not null)
+    let (all, tried, under_way): (i64, i64, i64) = sqlx::query_as(
+        "select count(*), count(*) filter (where d.last_error is not null), count(d.claim_token)
            from postrider.deliveries d
           where d.channel = any($1) and d.status = 'pending'",
     )
@@ -118,5 +119,5 @@ pub(super) async fn pending(connection: &mut PgConnection) -> Result<Pending, sq
     .fetch_one(connection)
     .await?;
     let number = |count: i64| usize::try_from(count).unwrap_or(0);
-    Ok(Pending { all: number(all), tried: number(tried) })
+    Ok(Pending { all: number(all), tried: number(tried), under_way: number(under_way) })
 }

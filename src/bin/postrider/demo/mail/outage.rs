@@ -43,6 +43,8 @@ pub(super) async fn outlast(scene: &mut Scene<'_, '_>) -> Result<(), DemoError> 
         .line("         dan removes his address, erin replaces hers, frank's is verified with an older link,")?;
     scene.narrator.line("         and carol's recovery is cancelled, so four of the links are no longer needed")?;
 
+    // An attempt that read its address before these changes must not find the relay back.
+    scene.quiet().await?;
     scene.expected.arrives(Kind::VerificationLink, erin, "erin@example.com");
     ask(scene, new).await?;
     scene.stage.mailbox.set_down(false);

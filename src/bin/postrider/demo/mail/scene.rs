@@ -50,6 +50,11 @@ impl<'a> Scene<'a, '_> {
         self.until("each e-mail was tried", |pending| pending.all > 0 && pending.tried == pending.all).await
     }
 
+    /// Waits until no attempt is under way.
+    pub(super) async fn quiet(&mut self) -> Result<(), DemoError> {
+        self.until("no attempt is under way", |pending| pending.under_way == 0).await.map(drop)
+    }
+
     async fn until(&mut self, what: &str, is_met: impl Fn(Pending) -> bool) -> Result<usize, DemoError> {
         let (mut before, mut since) = (None, Instant::now());
         let mut look = tokio::time::interval(LOOK_EVERY);
