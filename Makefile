@@ -64,8 +64,8 @@ chaos: prerequisites
 		--exact nothing_is_lost_unexplained_or_out_of_order_whatever_breaks --nocapture
 
 # Measures the cost of Postrider beside bare SQL and other queues on the same PostgreSQL: docs/performance.md. It takes
-# a quarter of an hour on two cores that do nothing else. make bench ONLY=drain,ceiling runs some cases, SCALE=0.1 is a
-# quick look, and FULL=1 takes longer.
+# half an hour on two cores that do nothing else, after the build. make bench ONLY=drain,ceiling runs some cases,
+# SCALE=0.1 is a quick look, and FULL=1 adds the cases scale and soak.
 BENCH = $(CARGO) bench $(CARGO_FLAGS) --bench figures
 bench: prerequisites
 	@scripts/install-bench-peers.sh

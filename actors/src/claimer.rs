@@ -285,6 +285,8 @@ impl<Q: Queue> Claimer<Q> {
     /// Settles the leases even if the call failed, because they run out by themselves.
     fn given_back(&self, state: &mut ClaimerState<Q::Effect>, leases: Vec<Unstarted>, answer: Result<(), QueueError>) {
         let _ = state.recording.heard(answer, state.claiming.lasts(), &self.stats);
+        // The deliveries are due again.
+        state.look(Search::Ahead);
         state.settle(leases.into_iter().filter_map(|one| Some((one.sender?, one.token))), HashMap::new());
     }
 

@@ -47,8 +47,9 @@ pub(crate) struct SenderState<E: Send + Sync + 'static> {
     unsettled: BTreeMap<ClaimToken, Unrecorded<E>>,
     /// Leases that are being given back, because their attempts never began.
     returning: BTreeSet<ClaimToken>,
-    /// Attempts that got more time and gave their slots away. They stay here until they are settled.
-    extended: BTreeSet<ClaimToken>,
+    /// Attempts that got more time and gave their slots away, and successors that found none. They stay here until they
+    /// are settled.
+    slotless: BTreeSet<ClaimToken>,
     draining: bool,
 }
 
@@ -58,7 +59,7 @@ impl<E: Send + Sync + 'static> SenderState<E> {
     }
 
     fn taken_slots(&self) -> usize {
-        self.unfinished() - self.extended.len()
+        self.unfinished() - self.slotless.len()
     }
 }
 
@@ -80,7 +81,7 @@ impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
             in_flight: BTreeSet::new(),
             unsettled: BTreeMap::new(),
             returning: BTreeSet::new(),
-            extended: BTreeSet::new(),
+            slotless: BTreeSet::new(),
             draining: false,
         };
         self.register(&state);
@@ -97,8 +98,8 @@ impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
         match message {
             SenderMsg::Grant(granted) => granted.into_iter().for_each(|one| self.begin(one, state)),
             SenderMsg::AttemptExtended(token) => {
-                let gives_slot = state.in_flight.contains(&token) && state.extended.len() < MOST_EXTENDED;
-                if gives_slot && state.extended.insert(token) {
+                let gives_slot = state.in_flight.contains(&token) && state.slotless.len() < MOST_EXTENDED;
+                if gives_slot && state.slotless.insert(token) {
                     self.ask(state, 1);
                 }
             }
@@ -107,6 +108,7 @@ impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
             SenderMsg::NewClaimer(claimer) => {
                 state.claimer = Some(claimer);
                 // The old claimer may not have given these leases back. They run out by themselves.
+                state.slotless.retain(|token| !state.returning.contains(token));
                 state.returning.clear();
                 self.register(state);
                 self.tell_claimer(state, ClaimerMsg::Ended(state.unsettled.values().cloned().collect()));
@@ -161,7 +163,7 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
         for token in tokens {
             state.unsettled.remove(token);
             state.returning.remove(token);
-            state.extended.remove(token);
+            state.slotless.remove(token);
         }
         let mut freed = taken - state.taken_slots();
         for granted in successors {
@@ -170,23 +172,26 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
                 self.begin(granted, state);
             } else {
                 // The attempt before it had given its slot away, or was made before this sender restarted.
-                let (delivery, token) = (granted.lease.delivery.id, granted.lease.token);
-                self.tell_claimer(state, ClaimerMsg::GiveBack { sender: self.index, delivery, token });
+                state.slotless.insert(granted.lease.token);
+                self.give_back(&granted.lease, state);
             }
         }
         self.ask(state, freed);
     }
 
+    fn give_back(&self, lease: &Lease, state: &mut SenderState<E>) {
+        let (delivery, token) = (lease.delivery.id, lease.token);
+        state.returning.insert(token);
+        self.tell_claimer(state, ClaimerMsg::GiveBack { sender: self.index, delivery, token });
+    }
+
     fn begin(&self, granted: Granted, state: &mut SenderState<E>) {
-        let (delivery, token) = (granted.lease.delivery.id, granted.lease.token);
         // Check the lease a last time before the send, by elapsed time, because a process that stood still must not
         // send after its lease.
         if state.draining || granted.claimed_at.elapsed() > self.config.latest_start() {
-            state.returning.insert(token);
-            self.tell_claimer(state, ClaimerMsg::GiveBack { sender: self.index, delivery, token });
-            return;
+            return self.give_back(&granted.lease, state);
         }
-        state.in_flight.insert(token);
+        state.in_flight.insert(granted.lease.token);
         let span = span_of(&granted.lease);
         let picked_up_after = granted.lease.waited.saturating_add(granted.claimed_at.elapsed());
         let slot = Slot {

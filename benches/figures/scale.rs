@@ -7,7 +7,7 @@ use crate::report::Report;
 use crate::rows::{Rows, State};
 use crate::settings::Settings;
 
-pub const OWNERS: i64 = 10_000;
+const OWNERS: i64 = 10_000;
 pub const REPLICAS: usize = 4;
 
 pub async fn run(settings: &Settings, report: &mut Report) {

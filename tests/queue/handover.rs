@@ -198,13 +198,24 @@ async fn a_successor_counts_for_its_owners_limit_and_lets_the_owners_other_deliv
 }
 
 #[tokio::test]
-async fn a_delivery_that_is_committed_during_the_recording_of_its_keys_last_one_is_not_left_behind() {
-    let (postgres, _, only) = key_of(1).await;
-    let mut late = Vec::new();
-    let host = async { late = postgres.ask("laws", vec![ordered("key")]).await };
-    assert_eq!(during(&postgres, "deliveries", hand_over(&postgres.queue, &only), host).await, None);
-    assert_eq!(postgres.claimed("laws").await, late);
-    nothing_is_found(&postgres, "after a late commit").await;
+async fn a_key_to_which_a_host_commits_during_a_recording_is_left_to_the_next_claim() {
+    for before in [1, 2] {
+        let (postgres, mut ids, first) = key_of(before).await;
+        let host = async { ids.extend(postgres.ask("laws", vec![ordered("key")]).await) };
+        assert_eq!(during(&postgres, "deliveries", hand_over(&postgres.queue, &first), host).await, None);
+        assert_eq!(postgres.claimed("laws").await, [ids[1]]);
+        nothing_is_found(&postgres, "after a late commit").await;
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_handed_over_beside_an_answer_that_pauses_its_owner() {
+    let (postgres, _, first) = key_of(3).await;
+    postgres.ask("laws", vec![ordered("other")]).await;
+    let pause = Verdict::Retry { reason: Reason::Connection, wait: LEASE, owner_waits: Some(LEASE) };
+    let ended = [first.ended(Verdict::Succeeded), postgres.claim("laws").await[0].ended(pause)];
+    assert_eq!(postgres.queue.record_with(&channel(), &ended, HANDOVER).await.unwrap().1, []);
+    assert_eq!(postgres.claimed("laws").await, []);
 }
 
 #[tokio::test]

@@ -195,7 +195,7 @@ impl World {
         for session in 0..SESSIONS {
             self.step(postgres, Step::Commit { session }).await;
         }
-        for _ in 0..200 {
+        for round in 0..200 {
             for id in self.everything() {
                 if postgres.look(id).await.is_some_and(|look| look.status == Status::Failed) {
                     assert!(postgres.retry(id).await);
@@ -208,6 +208,9 @@ impl World {
             }
             while !self.held.is_empty() {
                 self.end(postgres, 0, Verdict::Succeeded).await;
+                if round == 0 {
+                    break; // so the lease of a successor runs out too
+                }
             }
         }
         for (key, order) in &self.committed {

@@ -148,6 +148,7 @@ macro_rules! tree_laws {
             the_next_of_a_key_goes_out_as_soon_as_its_head_has_ended
             busy_keys_never_shut_other_deliveries_out
             many_busy_keys_are_sent_once_and_within_the_slots
+            a_key_goes_on_at_once_after_an_attempt_that_gave_its_slot_away
             no_more_is_claimed_than_there_are_free_slots
             a_retried_delivery_keeps_its_id_and_counts_its_attempts
             a_delivery_past_max_age_fails_unsent

@@ -21,6 +21,7 @@ use crate::ids::DeliveryId;
 use crate::outcome::{Attempted, Outcome, Status};
 use crate::ports::{Lease, Queue, Transport};
 use crate::reason::Reason;
+use crate::running::RunningAttempt;
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 const LEASE: Duration = Duration::from_secs(60);
@@ -263,6 +264,30 @@ pub async fn many_busy_keys_are_sent_once_and_within_the_slots<H: Harness>(harne
     receiver.open(40);
     engine.shut_down().await;
     assert_eq!(receiver.most_under_way.load(Ordering::SeqCst), 16);
+}
+
+pub async fn a_key_goes_on_at_once_after_an_attempt_that_gave_its_slot_away<H: Harness>(harness: H) {
+    struct Extending;
+
+    #[async_trait]
+    impl<E: Send + Sync + 'static> Transport<E> for Extending {
+        async fn attempt(&self, _: &Lease) -> Attempted<E> {
+            tokio::task::yield_now().await;
+            Outcome::Succeeded.into()
+        }
+
+        async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<E> {
+            running.extend(Instant::now(), LEASE / 2);
+            self.attempt(lease).await
+        }
+    }
+
+    let ids = harness.record(wishes(6, Some("key"))).await;
+    let channels = vec![EngineChannel { policy: channel(), transport: Arc::new(Extending) }];
+    let rarely = EngineConfig { poll_interval: Duration::from_secs(3600), ..config() };
+    let engine = Engine::start(harness.queue(), channels, rarely, None).await.unwrap();
+    becomes(&harness, &ids, Status::Succeeded).await;
+    engine.shut_down().await;
 }
 
 pub async fn no_more_is_claimed_than_there_are_free_slots<H: Harness>(harness: H) {

@@ -57,7 +57,8 @@ const STATEMENT: &str = concat!(
            left join lateral (
                 select n.ctid, n.owner, n.due_at
                   from postrider.deliveries n
-                 where k.ctid is not null and n.channel = $11 and n.ordering_key = w.ordering_key
+                 where (select true from postrider.delivery_orderings unchanged where unchanged.ctid = k.ctid)
+                   and n.channel = $11 and n.ordering_key = w.ordering_key
                    and n.ordinal > w.ordinal and n.status in ('pending', 'failed')
                  order by n.ordinal
                  limit 1) n on true

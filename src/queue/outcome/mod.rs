@@ -57,7 +57,10 @@ pub(in crate::queue) async fn record(
     // Rows are locked in the order of their ids, whatever order the outcomes came in.
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
     // Effects can take until the call's deadline, and the leases of successors would be lost with the call.
-    let lease = recording.lease.filter(|_| plain.len() == ended.len());
+    // An owner is paused or held only after the outcomes are written, which is too late for successors.
+    let holds = queue.lanes.limits(&channel.name).hold_after.is_some();
+    let may_pause = |one: &Ended<Effect>| matches!(one.verdict, Verdict::Retry { owner_waits, .. } if holds || owner_waits.is_some());
+    let lease = recording.lease.filter(|_| plain.len() == ended.len() && !ended.iter().any(may_pause));
     let successors = record_group(Recording { lease, ..recording }, ended, &plain, &mut recorded).await?;
     for (index, one) in ended.iter().enumerate() {
         if let Some(effect) = &one.effect {

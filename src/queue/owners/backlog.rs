@@ -9,10 +9,8 @@ use crate::queue::owners::sort::Sorted;
 
 /// The entries of the due index that a pass sorts. A new delivery may have to wait for the pass.
 const LARGE_PASS: usize = 300;
-/// The same while other owners get deliveries. It takes about as long as a claim.
+/// The entries of a pass while other owners get deliveries. It takes about as long as a claim.
 const SMALL_PASS: usize = 16;
-/// The pause between small passes, unless a claim is needed anyway.
-const BETWEEN_SMALL_PASSES: Duration = Duration::from_millis(20);
 /// Passes stay small for this long after the last delivery of an owner without a lane.
 const SMALL_FOR: Duration = Duration::from_secs(1);
 /// The rest after a [search for owners](super::scout), as a multiple of its duration.
@@ -42,7 +40,7 @@ pub(super) struct Backlog {
     shortcut: Option<Shortcut>,
     /// The last claim from the lanes left slots free, so no owner in a lane loses a turn to a shortcut.
     has_room: bool,
-    /// A pass after which the lanes are still to be served.
+    /// The last pass, if the lanes have not been served since.
     unserved: Option<Sorted>,
     scouted_to: String,
     scout_rests_until: Option<Instant>,
@@ -56,11 +54,6 @@ impl Backlog {
     /// The size of the next pass. It sorts faster than the lanes are emptied.
     pub(super) fn pass(&self) -> usize {
         if self.is_gentle() { (SMALL_PASS + self.served).min(LARGE_PASS) } else { LARGE_PASS }
-    }
-
-    /// The pause before the next pass.
-    pub(super) fn pause(&self) -> Duration {
-        if self.is_gentle() { BETWEEN_SMALL_PASSES } else { Duration::ZERO }
     }
 
     /// Whether to leave the serving after this pass to the next claim, so that a new delivery waits for only one of them.
@@ -91,7 +84,7 @@ impl Backlog {
         self.others_claimed_at = Some(Instant::now());
     }
 
-    /// The owner after which to search, if a search is due.
+    /// The last owner that was searched, if another search is due.
     pub(super) fn scout_after(&self) -> Option<String> {
         let has_rested = self.scout_rests_until.is_none_or(|until| until <= Instant::now());
         (self.exists && has_rested).then(|| self.scouted_to.clone())

@@ -161,6 +161,23 @@ impl OwnerLimits {
         Ok(scouted.deliveries)
     }
 
+    /// Makes a pass, unless the last claim has left one to be served. Also returns whether this one is left in turn.
+    async fn sort(
+        &self,
+        connection: &mut PgConnection,
+        channel: &ChannelName,
+        begin: Option<DateTime<Utc>>,
+    ) -> Result<(sort::Sorted, bool), sqlx::Error> {
+        let (unserved, pass) = self.backlog(channel, |backlog| (backlog.take_unserved(), backlog.pass()));
+        // A search of everything needs a pass of its own.
+        if let Some(sorted) = unserved.filter(|_| begin.is_some()) {
+            return Ok((sorted, false));
+        }
+        let scouted = self.scout(&mut *connection, channel).await?;
+        let sorted = sort::sort(connection, channel, begin, self.limits(channel).in_turn(), pass, &scouted).await?;
+        Ok((sorted, unserved.is_none() && self.backlog(channel, |backlog| backlog.serves_later(sorted))))
+    }
+
     /// Moves deliveries that are due from `begin` on into lanes, and claims from the lanes whose turn has come.
     pub(super) async fn claim(
         &self,
@@ -172,20 +189,10 @@ impl OwnerLimits {
         last_suspect: Option<Suspect>,
     ) -> Result<OwnersClaim, sqlx::Error> {
         let limits = self.limits(channel);
-        let (sorted, serves_later) = match self.backlog(channel, Backlog::take_unserved) {
-            Some(sorted) => (sorted, false),
-            None => {
-                let pass = self.backlog(channel, |backlog| backlog.pass());
-                let scouted = self.scout(&mut *connection, channel).await?;
-                let sorted = sort::sort(&mut *connection, channel, begin, limits.in_turn(), pass, &scouted).await?;
-                (sorted, self.backlog(channel, |backlog| backlog.serves_later(sorted)))
-            }
-        };
+        let (sorted, serves_later) = self.sort(&mut *connection, channel, begin).await?;
         self.seen(channel, sorted.lanes);
         let (mut leases, mut suspect, mut server) = (Vec::new(), None, None);
-        if serves_later {
-            self.look_in(channel, Duration::ZERO);
-        } else if sorted.lanes {
+        if sorted.lanes && !serves_later {
             let max_age = self.of(channel).map(|(policy, _)| policy.max_age);
             let served = serve::serve(connection, channel, slots.get(), lease, &limits, max_age, last_suspect).await?;
             let next = served.next_turn.into_iter().chain(sorted.next_turn).min();
@@ -200,7 +207,7 @@ impl OwnerLimits {
             self.seen(channel, served.left || sorted.more || sorted.next_turn.is_some());
         }
         if sorted.more {
-            self.look_in(channel, self.backlog(channel, |backlog| backlog.pause()));
+            self.look_in(channel, Duration::ZERO);
         }
         if limits.in_turn() && !serves_later {
             self.backlog(channel, |backlog| backlog.claimed(&sorted, leases.len(), slots.get()));

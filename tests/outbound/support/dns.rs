@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 pub enum Found {
     /// Those of these addresses that belong to the requested family.
     Addresses(Vec<IpAddr>),
-    /// The same with a time to live of 0.
+    /// Addresses with a time to live of 0.
     Fleeting(Vec<IpAddr>),
     /// An alias and its addresses.
     Alias(&'static str, Vec<IpAddr>),
