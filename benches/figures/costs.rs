@@ -67,9 +67,15 @@ pub async fn count_statements(database: &TestDatabase) {
 async fn server_cpu(connection: &mut PgConnection) -> Duration {
     let backend: i32 = sqlx::query_scalar("select pg_backend_pid()").fetch_one(connection).await.unwrap();
     let postmaster = parent(backend.cast_unsigned()).unwrap();
-    let children = fs::read_dir("/proc").unwrap().filter_map(|entry| entry.unwrap().file_name().to_str()?.parse().ok());
-    let alive: Duration = children.filter(|id| parent(*id) == Some(postmaster)).map(cpu_time).sum();
-    cpu_time(postmaster) + cpu_time_of_ended_children(postmaster) + alive
+    loop {
+        let ended = cpu_time_of_ended_children(postmaster);
+        let all = fs::read_dir("/proc").unwrap().filter_map(|entry| entry.unwrap().file_name().to_str()?.parse().ok());
+        let alive: Duration = all.filter(|id| parent(*id) == Some(postmaster)).map(cpu_time).sum();
+        // A child that ended meanwhile would count twice or not at all.
+        if ended == cpu_time_of_ended_children(postmaster) {
+            return cpu_time(postmaster) + ended + alive;
+        }
+    }
 }
 
 fn parent(process: u32) -> Option<u32> {
