@@ -124,7 +124,7 @@ async fn make_heads_claimable(connection: &mut PgConnection, keys: &[Free]) -> R
     let ages: Vec<_> = keys.iter().map(|key| key.ages_from).collect();
     let statement = "
         with resting as materialized (
-             -- An operator may have cancelled an attempt since the key was locked. Its row does not show that yet.
+             -- An operator may have cancelled an attempt since the key was locked. The key's row does not show that yet.
              select r.channel, r.ordering_key, r.held_until
                from postrider.delivery_releases r
               where r.due_at = '-infinity' and r.held_until > '-infinity'),
