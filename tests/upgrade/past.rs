@@ -18,7 +18,7 @@ use postrider::signing::SigningAlgorithm;
 use postrider::ssf::{EventType, StreamStatus, SubjectFormat};
 use postrider::webhooks::{NewEndpoint, add_endpoint};
 use postrider::{NewDelivery, Recorder};
-use postrider_actors::{DeliveryId, Queue, Search};
+use postrider_actors::{DeliveryId, Queue, RecordOptions, Search, Verdict};
 use serde_json::json;
 use sqlx::PgConnection;
 
@@ -65,6 +65,7 @@ impl Host {
     async fn fill(&self) {
         let connection = &mut self.database.connect().await;
         self.leave_a_claim_behind(connection).await;
+        self.leave_a_run_behind(connection).await;
         self.register_receivers(connection).await;
         let (ada, ben) = (self.account(connection, "ada").await, self.account(connection, "ben").await);
         let staff = self.use_the_domain(connection, ada, ben).await;
@@ -80,6 +81,17 @@ impl Host {
         let queue = PgQueue::new(self.database.pool().clone());
         let claimed = queue.claim(&channel_name(), NonZeroUsize::MIN, LEASE, Search::All).await.unwrap();
         assert_eq!(claimed.len(), 1);
+    }
+
+    /// Hands over within a long key as a process does that dies before it sends.
+    async fn leave_a_run_behind(&self, connection: &mut PgConnection) {
+        self.write(connection, vec![letter("crash", "home", "in a run").ordered_by("long").unwrap(); 12]).await;
+        let queue = PgQueue::new(self.database.pool().clone());
+        let first = queue.claim(&channel_name(), NonZeroUsize::MIN, LEASE, Search::All).await.unwrap().remove(0);
+        let policy = postrider_actors::ChannelPolicy { name: channel_name(), max_age: DAY };
+        let options = RecordOptions { hand_over: Some(LEASE), instead_of_claim: false };
+        let (_, successors) = queue.record_with(&policy, &[first.ended(Verdict::Succeeded)], options).await.unwrap();
+        assert_eq!(successors.len(), 1);
     }
 
     async fn register_receivers(&self, connection: &mut PgConnection) {
@@ -258,6 +270,9 @@ impl Host {
         assert!(set_announcements(connection, ben, false).await.unwrap());
         self.announce(connection, "The wiki has moved").await;
         rename_group(connection, recorder, staff, "everybody").await.unwrap().committed();
+        let from_sql = "select postrider.send_webhook('acme', 'invoice.paid', to_jsonb(n)) from generate_series(1, 3) n;
+                        select postrider.log_out('ada', session => 'from SQL', client => 'wiki')";
+        sqlx::raw_sql(from_sql).execute(connection).await.unwrap();
     }
 }
 

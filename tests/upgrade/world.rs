@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::channels::{Announcement, BackchannelLogout, Email, Scim, SsfPoll, SsfPush};
+use postrider::channels::{Announcement, BackchannelLogout, Email, Scim, SsfPoll, SsfPush, Webhook};
 use postrider::content::{Letterhead, Renderer};
 use postrider::identity::ReferenceDirectory;
 use postrider::links::{LinkKey, LinkKeys, Links, Pages};
@@ -17,6 +17,7 @@ use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use postrider::secrets::{SecretError, SecretRef, SecretText, Secrets};
 use postrider::signing::{SigningKey, SigningKeys};
 use postrider::ssf::{Poll, router};
+use postrider::webhooks::WebhookKey;
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{ChannelPolicy, EngineConfig};
 use serde_json::Value;
@@ -102,6 +103,7 @@ impl World {
             Arc::new(SsfPush::new(directory.clone(), https(), issuer, signing_keys(), secrets.clone())),
             Arc::new(SsfPoll::new(directory.clone())),
             Arc::new(Scim::new(directory, https(), secrets)),
+            Arc::new(Webhook::new(https(), WebhookKey::new(&LinkKey::from_bytes(&[2; 32]).unwrap()))),
             Arc::new(self.letters.clone()),
         ];
         Channels::new(channels).unwrap()
