@@ -19,6 +19,7 @@ pub mod links;
 pub mod mail;
 mod metrics;
 pub mod observers;
+mod open_files;
 pub mod outbound;
 pub mod pooler;
 #[cfg(feature = "cli")]

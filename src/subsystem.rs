@@ -3,6 +3,7 @@
 
 mod builder;
 mod gauges;
+mod slots;
 
 use std::time::Duration;
 
@@ -180,6 +181,7 @@ impl Subsystem {
         parent: Option<ActorCell>,
     ) -> Result<Self, SetupError> {
         config.prove(&channels)?;
+        let channels = slots::decide(&channels, config.engine.slots_per_sender, crate::open_files::most_slots());
         let names: Vec<ChannelName> = channels.policies().into_iter().map(|policy| policy.name).collect();
         let pool = pool(options, names.len(), &config).await?;
         crate::metrics::describe(&channels.policies());
@@ -199,6 +201,14 @@ impl Subsystem {
             .collect();
         let (observer_queues, observer_tasks) = ObserverQueues::of(&config.observers);
         let queue = queue.with_limits(channels.limits()).silent_in(channels.without_sending().cloned().collect());
+        for (_, policy) in channels.registered().filter(|(_, policy)| policy.has_adaptive_limits()) {
+            let each = policy.least_slots_per_sender().unwrap_or(config.engine.slots_per_sender);
+            queue.adapt(
+                policy.name(),
+                each.get().saturating_mul(slots::SENDERS),
+                config.engine.slots_per_sender.get() > 1,
+            );
+        }
         let queue = Arc::new(queue.observed_by(observer_queues));
         let engine = Engine::start_timed(Arc::clone(&queue), engine_channels, config.engine, parent).await?;
 

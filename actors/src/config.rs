@@ -46,7 +46,8 @@ pub struct EngineConfig {
     pub cleanup_timeout: Duration,
     /// How long an idle claimer waits before it looks for due deliveries again; 1 s by default.
     pub poll_interval: Duration,
-    /// The most attempts that one sender makes at once; 1 by default. A channel has two senders.
+    /// The most attempts that one sender makes at once; 1 by default, which leaves the number to channels that have
+    /// a default of their own. A channel has two senders.
     pub slots_per_sender: NonZeroUsize,
     /// The most deliveries in one claim or one recording; 500 by default.
     pub batch: NonZeroUsize,

@@ -27,6 +27,8 @@ pub struct ChannelPolicy {
     timing: ChannelTiming,
     errors: &'static [ErrorKind],
     sends: bool,
+    default_slots_per_sender: NonZeroUsize,
+    adapts: bool,
 }
 
 impl ChannelPolicy {
@@ -37,7 +39,16 @@ impl ChannelPolicy {
     /// [`EngineConfig`](postrider_actors::EngineConfig).
     pub fn new(name: ChannelName) -> Self {
         let (limits, timing) = (Limits::default(), ChannelTiming::default());
-        Self { name, max_age: Self::DEFAULT_MAX_AGE, limits, timing, errors: &[], sends: true }
+        Self {
+            name,
+            max_age: Self::DEFAULT_MAX_AGE,
+            limits,
+            timing,
+            errors: &[],
+            sends: true,
+            default_slots_per_sender: NonZeroUsize::MIN,
+            adapts: false,
+        }
     }
 
     /// Like [`ChannelPolicy::new`], for a name that is a constant in the source code.
@@ -89,6 +100,31 @@ impl ChannelPolicy {
     pub fn with_least_slots_per_sender(mut self, slots: NonZeroUsize) -> Self {
         self.timing.least_slots_per_sender = Some(slots);
         self
+    }
+
+    /// Gives each of the channel's two senders this many slots if
+    /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) is left at 1. They get fewer
+    /// if the process may not open enough files.
+    pub fn with_default_slots_per_sender(self, slots: NonZeroUsize) -> Self {
+        Self { default_slots_per_sender: slots, ..self }
+    }
+
+    /// Sets whether each owner is a receiver whose attempts at once follow its answers. It starts with 4 in each process,
+    /// gets up to 64 while it answers well, and falls back when it is overloaded. [`Limits::owner_in_flight`] replaces
+    /// the 64, and so do all slots if the engine's number is set.
+    /// Owners take turns, and those that fail share at most half of the slots.
+    pub fn with_adaptive_limits(self, adapts: bool) -> Self {
+        Self { adapts, ..self }
+    }
+
+    /// See [`ChannelPolicy::with_default_slots_per_sender`].
+    pub fn default_slots_per_sender(&self) -> NonZeroUsize {
+        self.default_slots_per_sender
+    }
+
+    /// See [`ChannelPolicy::with_adaptive_limits`].
+    pub fn has_adaptive_limits(&self) -> bool {
+        self.adapts
     }
 
     /// See [`ChannelPolicy::without_sending`].

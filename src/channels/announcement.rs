@@ -1,5 +1,6 @@
 //! announcement: an administrator's announcement, one e-mail for each recipient.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,9 @@ use crate::links::Links;
 use crate::mail::smtp::ERRORS;
 use crate::mail::{Letter, Mailer};
 use crate::queue::{Effect, Reads};
+
+/// Few, so that an announcement leaves a relay's connections to recovery links.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 
 /// Recipients that are read and written at a time.
 const PAGE: u32 = 2000;
@@ -69,7 +73,10 @@ impl Announcement {
 #[async_trait]
 impl Channel for Announcement {
     fn policy(&self) -> ChannelPolicy {
-        ChannelPolicy::new(Self::channel_name()).with_max_age(Self::MAX_AGE).with_errors(ERRORS)
+        ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_max_age(Self::MAX_AGE)
+            .with_errors(ERRORS)
     }
 
     /// None: there are too many for one list.

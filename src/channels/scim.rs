@@ -24,6 +24,9 @@ use crate::scim::order::new_deliveries;
 use crate::scim::{Sending, Subject, SynchronisationRequested, destinations};
 use crate::secrets::Secrets;
 
+/// Each attempt reads the database, and its outcome takes a transaction.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
+
 /// The channel `scim`. Deliveries are in order for each account and group at each destination, and fail after 24 h.
 ///
 /// A change that a destination refuses holds back later changes of the same account or group until an operator retries or
@@ -52,7 +55,7 @@ impl Scim {
         Self { directory, sending: None, limits: Limits::default() }
     }
 
-    /// Adds limits, so that a destination that does not answer delays no other.
+    /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
     }
@@ -66,7 +69,11 @@ impl Scim {
 #[async_trait]
 impl Channel for Scim {
     fn policy(&self) -> ChannelPolicy {
-        let policy = ChannelPolicy::new(Self::channel_name()).with_max_age(Self::MAX_AGE).with_limits(self.limits);
+        let policy = ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_adaptive_limits(true)
+            .with_max_age(Self::MAX_AGE)
+            .with_limits(self.limits);
         policy.with_least_slots_per_sender(Self::LEAST_SLOTS_PER_SENDER).with_errors(ERRORS)
     }
 

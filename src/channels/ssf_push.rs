@@ -1,5 +1,6 @@
 //! ssf_push: pushes security event tokens to the receivers of streams (RFC 8417, RFC 8935, OpenID SSF 1.0).
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,9 @@ use crate::secrets::Secrets;
 use crate::secrets::refused::RefusedSecrets;
 use crate::signing::SigningKeys;
 use crate::ssf::{EARLIER_EVENT, StoredSet, in_order, judge_push, sent, told, unsent};
+
+/// Each attempt reads the database first, so more would only wait for a connection.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
 /// The channel. Its tokens are in order for each account of a stream, and fail after 24 h.
 ///
@@ -65,7 +69,7 @@ impl SsfPush {
         Self { directory, sending: None, limits: Limits::default() }
     }
 
-    /// Adds limits, so that a receiver that does not answer delays no other.
+    /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
     }
@@ -80,6 +84,8 @@ impl SsfPush {
 impl Channel for SsfPush {
     fn policy(&self) -> ChannelPolicy {
         ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(&[EARLIER_EVENT])

@@ -1,10 +1,11 @@
 //! webhook: posts events to the endpoints of the host's customers, signed as Standard Webhooks asks.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -15,7 +16,10 @@ use crate::limits::Limits;
 use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
 use crate::queue::{Effect, Reads, UNTIL_READABLE};
-use crate::webhooks::{EndpointId, Target, WebhookKey};
+use crate::webhooks::{EndpointId, Failures, Target, Targets, WebhookKey};
+
+/// Enough for 5,000 messages a second to endpoints that take 100 ms.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
 const ID: HeaderName = HeaderName::from_static("webhook-id");
 const TIMESTAMP: HeaderName = HeaderName::from_static("webhook-timestamp");
@@ -51,7 +55,7 @@ impl Webhook {
         Self { sending, limits: Limits::default() }
     }
 
-    /// Adds limits, so that an endpoint that does not answer delays no other.
+    /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
     }
@@ -72,7 +76,11 @@ impl Webhook {
 #[async_trait]
 impl Channel for Webhook {
     fn policy(&self) -> ChannelPolicy {
-        ChannelPolicy::new(Self::channel_name()).with_max_age(Self::MAX_AGE).with_limits(self.limits)
+        ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_adaptive_limits(true)
+            .with_max_age(Self::MAX_AGE)
+            .with_limits(self.limits)
     }
 
     /// None: an event of another channel is no webhook.
@@ -81,13 +89,18 @@ impl Channel for Webhook {
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        Arc::new(WebhookTransport { sending: self.sending.clone(), reads: reads.clone() })
+        Arc::new(WebhookTransport {
+            sending: self.sending.clone(),
+            targets: Targets::new(reads.clone()),
+            failures: Failures::default(),
+        })
     }
 }
 
 struct WebhookTransport {
     sending: Sending,
-    reads: Reads,
+    targets: Targets,
+    failures: Failures,
 }
 
 #[async_trait]
@@ -95,10 +108,10 @@ impl Transport<Effect> for WebhookTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
         // An owner that is not a UUID gives the nil id, which no endpoint has.
         let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
-        match self.target(id).await {
+        match self.targets.get(id, lease.age).await {
             Ok(Some(target)) => {
-                let outcome = self.sending.post(lease, id, &target).await;
-                let effect = target.change(id, lease, &outcome, self.sending.hold_after);
+                let outcome = self.sending.post(lease, &target).await;
+                let effect = self.failures.change(&self.targets, &target, lease, &outcome, self.sending.hold_after);
                 Attempted { outcome, effect }
             }
             Ok(None) => Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
@@ -110,17 +123,8 @@ impl Transport<Effect> for WebhookTransport {
     }
 }
 
-impl WebhookTransport {
-    /// Reads the endpoint as it is now, and gives the connection back before anything is sent.
-    async fn target(&self, id: EndpointId) -> Result<Option<Target>, QueueError> {
-        let mut reading = self.reads.connection().await?;
-        let target = Target::of(reading.get()?, id).await;
-        reading.end(target)
-    }
-}
-
 impl Sending {
-    async fn post(&self, lease: &Lease, endpoint: EndpointId, target: &Target) -> Outcome {
+    async fn post(&self, lease: &Lease, target: &Target) -> Outcome {
         let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination);
         };
@@ -129,7 +133,7 @@ impl Sending {
         let signatures: Vec<String> = generations
             .into_iter()
             .flatten()
-            .map(|generation| self.key.secret(endpoint, generation).sign(&id, now, body))
+            .map(|generation| self.key.secret(target.id, generation).sign(&id, now, body))
             .collect();
         let texts = [(ID, id), (TIMESTAMP, now.to_string()), (SIGNATURE, signatures.join(" "))];
         let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);

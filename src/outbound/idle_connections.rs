@@ -5,20 +5,25 @@
 //! every address of the answer is judged, and a kept connection is used only if it leads to one of them.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::address::PublicAddr;
 use super::exchange::Link;
+use crate::open_files::most_idle_connections;
 
 /// The longest that a connection is used, however busy, because the certificate is verified only at its start.
 const LONGEST_LIFE: Duration = Duration::from_secs(60);
-/// The most connections that are kept, for all destinations together.
-const MOST: usize = 256;
+/// The most connections that the process keeps, for all clients and destinations together.
+const MOST: usize = 1024;
+
+/// Each kept connection holds one of these places.
+static PLACES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(MOST.min(most_idle_connections())));
 
 /// The kept connections, shared by a client and its replies.
 #[derive(Clone)]
@@ -38,6 +43,7 @@ struct Links {
 struct Idle {
     link: Link,
     since: Instant,
+    _place: SemaphorePermit<'static>,
 }
 
 impl IdleConnections {
@@ -70,11 +76,9 @@ impl IdleConnections {
         if self.0.keep_for.is_zero() || link.made().elapsed() >= LONGEST_LIFE || !link.is_quiet() {
             return;
         }
+        let Ok(_place) = PLACES.try_acquire() else { return };
         let mut links = self.0.lock();
-        if links.by_destination.values().map(Vec::len).sum::<usize>() >= MOST {
-            return;
-        }
-        links.by_destination.entry(destination).or_default().push(Idle { link, since: Instant::now() });
+        links.by_destination.entry(destination).or_default().push(Idle { link, since: Instant::now(), _place });
         if links.closer.as_ref().is_none_or(JoinHandle::is_finished) {
             links.closer = Some(runtime.spawn(close_the_stale(Arc::downgrade(&self.0))));
         }

@@ -20,6 +20,7 @@ mod outcome;
 mod owners;
 pub(crate) mod record;
 mod rows;
+mod sql;
 mod upkeep;
 mod watch;
 
@@ -150,6 +151,11 @@ impl PgQueue {
         Self { lanes: Arc::new(OwnerLimits::new(channels)), ..self }
     }
 
+    /// Lets the limits of a channel adapt to its receivers. `slots` are those of both senders.
+    pub(crate) fn adapt(&self, channel: &ChannelName, slots: usize, are_set: bool) {
+        self.lanes.turns(channel, |turns| turns.adapt(u32::try_from(slots).unwrap_or(u32::MAX), are_set));
+    }
+
     /// Claims nothing in these channels.
     pub(crate) fn silent_in(self, channels: HashSet<ChannelName>) -> Self {
         Self { silent: Arc::new(channels), ..self }
@@ -228,6 +234,7 @@ impl PgQueue {
         leases: &[(DeliveryId, ClaimToken)],
     ) -> Result<(), QueueError> {
         self.attempts_ended(channel, leases.iter().map(|(_, token)| *token));
+        self.lanes.turns(channel, |turns| leases.iter().for_each(|(_, token)| turns.give_back(*token)));
         let mut held = self.connection("giving leases back").await?;
         let answer = claim::give_back::give_back(held.get()?, leases).await;
         held.end(answer)

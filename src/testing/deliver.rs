@@ -92,7 +92,11 @@ async fn run(
         let before = attempts.len();
         for (policy, timing) in &policies {
             let backoff = timing.backoff.unwrap_or_default();
-            let leases = queue.claim(&policy.name, SLOTS, LEASE, Search::All).await?;
+            let mut leases = queue.claim(&policy.name, SLOTS, LEASE, Search::All).await?;
+            // One claim looks at a bounded number of owners.
+            while leases.is_empty() && queue.next_look(&policy.name) == Some(Duration::ZERO) {
+                leases = queue.claim(&policy.name, SLOTS, LEASE, Search::Ahead).await?;
+            }
             let ended: Vec<Ended<Effect>> =
                 leases.iter().map(|lease| attempt(lease, policy, backoff, receiver, &mut attempts)).collect();
             if !ended.is_empty() {
@@ -134,18 +138,12 @@ fn attempt(
 /// How long until the next delivery is due, or the next owner may go on. `None` if nothing is pending.
 async fn next_due(pool: &PgPool, channels: &[&str]) -> Result<Option<Duration>, sqlx::Error> {
     let micros: Option<i64> = sqlx::query_scalar(
-        "select (extract(epoch from min(n.at) - pg_catalog.statement_timestamp()) * 1000000)::bigint
-           from (select greatest(d.due_at, d.ready_at) as at
-                   from postrider.deliveries d
-                  where d.channel = any ($1) and d.status = 'pending' and d.claimable
-                    and not exists (select from postrider.delivery_holds h where h.channel = d.channel and h.owner = d.owner)
-                  union all
-                 select l.turn_at
-                   from postrider.delivery_lanes l
-                   left join postrider.delivery_holds h on h.channel = l.channel and h.owner = l.owner
-                  where l.channel = any ($1) and l.owner <> '' and h.held_by is null
-                    and exists (select from postrider.deliveries d
-                                 where d.channel = l.channel and d.owner = l.owner and d.status = 'pending' and d.parked)) n",
+        "select (extract(epoch from min(greatest(d.due_at, d.ready_at, l.turn_at)) - pg_catalog.statement_timestamp())
+                 * 1000000)::bigint
+           from postrider.deliveries d
+           left join postrider.delivery_lanes l on l.channel = d.channel and l.owner = d.owner
+           left join postrider.delivery_holds h on h.channel = d.channel and h.owner = d.owner
+          where d.channel = any ($1) and d.status = 'pending' and (d.claimable or d.parked) and h.held_by is null",
     )
     .bind(channels)
     .fetch_one(pool)

@@ -184,33 +184,6 @@ pub async fn remove_endpoint(connection: &mut PgConnection, id: EndpointId) -> R
     Ok(removed)
 }
 
-/// The part of an endpoint that a send needs.
-#[derive(Debug, sqlx::FromRow)]
-pub(crate) struct Target {
-    pub(crate) generation: i32,
-    /// The secret changed within the last day, so messages are signed with the old one too.
-    pub(crate) is_rotating: bool,
-    /// The database's time, in seconds since 1970. Receivers refuse a message whose time is minutes off.
-    pub(crate) now: i64,
-    /// For how many seconds it has accepted nothing; `None` if the last attempt succeeded.
-    pub(super) failing_for: Option<i64>,
-}
-
-impl Target {
-    pub(crate) async fn of(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Self>, sqlx::Error> {
-        sqlx::query_as(
-            "select e.generation,
-                    coalesce(e.rotated_at > pg_catalog.statement_timestamp() - interval '1 day', false) as is_rotating,
-                    extract(epoch from pg_catalog.statement_timestamp())::bigint as now,
-                    extract(epoch from pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for
-               from postrider.webhook_endpoints e where e.id = $1",
-        )
-        .bind(id)
-        .fetch_optional(connection)
-        .await
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,12 +8,14 @@ mod failing;
 mod key;
 mod replay;
 mod send;
+mod targets;
 
-pub(crate) use self::endpoints::Target;
 pub use self::endpoints::{
     Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints, remove_endpoint, rotate_secret,
 };
+pub(crate) use self::failing::Failures;
 pub use self::key::{EndpointSecret, WebhookKey};
 pub use self::replay::{replay_accepted, replay_refused};
 pub use self::send::{send, send_test};
+pub(crate) use self::targets::{Target, Targets};
 pub use crate::directory::ids::EndpointId;

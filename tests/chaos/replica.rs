@@ -123,9 +123,13 @@ async fn start(orders: &Orders, log: WorkerLog) -> Running {
     if orders.watched {
         return Running::Watched(watched(options, &channels, log).await);
     }
+    // These replicas have the slots and limits of the built-in channels, and the watched ones those of a host's own.
+    let slots = NonZeroUsize::new(256).unwrap();
+    let channels =
+        channels.with_policies(|policy| policy.with_adaptive_limits(true).with_default_slots_per_sender(slots));
     loop {
-        let config =
-            SubsystemConfig { engine: engine(), pool_size: Some(connections(false)), ..SubsystemConfig::default() };
+        let engine = postrider_actors::EngineConfig { slots_per_sender: NonZeroUsize::MIN, ..engine() };
+        let config = SubsystemConfig { engine, pool_size: Some(connections(false)), ..SubsystemConfig::default() };
         match Subsystem::spawn(options.clone(), channels.clone(), config).await {
             Ok(subsystem) => return Running::Subsystem(subsystem),
             // A process manager would start the host again.

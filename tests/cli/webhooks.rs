@@ -37,9 +37,13 @@ impl Site {
     }
 
     async fn serve(&self) -> Serve {
+        self.serve_with("webhook=100ms..1s").await
+    }
+
+    async fn serve_with(&self, backoff: &str) -> Serve {
         let (url, roots) = (self.database.url(), self.receiving.roots());
         let mut all = vec!["--webhook-key", &self.key, "--database-url", &url, "--extra-roots", roots];
-        all.extend(["--name-server", "127.0.0.1:9", "--backoff", "webhook=100ms..1s"]);
+        all.extend(["--name-server", "127.0.0.1:9", "--backoff", backoff]);
         all.extend(LOOPBACK);
         Serve::start(&self.scratch, &all).await
     }
@@ -182,7 +186,8 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     site.receiving =
         Receiving::scripted(&site.scratch, vec![answer("500 Oops"), answer("500 Oops"), answer("200 OK")]).await;
     let id = site.add("acme", &["--per-second", "50"]).await;
-    let serve = site.serve().await;
+    // A quick retry of the first message would take the answer that is meant for the second.
+    let serve = site.serve_with("webhook=1h..1h").await;
     let mut connection = site.database.connect().await;
     let state =
         async |field: &str| site.webhooks(&["list", "--owner", "acme", "--json"]).await.json()[0][field].clone();
@@ -209,6 +214,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     .await;
     assert_ne!(own, id);
 
+    testing::let_pass(&mut connection, Duration::from_secs(3600)).await.unwrap();
     site.webhooks(&["resume", &id]).await.ok();
     site.webhooks(&["replay", &id, "--since", "10d"]).await.ok();
     let numbers = async || {
@@ -259,4 +265,69 @@ async fn an_endpoint_that_can_never_be_reached_is_refused() {
     ] {
         site.webhooks(&words).await.failed(2, &[message]);
     }
+}
+
+#[tokio::test]
+async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_limit_of_open_files() {
+    for (limit, flags, under_way) in
+        [("-S -n 128", &[][..], 40), ("-n 128", &[], 30), ("-S -n 128", &["--slots-per-sender", "1"], 2)]
+    {
+        let site = Site::new(accepted()).await;
+        // It never accepts a connection, so no handshake ends.
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let add = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
+                   select gen_random_uuid(), 'silent', 'https://' || $1, '{*}' from generate_series(1, 10)";
+        let pool = site.database.pool();
+        sqlx::query(add).bind(silent.local_addr().unwrap().to_string()).execute(pool).await.unwrap();
+        for _ in 0..6 {
+            site.send("silent", "invoice.paid", json!({})).await;
+        }
+        let mut limited = tokio::process::Command::new("sh");
+        limited.args(["-c", &format!(r#"ulimit {limit} && exec "$0" "$@""#), env!("CARGO_BIN_EXE_postrider"), "serve"]);
+        limited.args(["--listen", "127.0.0.1:0", "--name-server", "127.0.0.1:9", "--webhook-key", &site.key]);
+        limited.args(["--database-url", &site.database.url(), "--extra-roots", site.receiving.roots()]);
+        limited.args(["--send-timeout", "45s", "--shutdown-deadline", "45s"]);
+        limited.args(LOOPBACK).args(flags).env_clear().kill_on_drop(true);
+        let serve = Serve::of(&site.scratch, limited).await;
+        let attempts = "select count(*) from postrider.deliveries where subject = 'silent' and attempt > 0";
+        let attempts = async || sqlx::query_scalar::<_, i64>(attempts).fetch_one(pool).await.unwrap();
+        eventually(PATIENCE, "the silent endpoints are tried", async || attempts().await > 0).await;
+        if flags.is_empty() {
+            site.add("healthy", &[]).await;
+            site.send("healthy", "invoice.paid", json!({})).await;
+            eventually(PATIENCE, "the healthy endpoint gets its message", async || site.messages().len() == 1).await;
+        }
+        assert_eq!(attempts().await, under_way, "{limit} {flags:?}");
+        assert_eq!(serve.stderr().contains("raise `ulimit -n`"), limit == "-n 128");
+    }
+}
+
+#[tokio::test]
+async fn all_endpoints_that_begin_to_fail_together_are_noted() {
+    let site = Site::new(vec![Step::Send(http("410 Gone", &["content-length: 0"], ""))]).await;
+    for _ in 0..12 {
+        site.add("acme", &[]).await;
+    }
+    site.send("acme", "invoice.paid", json!({})).await;
+    let _serve = site.serve().await;
+    let noted = "select count(failing_since) = 12 from postrider.webhook_endpoints";
+    eventually(PATIENCE, "all are failing", async || {
+        sqlx::query_scalar(noted).fetch_one(site.database.pool()).await.unwrap()
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_backlog_is_sent_without_reading_the_endpoint_for_each_message() {
+    let site = Site::new(vec![Step::Send(http("200 OK", &["content-length: 0", "connection: close"], ""))]).await;
+    site.add("acme", &[]).await;
+    let counted = "select postrider.send_webhook('acme', 'invoice.paid', '1') from generate_series(1, 200);
+                   create sequence public.reads;
+                   alter table postrider.webhook_endpoints rename to endpoints;
+                   create view postrider.webhook_endpoints as select * from postrider.endpoints where nextval('public.reads') > 0";
+    sqlx::raw_sql(counted).execute(site.database.pool()).await.unwrap();
+    let _serve = site.serve().await;
+    eventually(PATIENCE, "all arrive", async || site.messages().len() >= 200).await;
+    let reads: i64 = sqlx::query_scalar("select last_value from reads").fetch_one(site.database.pool()).await.unwrap();
+    assert!(reads <= 60, "{reads} reads");
 }

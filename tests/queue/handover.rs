@@ -16,7 +16,7 @@ use crate::lanes::limited;
 use crate::support::eventually;
 
 /// Records a success and returns the successor.
-async fn hand_over(queue: &PgQueue, lease: &Lease) -> Option<Lease> {
+pub async fn hand_over(queue: &PgQueue, lease: &Lease) -> Option<Lease> {
     let ended = [lease.ended(Verdict::Succeeded)];
     let (_, mut successors) = queue.record_with(&channel(), &ended, HANDOVER).await.unwrap();
     successors.pop().map(|successor| successor.lease)
@@ -181,7 +181,8 @@ async fn nothing_is_handed_over_that_is_held_paused_delayed_or_under_a_rate() {
         let (postgres, ids, first) = key_of(20).await;
         sqlx::raw_sql(obstacle).execute(postgres.database.pool()).await.unwrap();
         assert_eq!(hand_over(&limited(&postgres, limits), &first).await, None, "{obstacle}, {limits:?}");
-        assert!(postgres.row(ids[1]).await.claimable, "{obstacle}: it is left to a claim");
+        let next = postgres.row(ids[1]).await;
+        assert!(next.claimable != next.in_lane, "{obstacle}: it is left to a claim");
     }
 }
 

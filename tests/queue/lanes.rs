@@ -16,7 +16,8 @@ use postrider_actors::{
 use sqlx::PgConnection;
 use tokio::sync::Semaphore;
 
-use crate::asked::delivery;
+use crate::asked::{delivery, ordered};
+use crate::handover::hand_over;
 use crate::harness::{Postgres, operator, postgres};
 use crate::scripted::Script;
 use crate::support::eventually;
@@ -110,6 +111,9 @@ async fn an_owner_that_is_held_stops_at_once_and_loses_nothing() {
     assert_eq!(claim(&postgres.queue, 50).await, []);
     let listed = queue::held_owners(&mut connection, None, 10).await.unwrap();
     assert_eq!((listed.len(), listed[0].owner.as_str(), listed[0].held_by.as_deref()), (1, "held", Some("a test")));
+
+    let shown = postgres.row(held[0]).await;
+    assert!(shown.in_lane && !shown.claimable);
 
     // The hold lasts longer than MAX_AGE, which does not run meanwhile.
     postgres.let_pass(channel().max_age * 2).await;
@@ -219,6 +223,8 @@ async fn a_lane_that_another_replica_is_serving_is_not_forgotten() {
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
     record(&postgres, "big", 3).await;
     let first = claim(&queue, 1).await;
+    let lane = "insert into postrider.delivery_lanes (channel, owner) values ('laws', 'big')";
+    sqlx::query(lane).execute(postgres.database.pool()).await.unwrap();
     let mut other = postgres.queue.pool().begin().await.unwrap();
     sqlx::query("select from postrider.delivery_lanes for update").fetch_all(&mut *other).await.unwrap();
     assert_eq!(claim(&queue, 1).await, []);
@@ -243,59 +249,79 @@ async fn owners_that_have_as_much_under_way_as_they_may_keep_no_others_from_thei
     }
 }
 
-#[tokio::test]
-async fn who_is_new_need_not_wait_until_all_of_a_big_one_are_sorted() {
-    let postgres = postgres().await;
-    let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
-    record(&postgres, "big", 10_000).await;
-    record(&postgres, "new", 1).await;
-    let first = queue.claim(&channel().name, 10.try_into().unwrap(), LEASE, Search::All).await.unwrap();
-    assert_eq!(by_owner(&first), [("big", 1), ("new", 1)].into());
-}
-
-async fn sorted(postgres: &Postgres) -> i64 {
-    let count = "select count(*) from postrider.deliveries where parked and owner = 'big'";
-    sqlx::query_scalar(count).fetch_one(postgres.database.pool()).await.unwrap()
-}
-
 async fn claim_ahead(queue: &PgQueue) -> Vec<Lease> {
     queue.claim(&channel().name, 10.try_into().unwrap(), LEASE, Search::Ahead).await.unwrap()
 }
 
 #[tokio::test]
-async fn an_owner_in_the_middle_of_a_backlog_is_served_by_the_second_claim() {
+async fn owners_within_and_behind_a_backlog_are_served_by_the_first_claim_which_rewrites_no_other_row() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
-    for (owner, count) in [("big", 2_000), ("buried", 1), ("big", 2_000)] {
+    for (owner, count) in [("big", 2_000), ("buried", 1), ("big", 2_000), ("new", 1)] {
         record(&postgres, owner, count).await;
     }
-    assert_eq!(by_owner(&claim_ahead(&queue).await), [("big", 1)].into());
-    assert_eq!(by_owner(&claim_ahead(&queue).await), [("buried", 1)].into());
+    let pool = postgres.database.pool();
+    sqlx::raw_sql("create table before as select ctid as place from postrider.deliveries").execute(pool).await.unwrap();
+    assert_eq!(by_owner(&claim_ahead(&queue).await), [("big", 1), ("buried", 1), ("new", 1)].into());
+    let moved = "select count(*) from postrider.deliveries where ctid not in (select place from before)";
+    assert_eq!(sqlx::query_scalar::<_, i64>(moved).fetch_one(pool).await.unwrap(), 3);
 }
 
 #[tokio::test]
-async fn a_new_delivery_waits_for_no_sorting_and_a_stream_of_them_starves_no_lane() {
+async fn a_stream_of_new_owners_starves_no_backlog() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
-    record(&postgres, "big", 2_000).await;
-    end(&queue, &claim_ahead(&queue).await, Verdict::Succeeded).await;
-    let before = sorted(&postgres).await;
-    record(&postgres, "a", 1).await;
-    assert_eq!(by_owner(&claim_ahead(&queue).await), [("a", 1)].into());
-    assert_eq!(sorted(&postgres).await, before);
-    record(&postgres, "b", 1).await;
-    let sorting_and_serving = [claim_ahead(&queue).await, claim_ahead(&queue).await].concat();
-    assert_eq!(by_owner(&sorting_and_serving), [("b", 1), ("big", 1)].into());
+    record(&postgres, "big", 300).await;
+    let mut served = Vec::new();
+    for owner in ["a", "b", "c", "d"] {
+        record(&postgres, owner, 1).await;
+        let leases = claim(&queue, 1).await;
+        end(&queue, &leases, Verdict::Succeeded).await;
+        served.push(leases[0].delivery.owner.clone());
+    }
+    assert_eq!(served, ["big", "a", "big", "b"]);
 }
 
 #[tokio::test]
-async fn an_unsorted_backlog_is_no_finding_while_its_lane_is_served() {
+async fn an_owner_is_found_among_more_held_ones_than_a_claim_reads() {
+    let postgres = postgres().await;
+    record(&postgres, "waiting", 1).await;
+    postgres.ask("laws", (0..700).map(|owner| delivery(&format!("held-{owner}"), "subject")).collect()).await;
+    let hold = "insert into postrider.delivery_holds (channel, owner, held_by)
+                select channel, owner, 'olga' from postrider.deliveries where owner like 'held%'";
+    sqlx::raw_sql(hold).execute(postgres.database.pool()).await.unwrap();
+    assert_eq!(by_owner(&claim(&postgres.queue, 1).await), [("waiting", 1)].into());
+}
+
+#[tokio::test]
+async fn the_age_of_all_deliveries_of_a_key_counts_from_the_end_of_a_hold() {
+    let postgres = postgres().await;
+    let (queue, connection) = (&postgres.queue, &mut postgres.connect().await);
+    postgres.ask("laws", vec![ordered("key"); 4]).await;
+    queue::hold(connection, &channel().name, "owner", &operator()).await.unwrap();
+    assert_eq!(claim(queue, 5).await, []);
+    postgres.let_pass(channel().max_age * 2).await;
+    queue::release(connection, &channel().name, "owner", &operator()).await.unwrap();
+    let mut next = None;
+    for _ in 0..4 {
+        let lease = if let Some(lease) = next { lease } else { claim(queue, 5).await.remove(0) };
+        assert!(lease.age < 5 * MINUTE, "{lease:?}");
+        postgres.let_pass(Duration::from_secs(12)).await;
+        assert_eq!(claim(queue, 5).await, []);
+        queue.clean_up(&Retention::default()).await.unwrap();
+        next = hand_over(queue, &lease).await;
+    }
+    queue.clean_up(&Retention::default()).await.unwrap();
+    assert_eq!(lanes(&postgres).await, 0, "a lane ends with the deliveries that needed it");
+}
+
+#[tokio::test]
+async fn a_backlog_is_no_finding_while_its_owner_is_served() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
     record(&postgres, "big", 1_000).await;
     postgres.let_pass(2 * MINUTE).await;
     assert_eq!(claim_ahead(&queue).await.len(), 1);
-    assert!(sorted(&postgres).await < 1_000);
     crate::audit::nothing_is_found(&postgres, "beside a backlog").await;
 }
 
@@ -421,19 +447,14 @@ async fn what_waits_for_a_dead_receiver_ends_by_max_age() {
 }
 
 #[tokio::test]
-async fn a_lane_that_somebody_deleted_is_there_again_after_a_cleanup() {
+async fn deliveries_that_an_older_release_parked_are_claimed_even_without_their_lanes() {
     let postgres = postgres().await;
-    let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
     for owner in ["a", "b", "c"] {
         record(&postgres, owner, 2).await;
     }
-    let under_way = claim(&queue, 10).await;
-    assert_eq!(under_way.len(), 3);
-    sqlx::query("delete from postrider.delivery_lanes").execute(postgres.database.pool()).await.unwrap();
-    end(&queue, &under_way, Verdict::Succeeded).await;
-    assert_eq!(claim(&queue, 10).await, []);
-    queue.clean_up(&Retention::default()).await.unwrap();
-    assert_eq!(by_owner(&claim(&queue, 10).await), [("a", 1), ("b", 1), ("c", 1)].into());
+    let park = "update postrider.deliveries set parked = true, claimable = false";
+    sqlx::query(park).execute(postgres.database.pool()).await.unwrap();
+    assert_eq!(by_owner(&claim(&postgres.queue, 10).await), [("a", 2), ("b", 2), ("c", 2)].into());
 }
 
 /// With the whole actor tree: 3,000 deliveries to one owner's slow receiver delay no other owner.
@@ -491,37 +512,6 @@ async fn owners_with_no_more_than_may_be_under_way_need_no_lane() {
         let leases = claim(&queue, 10).await;
         assert_eq!(leases.len(), most);
         end(&queue, &leases, Verdict::Succeeded).await;
-    }
-    claim(&queue, 10).await;
-    assert_eq!(lanes(&postgres).await, 0, "a lane ends with the deliveries that needed it");
-}
-
-/// Three replicas fill lanes, empty them and delete them. A waiting delivery must have a lane at any time.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_lane_goes_while_something_waits_in_it() {
-    let postgres = postgres().await;
-    let limits = Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() };
-    let replicas = [limited(&postgres, limits), limited(&postgres, limits), limited(&postgres, limits)];
-    for round in 0..60 {
-        for owner in ["a", "b"] {
-            record(&postgres, owner, 1 + round % 3).await;
-        }
-        let serve = async |queue: &PgQueue| {
-            for _ in 0..4 {
-                let leases = claim(queue, 5).await;
-                end(queue, &leases, Verdict::Succeeded).await;
-            }
-        };
-        tokio::join!(serve(&replicas[0]), serve(&replicas[1]), serve(&replicas[2]));
-        let forgotten: i64 = sqlx::query_scalar(
-            "select count(*) from postrider.deliveries d
-              where d.status = 'pending' and d.parked and not d.claimable
-                and not exists (select from postrider.delivery_lanes l where l.channel = d.channel and l.owner = d.owner)",
-        )
-        .fetch_one(postgres.database.pool())
-        .await
-        .unwrap();
-        assert_eq!(forgotten, 0, "round {round}");
     }
 }
 

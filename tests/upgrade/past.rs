@@ -230,7 +230,7 @@ impl Host {
         eventually(Duration::from_secs(60), "each was attempted", async || {
             let attempted = "select not exists (
                 select from postrider.deliveries
-                 where status = 'pending'
+                 where status = 'pending' and owner <> 'held'
                    and (claimable and attempt = 0 and due_at < now() or due_at < now() + $1 and claim_token is not null))";
             let soon = LEASE / 2;
             sqlx::query_scalar(attempted).bind(soon).fetch_one(self.database.pool()).await.unwrap()
@@ -270,7 +270,8 @@ impl Host {
         assert!(set_announcements(connection, ben, false).await.unwrap());
         self.announce(connection, "The wiki has moved").await;
         rename_group(connection, recorder, staff, "everybody").await.unwrap().committed();
-        let from_sql = "select postrider.send_webhook('acme', 'invoice.paid', to_jsonb(n)) from generate_series(1, 3) n;
+        let from_sql =
+            "select postrider.send_webhook('acme', 'invoice.paid', to_jsonb(n)) from generate_series(1, 3) n;
                         select postrider.log_out('ada', session => 'from SQL', client => 'wiki')";
         sqlx::raw_sql(from_sql).execute(connection).await.unwrap();
     }

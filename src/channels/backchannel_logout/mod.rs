@@ -4,6 +4,7 @@ mod payload;
 mod repeat;
 mod transport;
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +27,9 @@ use crate::outbound::HttpsClient;
 use crate::queue::{Effect, Reads};
 use crate::signing::SigningKeys;
 
+/// Enough for 5,000 tokens a second to clients that take 100 ms.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
 /// The channel: no order, MAX_AGE 1 h.
 pub struct BackchannelLogout {
     directory: Arc<dyn Directory>,
@@ -44,7 +48,7 @@ impl BackchannelLogout {
         Self { directory, client: Arc::new(client), signer, limits: Limits::default() }
     }
 
-    /// Adds limits, so that a client that does not answer delays no other.
+    /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
     }
@@ -59,6 +63,8 @@ impl BackchannelLogout {
 impl Channel for BackchannelLogout {
     fn policy(&self) -> ChannelPolicy {
         ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(&[PROBABLY_LOGGED_OUT])

@@ -4,6 +4,7 @@ mod fan_out;
 mod notices;
 mod payload;
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,9 @@ use crate::links::Links;
 use crate::mail::smtp::ERRORS;
 use crate::mail::{Letter, Mailer};
 use crate::queue::{Effect, Reads};
+
+/// Each attempt needs a connection to a relay, and relays allow few.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(8).unwrap();
 
 /// The channel: no order, MAX_AGE 24 h.
 ///
@@ -53,7 +57,10 @@ impl Email {
 #[async_trait]
 impl Channel for Email {
     fn policy(&self) -> ChannelPolicy {
-        ChannelPolicy::new(Self::channel_name()).with_max_age(Self::MAX_AGE).with_errors(ERRORS)
+        ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_max_age(Self::MAX_AGE)
+            .with_errors(ERRORS)
     }
 
     async fn deliveries(

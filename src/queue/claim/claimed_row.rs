@@ -34,7 +34,7 @@ pub(in crate::queue) use new_token;
 pub(in crate::queue) struct ClaimedRow {
     id: Uuid,
     claim_token: Uuid,
-    owner: String,
+    pub(super) owner: String,
     subject: Option<String>,
     ordering_key: Option<String>,
     destination: String,

@@ -1,10 +1,11 @@
 //! Claims the due deliveries of a channel for its senders. A claim first unblocks the ordering keys that could not be
-//! unblocked earlier. Then it takes deliveries from the owners' lanes, and then from all others that are due.
+//! unblocked earlier. Then the [`owners`] take turns. In a channel without any limit, hold or pause, it takes the
+//! longest due instead.
 
 pub(super) mod attention;
 pub(super) mod claimed_row;
 pub(super) mod cursors;
-pub(super) mod due;
+mod due;
 pub(super) mod give_back;
 mod renew;
 pub(super) mod standby;
@@ -12,20 +13,26 @@ pub(super) mod suspects;
 
 use std::num::NonZeroUsize;
 use std::sync::OnceLock;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, Lease, QueueError, Search};
-use sqlx::PgConnection;
+use sqlx::{Connection, PgConnection};
 
-use crate::queue::claim::suspects::Suspect;
+use crate::queue::claim::claimed_row::ClaimedRow;
+use crate::queue::claim::due::{Claimed, Pick};
 use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
+use crate::queue::owners::lanes::Lanes;
+use crate::queue::owners::search;
+use crate::queue::owners::turns::{Share, Taken};
 use crate::queue::{PgQueue, owners};
 
 /// The pause between claims while they find something. Deliveries that failed together become due little by little.
 /// This sends each one when it is due, and not all of them at the next poll.
 const WHILE_SOME_ARE_DUE: Duration = Duration::from_millis(100);
+/// A claim asks this many lanes more than it has slots, because some allow nothing.
+const SPARE_LANES: usize = 64;
 
 /// The parameters of a claim, except for the number of slots, which each step decides.
 #[derive(Clone, Copy)]
@@ -60,13 +67,9 @@ impl Claiming<'_> {
     /// unblocked, a second one takes these into account and fills the remaining slots.
     async fn unconfirmed(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
         let Self { queue, channel, .. } = self;
-        let known = || (queue.lanes.in_use(channel), queue.releases.are_there());
+        let known = || (queue.lanes.take_turns(channel), queue.releases.are_there());
         let (lanes, releases) = known();
-        let mut leases = if lanes || releases || queue.lanes.limits(channel).channel_per_second.is_some() {
-            self.within_limits(slots).await?
-        } else {
-            self.in_one_statement(slots).await?
-        };
+        let mut leases = self.within_limits(slots).await?;
         let is_news = (!lanes && known().0) || (!releases && known().1);
         if let Some(left) = NonZeroUsize::new(slots.get() - leases.len()).filter(|_| is_news) {
             // The first claim has committed, so keep its leases if this one fails.
@@ -80,15 +83,6 @@ impl Claiming<'_> {
             queue.lanes.look_in(channel, WHILE_SOME_ARE_DUE);
         }
         Ok(leases)
-    }
-
-    /// The usual claim: there are no lanes, no keys to unblock and no rate for the channel.
-    async fn in_one_statement(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
-        let Self { queue, channel, .. } = self;
-        queue.lanes.looking(channel);
-        let mut held = queue.kept(channel, Use::Claims, Plans::Once).await?;
-        let answer = self.due(held.get()?, slots).await;
-        held.end(answer)
     }
 
     async fn within_limits(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
@@ -129,7 +123,11 @@ impl Claiming<'_> {
         if self.queue.releases.are_there() {
             self.release(&mut *connection).await?;
         }
-        self.of_all_owners(connection, slots).await
+        if self.queue.lanes.take_turns(self.channel) {
+            self.in_turns(connection, slots.get()).await
+        } else {
+            self.oldest(connection, slots.get()).await
+        }
     }
 
     async fn release(self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
@@ -143,82 +141,101 @@ impl Claiming<'_> {
         }
     }
 
-    /// Claims from the owners' lanes, if there are any, and then from the due deliveries of all other owners.
-    async fn of_all_owners(
-        self,
-        connection: &mut PgConnection,
-        slots: NonZeroUsize,
-    ) -> Result<Vec<Lease>, sqlx::Error> {
-        let Self { queue, channel, lease, search, .. } = self;
-        let mut leases = Vec::new();
-        if queue.lanes.in_use(channel) {
-            let begin = queue.cursors.begin(channel, search);
-            if let Some(shortcut) = queue.lanes.take_shortcut(channel).filter(|_| search == Search::Ahead) {
-                let new = self.due_from(&mut *connection, slots, shortcut.begin.or(begin)).await?;
-                if !new.leases.is_empty() {
-                    queue.lanes.look_in(channel, Duration::ZERO);
-                    return Ok(new.leases);
-                }
-            }
-            let suspects = queue.suspects.last(channel);
-            let from_lanes = queue.lanes.claim(&mut *connection, channel, slots, lease, begin, suspects).await?;
-            queue.releases.note(from_lanes.releases);
-            self.made_on(from_lanes.server);
-            self.suspect(from_lanes.suspect);
-            leases = from_lanes.leases;
-            if let Some((at, more_from)) = from_lanes.sorted_to {
-                queue.cursors.note(channel, at, more_from);
-                return Ok(leases);
-            }
+    /// Claims the longest due, and moves the cursor.
+    async fn oldest(self, connection: &mut PgConnection, slots: usize) -> Result<Vec<Lease>, sqlx::Error> {
+        let Self { queue, channel, search, .. } = self;
+        let claimed =
+            self.take(connection, Pick::Oldest { slots, begin: queue.cursors.begin(channel, search) }).await?;
+        if let Some(last) = claimed.rows.last().filter(|_| !claimed.suspects_left) {
+            queue.cursors.note(channel, last.claimed_at, (claimed.rows.len() >= slots).then_some(last.ready_at));
         }
-        if let Some(left) = NonZeroUsize::new(slots.get() - leases.len()) {
-            leases.extend(self.due(connection, left).await?);
-        }
+        queue.lanes.seen(channel, claimed.needs_turns);
+        Ok(claimed.rows.into_iter().map(|row| row.lease(channel)).collect())
+    }
+
+    /// Deals the slots to owners, and claims the share of each.
+    async fn in_turns(self, connection: &mut PgConnection, slots: usize) -> Result<Vec<Lease>, sqlx::Error> {
+        let (owners, channel) = (&self.queue.lanes, self.channel);
+        self.find_owners(&mut *connection).await?;
+        let now = Instant::now();
+        let (shares, rows) = self.take_shares(connection, slots, now).await?;
+        owners.turns(channel, |turns| turns.served(&shares, &taken(&rows)));
+        let leases: Vec<Lease> = rows.into_iter().map(|row| row.lease(channel)).collect();
+        owners.turns(channel, |turns| turns.begin(leases.iter(), now + self.lease));
+        owners.look_at_next_turn(channel);
         Ok(leases)
     }
 
-    /// Claims due deliveries of owners that have no lane, and moves the cursor.
-    async fn due(self, connection: &mut PgConnection, slots: NonZeroUsize) -> Result<Vec<Lease>, sqlx::Error> {
+    async fn find_owners(self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
         let Self { queue, channel, search, .. } = self;
-        let claimed = self.due_from(connection, slots, queue.cursors.begin(channel, search)).await?;
-        match claimed.at {
-            // The suspects that were left out took up slots, and other deliveries may be behind them.
-            _ if claimed.suspects_left => queue.lanes.look_in(channel, Duration::ZERO),
-            Some(at) => queue.cursors.note(channel, at, claimed.more_from),
-            None => {}
+        let newest = search::newest(&mut *connection, channel, queue.cursors.begin(channel, search)).await?;
+        queue.cursors.note(channel, newest.at, None);
+        queue.releases.note(newest.releases);
+        queue.lanes.seen(channel, newest.needs_turns);
+        if let Some(after) = queue.lanes.turns(channel, |turns| turns.found(&newest, Instant::now())) {
+            let swept = search::sweep(connection, channel, &after).await?;
+            queue.lanes.turns(channel, |turns| turns.swept(swept, Instant::now()));
         }
-        queue.lanes.seen(channel, claimed.lanes);
-        Ok(claimed.leases)
+        Ok(())
     }
 
-    async fn due_from(
+    /// This is one statement, or a transaction if lanes must be asked.
+    async fn take_shares(
         self,
         connection: &mut PgConnection,
-        slots: NonZeroUsize,
-        begin: Option<DateTime<Utc>>,
-    ) -> Result<due::Claimed, sqlx::Error> {
-        let Self { queue, channel, lease, .. } = self;
-        let in_flight = queue.lanes.limits(channel).owner_in_flight;
-        let suspects = queue.suspects.last(channel);
-        let claimed = due::claim(connection, channel, slots, lease, begin, in_flight, suspects).await?;
-        self.suspect(claimed.suspect);
-        queue.releases.note(claimed.releases);
-        self.made_on(claimed.server);
-        if !claimed.leases.is_empty() {
-            queue.lanes.others_claimed(channel);
+        slots: usize,
+        now: Instant,
+    ) -> Result<(Vec<Share>, Vec<ClaimedRow>), sqlx::Error> {
+        let (owners, channel) = (&self.queue.lanes, self.channel);
+        let limits = owners.limits(channel);
+        let counted = limits.owner_in_flight.is_some();
+        let paced = owners.turns(channel, |turns| turns.paced(slots.saturating_add(SPARE_LANES), now));
+        if paced.is_empty() {
+            let shares = owners.turns(channel, |turns| turns.deal(slots, |_| 0, now));
+            let pick = Pick::Shares { shares: &shares, counted };
+            let rows = if shares.is_empty() { Vec::new() } else { self.take(connection, pick).await?.rows };
+            return Ok((shares, rows));
         }
-        Ok(claimed)
+        let mut transaction = connection.begin().await?;
+        let lanes = Lanes::ask(&mut transaction, channel, &paced, &limits, owners.max_age(channel)).await?;
+        let shares = owners.turns(channel, |turns| {
+            for owner in &paced {
+                if let Err(wait) = lanes.allow(owner) {
+                    turns.rest(owner, now, Instant::now() + wait);
+                }
+            }
+            turns.deal(slots, |owner| lanes.allow(owner).unwrap_or(0), now)
+        });
+        let rows = self.take(&mut transaction, Pick::Shares { shares: &shares, counted }).await?.rows;
+        lanes.write_down(&mut transaction, channel, &taken(&rows)).await?;
+        transaction.commit().await?;
+        Ok((shares, rows))
     }
 
-    fn made_on(&self, server: Option<DateTime<Utc>>) {
-        if let Some(server) = server {
+    async fn take(self, connection: &mut PgConnection, pick: Pick<'_>) -> Result<Claimed, sqlx::Error> {
+        let Self { queue, channel, lease, .. } = self;
+        let claimed = due::claim(connection, channel, pick, lease, queue.suspects.last(channel)).await?;
+        if let Some(suspect) = claimed.rows.iter().find_map(ClaimedRow::suspect) {
+            queue.suspects.claimed(channel, suspect);
+        }
+        if claimed.suspects_left {
+            // The suspects that were left out took up slots, and other deliveries may be behind them.
+            queue.cursors.forget(channel);
+            queue.lanes.look_in(channel, Duration::ZERO);
+        }
+        if let Some(server) = claimed.server {
             let _ = self.server.set(server); // if one call makes several claims, the first counts
         }
+        queue.releases.note(claimed.releases);
+        Ok(claimed)
     }
+}
 
-    fn suspect(&self, claimed: Option<Suspect>) {
-        if let Some(suspect) = claimed {
-            self.queue.suspects.claimed(self.channel, suspect);
-        }
+fn taken(rows: &[ClaimedRow]) -> Taken<'_> {
+    let mut taken = Taken::new();
+    for row in rows {
+        let (count, last) = taken.entry(&row.owner).or_default();
+        (*count, *last) = (*count + 1, row.ready_at);
     }
+    taken
 }

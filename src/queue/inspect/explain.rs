@@ -6,6 +6,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::inspect::messages::{ago, at, error_in_words};
+use crate::queue::sql::{is_ready, marked_attempts, owners_attempts};
 
 /// A delivery that has been due for longer than this should have been claimed.
 const LATE: TimeDelta = TimeDelta::seconds(30);
@@ -201,7 +202,7 @@ pub async fn explain(
 async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing>, sqlx::Error> {
     sqlx::query_as(
         "select d.channel, d.status, d.owner,
-                case when d.status = 'pending' then greatest(d.status_since, c.released_at) else d.status_since end as status_since,
+                case when d.status = 'pending' then greatest(d.status_since, c.released_at, l.released_at) else d.status_since end as status_since,
                 d.ordering_key, d.ordinal, d.claimable or d.claim_token is not null as claimable,
                 d.parked and not d.claimable as in_lane, d.claim_token is not null as claimed, d.due_at, d.attempt,
                 d.attempts_at_retry,
@@ -281,12 +282,14 @@ impl Standing {
                 (Some(error), None) if tried => Why::Backoff(self.due_at, self.attempt.max(1), error.clone()),
                 _ => Why::Delayed(self.due_at),
             });
-        } else if to.is_empty() && self.in_lane {
-            to.push(Why::OwnersTurn(self.owners_under_way(connection).await?));
         } else if to.is_empty() {
-            to.push(Why::Due(self.due_at));
+            to.push(match self.owners_under_way(connection).await? {
+                0 if !self.in_lane && !self.turn_at.as_ref().is_some_and(later) => Why::Due(self.due_at),
+                under_way => Why::OwnersTurn(under_way),
+            });
         }
-        let late = self.due_at + LATE < self.now && self.held_since.is_none();
+        let is_explained = to.iter().any(|why| matches!(why, Why::OwnersTurn(1..) | Why::AskedToWait(_)));
+        let late = self.due_at + LATE < self.now && self.held_since.is_none() && !is_explained;
         if late && !self.anything_is_attempted(connection).await? {
             to.push(Why::NobodyServes(self.channel.clone()));
         }
@@ -320,22 +323,16 @@ impl Standing {
     }
 
     async fn owners_under_way(&self, connection: &mut PgConnection) -> Result<i64, sqlx::Error> {
-        sqlx::query_scalar(
-            "select pg_catalog.count(*)
-               from (select d.id
-                       from postrider.deliveries d
-                      where d.channel = $1 and d.owner = $2 and d.status = 'pending' and d.parked and d.claimable
-                        and d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp()
-                      limit $3) u",
-        )
-        .bind(&self.channel)
-        .bind(&self.owner)
-        .bind(LOOKED_AT)
-        .fetch_one(connection)
-        .await
+        sqlx::query_scalar(concat!("select ", owners_attempts!("$1", "$2", "$3")))
+            .bind(&self.channel)
+            .bind(&self.owner)
+            .bind(LOOKED_AT)
+            .fetch_one(connection)
+            .await
     }
 
-    /// Whether an attempt is under way among the deliveries of the channel that have been ready for longest.
+    /// Whether an attempt is under way among the deliveries of the channel that have been ready for longest, or one has
+    /// just succeeded.
     async fn anything_is_attempted(&self, connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
         sqlx::query_scalar(
             "select exists (select
@@ -344,10 +341,14 @@ impl Standing {
                       where d.channel = $1 and d.status = 'pending' and d.claimable
                       order by d.ready_at
                       limit $2) r
-              where r.claim_token is not null and r.due_at > pg_catalog.statement_timestamp())",
+              where r.claim_token is not null and r.due_at > pg_catalog.statement_timestamp())
+                 or exists (select from postrider.deliveries d
+                             where d.channel = $1 and d.status = 'succeeded'
+                               and d.status_since > pg_catalog.statement_timestamp() - $3)",
         )
         .bind(&self.channel)
         .bind(LOOKED_AT)
+        .bind(LATE)
         .fetch_one(connection)
         .await
     }

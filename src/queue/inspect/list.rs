@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use crate::queue::inspect::filter::{Filter, Period, fits};
 use crate::queue::rows::interval;
+use crate::queue::sql::is_paced;
 
 /// If no index can find the deliveries, this many of each channel and status are searched.
 pub(in crate::queue) const LOOKED_AT: i64 = 20_000;
@@ -74,15 +75,27 @@ macro_rules! stored {
     };
 }
 
+/// Whether a delivery `d` waits for its owner's lane.
+macro_rules! in_lane {
+    () => {
+        concat! {
+            "(d.status = 'pending' and d.claim_token is null
+              and case when not d.claimable then d.parked
+                       else d.due_at <= pg_catalog.statement_timestamp() and ", is_paced!("d.channel", "d.owner"), " end)"
+        }
+    };
+}
+
 /// The columns of a [`DeliveryRow`], from a delivery `d`.
 macro_rules! columns {
     () => {
-        "d.id, d.channel, d.status, d.status_since, d.owner, d.subject, d.ordering_key, d.ordinal, d.destination,
-         d.claimable or d.claim_token is not null as claimable,
-         d.parked and not d.claimable and d.status = 'pending' as in_lane, d.attempt as attempts,
-         d.last_error, d.created_at, d.dedup_key, d.metadata,
-         case when d.status = 'pending' and d.claimable and d.claim_token is null then d.due_at end as due_at,
-         case when d.claim_token is not null then d.due_at end as leased_until"
+        concat! {
+            "d.id, d.channel, d.status, d.status_since, d.owner, d.subject, d.ordering_key, d.ordinal, d.destination,
+             (d.claimable and not ", in_lane!(), ") or d.claim_token is not null as claimable,
+             ", in_lane!(), " as in_lane, d.attempt as attempts, d.last_error, d.created_at, d.dedup_key, d.metadata,
+             case when d.status = 'pending' and d.claimable and d.claim_token is null then d.due_at end as due_at,
+             case when d.claim_token is not null then d.due_at end as leased_until"
+        }
     };
 }
 

@@ -207,7 +207,7 @@ async fn held(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::Error> 
          (select h.channel, case when h.held_by is null then 'held_automatically' else 'held' end, h.owner, null, null, h.held_by,
                 (select pg_catalog.count(*) from (
                     select from postrider.deliveries d
-                     where d.channel = h.channel and d.owner = h.owner and d.status = 'pending' and d.parked and not d.claimable
+                     where d.channel = h.channel and d.owner = h.owner and d.status = 'pending' and d.status <> 'succeeded'
                      limit $2) w),
                 0, h.held_since, case when h.held_by is null then l.turn_at end
            from postrider.delivery_holds h

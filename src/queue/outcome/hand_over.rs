@@ -3,7 +3,7 @@
 //! The next delivery of a key goes one of four ways:
 //!
 //! - It is **handed over**: claimed here, for the slot of the delivery before it. This needs a claimer that asks for it,
-//!   and an owner that is neither held nor in a lane.
+//!   and an owner that is not paced and has no other delivery that waits for a slot.
 //! - It is handed over in a **run**, if many more wait behind it. Then `claimable` stays false, so the claim changes no
 //!   indexed column, which halves PostgreSQL's work. Only a guard in `delivery_releases` leads to such a lease. The guard
 //!   is due no later than the lease ends, and the claim that deletes it makes the delivery claimable (migration 17).
@@ -24,6 +24,7 @@ use crate::queue::ordering::unblock::Released;
 use crate::queue::outcome::effect::Effect;
 use crate::queue::outcome::transition::{WrittenRow, with_outcomes, write_outcomes};
 use crate::queue::rows::interval;
+use crate::queue::sql::{ages_from, is_paced};
 
 /// A key needs more unfinished deliveries than this for a run. With fewer, the guard costs more than it saves.
 const SHORTEST_RUN: i64 = 8;
@@ -45,9 +46,10 @@ const STATEMENT: &str = concat!(
                 and greatest(n.due_at, k.held_until) <= statement_timestamp()
                 -- The owner's limit holds if one of its attempts replaces another that still counts.
                 and (not $13 or (n.owner = w.owner and w.due_at > statement_timestamp()))
-                and not exists (select from postrider.delivery_lanes l where l.channel = $11 and l.owner = n.owner)
-                and not exists (select from postrider.delivery_holds h where h.channel = $11 and h.owner = n.owner)
-                and not exists (select from postrider.owner_rates r where r.channel = $11 and r.owner = n.owner) as claims
+                and n.owner not in (select unnest($15::text[]))
+                and not ",
+    is_paced!("$11", "n.owner"),
+    " as claims
            from written w
            left join lateral (
                 select k.ctid, k.held_until, k.ages_from, k.unfinished
@@ -72,8 +74,9 @@ const STATEMENT: &str = concat!(
                 attempt = d.attempt + e.claims::integer,
                 lapsed_leases = 0,
                 parked = e.claims and $13, -- counted as under way
-                status_since = greatest(d.status_since, e.ages_from,
-                                        (select c.released_at from postrider.channels c where c.name = $11)),
+                status_since = greatest(e.ages_from, ",
+    ages_from!("$11"),
+    "),
                 due_at = case when e.claims then statement_timestamp() + $12 else greatest(d.due_at, e.held_until) end,
                 ready_at = case when e.claims and e.in_run then d.ready_at
                                 else greatest(d.due_at, e.held_until, statement_timestamp()) end
@@ -115,8 +118,8 @@ pub(super) struct WentOn {
     pub(super) successors: Vec<Successor>,
 }
 
-/// Writes `outcomes` and unblocks their keys. With a `lease`, it hands over where it may. Fails if a delivery stays
-/// locked for longer than the session's `lock_timeout` allows.
+/// Writes `outcomes` and unblocks their keys. With a `lease`, it hands over if it may, but not to owners that are
+/// `yielding`. Fails if a delivery stays locked for longer than the session's `lock_timeout` allows.
 pub(super) async fn write_and_go_on(
     connection: &mut PgConnection,
     channel: &ChannelPolicy,
@@ -124,6 +127,7 @@ pub(super) async fn write_and_go_on(
     replica: &str,
     limits: Limits,
     lease: Option<Duration>,
+    yielding: Vec<&str>,
 ) -> Result<WentOn, sqlx::Error> {
     // Only claims count rates.
     let lease = lease.filter(|_| limits.owner_per_second.is_none() && limits.channel_per_second.is_none());
@@ -132,6 +136,7 @@ pub(super) async fn write_and_go_on(
         .bind(lease.map(interval))
         .bind(limits.owner_in_flight.is_some())
         .bind(SHORTEST_RUN)
+        .bind(yielding)
         .fetch_all(connection)
         .await?;
     let mut went_on = WentOn::default();

@@ -160,7 +160,7 @@ impl PgQueue {
         Ok(())
     }
 
-    /// Reports an outcome to metrics, observers and owners, as the recording of its batch would have done.
+    /// Reports an outcome to metrics and observers, as the recording of its batch would have done.
     fn settled(&self, channel: &ChannelPolicy, one: &Ended<Effect>, settled: Settled) {
         if settled == Settled::Unrecorded {
             return;
@@ -169,7 +169,6 @@ impl PgQueue {
         let (ended, settled) = (std::slice::from_ref(one), [settled]);
         self.meters.of(&channel.name).recorded(ended, &settled);
         self.observers.tell_of(&channel.name, ended, &settled);
-        self.lanes.attempts_ended(&channel.name);
         tracing::info!(channel = %channel.name, delivery = %one.delivery, outcome = ?settled[0], "the lock on the delivery's row was released; outcome recorded");
     }
 }

@@ -84,7 +84,7 @@ pub(in crate::queue) async fn record(
     queue.meters.of(&channel.name).recorded(ended, &recorded.settled);
     note_answers(recording, ended, &recorded.settled).await;
     note_late(queue, &channel.name, over, ended, &recorded.settled).await;
-    queue.lanes.attempts_ended(&channel.name);
+    queue.lanes.attempts_ended(&channel.name, ended, &successors, lease);
     Ok((recorded, successors))
 }
 
@@ -194,8 +194,10 @@ async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Res
             return Ok(Written { rows, ..Written::default() });
         }
         let limits = queue.lanes.limits(&channel.name);
+        let owners = outcomes.iter().map(|one| one.owner.as_str());
+        let yielding = queue.lanes.turns(&channel.name, |turns| owners.filter(|one| turns.must_yield(one)).collect());
         let WentOn { rows, released, successors } =
-            write_and_go_on(connection, channel, outcomes, &queue.replica, limits, lease).await?;
+            write_and_go_on(connection, channel, outcomes, &queue.replica, limits, lease, yielding).await?;
         queue.releases.postponed(&released);
         if released.postponed > 0 {
             // The other session may have committed already, and then no hint follows.

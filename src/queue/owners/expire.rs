@@ -7,6 +7,7 @@ use postrider_actors::{ChannelName, Reason};
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
+use crate::queue::sql::{ages_from, is_ready};
 
 /// The most deliveries that one call fails.
 const ROWS: i64 = 1000;
@@ -18,21 +19,26 @@ pub(super) async fn expire(
     owners: &[&str],
     max_age: Duration,
 ) -> Result<(), sqlx::Error> {
-    sqlx::query(
+    sqlx::query(concat!(
         "update postrider.deliveries
-            set status = 'failed', status_since = statement_timestamp(), last_error = $4
+            set status = 'failed', status_since = statement_timestamp(), last_error = $4, claim_token = null
           where ctid = any (array(
                 select old.ctid
                   from unnest($2::text[]) as o (owner)
                  cross join lateral (
                        select d.ctid
                          from postrider.deliveries d
-                        where d.channel = $1 and d.owner = o.owner and d.status = 'pending' and d.parked
-                          and not d.claimable and (d.status_since < statement_timestamp() - $3 or d.expires_at <= statement_timestamp())
+                        where ",
+        is_ready!("$1", "o.owner"),
+        " and d.due_at <= statement_timestamp()
+                          and not exists (select from postrider.channels c where c.name = $1 and c.held_since is not null)
+                          and (d.expires_at <= statement_timestamp() or statement_timestamp() - $3 > ",
+        ages_from!("$1"),
+        ")
                         order by d.ready_at
                         limit $5
                           for update skip locked) old))",
-    )
+    ))
     .bind(channel.as_str())
     .bind(owners)
     .bind(interval(max_age))

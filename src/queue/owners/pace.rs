@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// Attempts that a lane may begin at once after a pause. The total doubles with each second that follows.
 const FIRST_SECOND: f64 = 10.0;
-/// After this many seconds, the pause limits a lane no longer.
+/// After this many seconds, the pause limits a lane no longer. `is_paced` in sql.rs has the same number.
 const RISES_FOR: f64 = 20.0;
 /// How soon a release is noticed if an operator holds the owner.
 const HELD_LOOK: Duration = Duration::from_secs(2);

@@ -19,7 +19,7 @@ pub(in crate::queue) async fn clean_up(
     retention: &Retention,
 ) -> Result<CleanedUp, sqlx::Error> {
     let mut done = CleanedUp::default();
-    owners::mend(&mut *connection).await?;
+    owners::lanes::forget_idle(&mut *connection).await?;
     for channel in channels_with_rows(&mut *connection).await? {
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),

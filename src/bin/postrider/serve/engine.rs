@@ -26,8 +26,8 @@ pub(super) enum Switch {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Limits of receivers")]
 pub(super) struct LimitArguments {
-    /// The most attempts for one receiver at a time, over all replicas. Default: --slots-per-sender, which is half the
-    /// slots of one process.
+    /// The most attempts for one receiver at a time, over all replicas. Default: --slots-per-sender if that is set;
+    /// otherwise each process gives a receiver 4 at first, and up to 64 while it answers well.
     #[arg(long, env = "POSTRIDER_OWNER_IN_FLIGHT", value_name = "N")]
     owner_in_flight: Option<NonZeroU32>,
     /// The most attempts for one receiver in a second, over all replicas. Default: no limit.
@@ -47,10 +47,10 @@ impl LimitArguments {
         self.limits_with(engine, NonZeroUsize::MIN)
     }
 
-    /// The limits of a channel whose senders have at least `slots` slots each. By default, a receiver may use half of a
-    /// process's slots.
+    /// The limits of a channel whose senders have at least `slots` slots each. With `--slots-per-sender`, a receiver may
+    /// use half of a process's slots.
     pub(super) fn limits_with(&self, engine: &EngineArguments, slots: NonZeroUsize) -> Limits {
-        let half = u32::try_from(engine.slots_per_sender.max(slots).get()).ok().and_then(NonZeroU32::new);
+        let half = engine.slots_per_sender.and_then(|set| NonZeroU32::try_from(set.max(slots)).ok());
         Limits {
             owner_in_flight: self.owner_in_flight.or(half),
             owner_per_second: self.owner_per_second,
@@ -165,9 +165,10 @@ fn backoff(text: &str) -> Result<(ChannelName, Backoff), String> {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Timing and sizes")]
 pub(super) struct EngineArguments {
-    /// The most attempts at a time of each sender. A channel has two senders.
-    #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "N", default_value = "1")]
-    slots_per_sender: NonZeroUsize,
+    /// The most attempts at a time of each sender. A channel has two senders. Default: webhook and backchannel_logout 256,
+    /// ssf_push 64, scim 32, email 8, announcement 2.
+    #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "N")]
+    slots_per_sender: Option<NonZeroUsize>,
     /// The most deliveries in one claim or one write of outcomes.
     #[arg(long, env = "POSTRIDER_BATCH", value_name = "N", default_value = "500")]
     batch: NonZeroUsize,
@@ -217,6 +218,11 @@ pub(super) struct EngineArguments {
 }
 
 impl EngineArguments {
+    /// Takes the channel's own number of slots away if one is set, so that 1 means 1.
+    pub(super) fn apply(&self, policy: ChannelPolicy) -> ChannelPolicy {
+        if self.slots_per_sender.is_some() { policy.with_default_slots_per_sender(NonZeroUsize::MIN) } else { policy }
+    }
+
     pub(super) fn config(&self) -> SubsystemConfig {
         let engine = EngineConfig {
             lease: self.lease,
@@ -224,7 +230,7 @@ impl EngineArguments {
             recording_margin: self.recording_margin,
             queue_timeout: self.queue_timeout,
             poll_interval: self.poll_interval,
-            slots_per_sender: self.slots_per_sender,
+            slots_per_sender: self.slots_per_sender.unwrap_or(NonZeroUsize::MIN),
             batch: self.batch,
             shutdown_deadline: self.shutdown_deadline,
             backoff: Backoff { first: self.backoff_first, cap: self.backoff_cap },

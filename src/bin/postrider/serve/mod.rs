@@ -19,6 +19,8 @@ mod starting;
 mod stop;
 mod webhooks;
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 pub(super) use self::arguments::ServeArguments;
 pub(super) use self::examine::examine;
 use self::plan::Plan;
@@ -42,6 +44,7 @@ enum End {
 
 /// Serves until a signal comes, and then shuts down in order.
 pub(super) async fn run(global: &Global, arguments: &ServeArguments, signals: &mut Signals) -> Result<(), Failure> {
+    raise_limit_of_open_files();
     let plan = Plan::new(arguments)?;
     let mut hangups = Hangups::install()?;
     let mut running = tokio::select! {
@@ -63,6 +66,12 @@ pub(super) async fn run(global: &Global, arguments: &ServeArguments, signals: &m
         End::Http => Err(ended.because(&Unexpected("the HTTP server stopped"))),
         End::Database(error) => Err(ended.because(&error)),
     }
+}
+
+/// The usual soft limit of 1,024 is for programs that use `select`. If it stays, the channels take fewer slots and say so.
+fn raise_limit_of_open_files() {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
 /// The cause of an end without a signal.

@@ -65,7 +65,7 @@ impl Plan {
         channels.extend(scim::channel(arguments, send_timeout)?);
         channels.extend(webhooks::channel(arguments, send_timeout)?);
         let channels = Channels::new(channels).map_err(|error| engine::refused(&error.into()))?;
-        let channels = channels.with_policies(|policy| arguments.policies.apply(policy));
+        let channels = channels.with_policies(|policy| arguments.policies.apply(arguments.engine.apply(policy)));
         config.prove(&channels).map_err(|error| engine::refused(&error))?;
         Ok(Self { channels, config, keys: identity.map(|identity| identity.keys), link_keys, ssf, admin, mail })
     }

@@ -4,6 +4,7 @@ use postrider_actors::AuditPolicy;
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
+use crate::queue::sql::{is_ready, marked_attempts, owners_attempts};
 use crate::queue::upkeep::audit::{EXAMPLES, Group};
 
 /// Finds deliveries that have long been due but not claimed. An ordered delivery has waited for a claim only since the
@@ -18,33 +19,49 @@ pub(super) async fn overdue(
         .map(|name| policy.channels.iter().find(|known| known.name.as_str() == name))
         .map(|known| known.map(|channel| interval(channel.max_age)))
         .collect();
-    sqlx::query_as(
-        "select late.channel, late.kind, pg_catalog.count(*) as found,
+    sqlx::query_as(concat!(
+        "with waiting as materialized (
+             select c.name as channel, c.max_age, w.id, w.owner, w.due_at, w.status_since, w.ordering_key, w.claimed
+               from unnest($1::text[], $2::interval[]) as c (name, max_age)
+              cross join lateral (
+                    select due.id, due.owner, due.due_at, due.status_since, due.ordering_key,
+                           due.claim_token is not null as claimed
+                      from (select d.id, d.owner, d.due_at, d.status_since, d.ordering_key, d.claim_token
+                              from postrider.deliveries d
+                             where d.channel = c.name and d.status = 'pending' and d.claimable
+                               and d.ready_at < pg_catalog.now() - $3 and d.due_at < pg_catalog.now() - $3
+                             order by d.ready_at
+                             limit $4::bigint * 20) due -- a held backlog lies in front, and must not hide the others
+                     where (c.name, due.owner) not in (select h.channel, h.owner from postrider.delivery_holds h)
+                     limit $4) w),
+         owners as materialized (
+             select w.channel, w.owner,
+                    exists (select from postrider.delivery_lanes l
+                             where l.channel = w.channel and l.owner = w.owner and l.turn_at >= pg_catalog.now() - $3) as is_paced,
+                    -- A silent receiver may wait long for one of the slots that all of them share.
+                    ",
+        owners_attempts!("w.channel", "w.owner", "16"),
+        " > 0 or (select true from postrider.deliveries t
+                               where t.channel = w.channel and t.status = 'pending' and t.last_error = 'timeout'
+                                 and t.owner = w.owner
+                               limit 1) as takes_turns
+               from (select distinct waiting.channel, waiting.owner from waiting) w)
+         select late.channel, late.kind, pg_catalog.count(*) as found,
                 (pg_catalog.array_agg(late.id order by late.due_at))[1:$5] as examples
-           from (select c.name as channel, d.id, d.due_at,
+           from (select w.channel, w.id, w.due_at,
                         case when p.held_since is not null
-                               or greatest(d.due_at, o.released_at, o.held_until, p.released_at) >= pg_catalog.now() - $3 then null
-                             when d.claimed then 'lease_expired'
-                             when c.max_age is null then 'channel_not_registered'
-                             -- It is not sorted yet, but its owner's lane is being served.
-                             when exists (select from postrider.delivery_lanes l
-                                           where l.channel = c.name and l.owner = d.owner
-                                             and l.turn_at >= pg_catalog.now() - $3) then null
-                             when greatest(d.status_since, p.released_at) + c.max_age + $3 < pg_catalog.now() then 'overdue_past_max_age'
+                               or greatest(w.due_at, o.released_at, o.held_until, p.released_at) >= pg_catalog.now() - $3
+                               or (w.channel, w.owner) in (select s.channel, s.owner from owners s where s.is_paced) then null
+                             when w.claimed then 'lease_expired'
+                             when w.max_age is null then 'channel_not_registered'
+                             when (w.channel, w.owner) in (select s.channel, s.owner from owners s where s.takes_turns) then null
+                             when greatest(w.status_since, p.released_at) + w.max_age + $3 < pg_catalog.now() then 'overdue_past_max_age'
                              else 'overdue' end as kind
-                   from unnest($1::text[], $2::interval[]) as c (name, max_age)
-                   left join postrider.channels p on p.name = c.name
-                  cross join lateral (
-                        select due.id, due.owner, due.due_at, due.status_since, due.ordering_key,
-                               due.claim_token is not null as claimed
-                          from postrider.deliveries due
-                         where due.channel = c.name and due.status = 'pending' and due.claimable
-                           and due.ready_at < pg_catalog.now() - $3 and due.due_at < pg_catalog.now() - $3
-                         order by due.ready_at
-                         limit $4) d
-                   left join postrider.delivery_orderings o on o.channel = c.name and o.ordering_key = d.ordering_key) late
+                   from waiting w
+                   left join postrider.channels p on p.name = w.channel
+                   left join postrider.delivery_orderings o on o.channel = w.channel and o.ordering_key = w.ordering_key) late
           group by late.channel, late.kind",
-    )
+    ))
     .bind(channels)
     .bind(max_ages)
     .bind(interval(policy.older_than))

@@ -1,0 +1,24 @@
+//! Divides the process's limit of open files: half for attempts, a quarter for idle connections, and the rest for the
+//! host.
+
+#[cfg(not(unix))]
+fn limit() -> usize {
+    usize::MAX
+}
+
+#[cfg(unix)]
+fn limit() -> usize {
+    use rustix::process::{Resource, getrlimit};
+
+    getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX)
+}
+
+/// The most slots of all channels. An attempt has two sockets while it looks a name up or tries two addresses.
+pub(crate) fn most_slots() -> usize {
+    limit() / 4
+}
+
+/// The most idle connections of all HTTPS clients.
+pub(crate) fn most_idle_connections() -> usize {
+    limit() / 4
+}

@@ -1,0 +1,145 @@
+//! Decides how many attempts a receiver gets at once, by its answers, as TCP sizes its congestion window (RFC 5681).
+
+use std::time::Duration;
+
+use postrider_actors::{Reason, Verdict};
+
+/// The window of a receiver that this process does not know yet.
+const FIRST: f64 = 4.0;
+/// The largest window, unless slots or a limit for each owner are set.
+pub(super) const LARGEST: u32 = 64;
+/// A receiver is silent if an attempt fails after this long, unless the one before it succeeded.
+const SLOW_FAILURE: Duration = Duration::from_secs(1);
+
+/// How a receiver's last attempt ended. The two kinds of failure have separate shares of the slots, so that a receiver
+/// does not queue behind silent ones after a single error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Condition {
+    Well,
+    Refusing,
+    Silent,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Window {
+    size: f64,
+    /// How often it was halved.
+    falls: u32,
+    has_just_succeeded: bool,
+    pub(super) condition: Condition,
+}
+
+/// The state of a window when an attempt began.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Began {
+    falls: u32,
+    /// At least half of it was in use, so a success says something about its size.
+    was_used: bool,
+    pub(super) condition: Condition,
+}
+
+impl Default for Window {
+    fn default() -> Self {
+        Self { size: FIRST, falls: 0, has_just_succeeded: false, condition: Condition::Well }
+    }
+}
+
+impl Window {
+    pub(super) const fn size(&self) -> u32 {
+        self.size as u32
+    }
+
+    /// How long to remember it after the last attempt. A failure must outlast the longest usual backoff.
+    pub(super) const fn kept_for(&self) -> Duration {
+        match self.condition {
+            Condition::Well => Duration::from_secs(300),
+            Condition::Refusing | Condition::Silent => Duration::from_secs(2 * 3600),
+        }
+    }
+
+    /// `under_way` includes the attempt that begins.
+    pub(super) const fn begin(&self, under_way: u32) -> Began {
+        Began { falls: self.falls, was_used: under_way >= self.size() / 2, condition: self.condition }
+    }
+
+    /// The window doubles with each round of successes, and after its first fall it grows by one. Attempts that began
+    /// before a fall change nothing, so one overload halves it once.
+    pub(super) fn end(&mut self, began: Began, verdict: &Verdict, took: Duration, largest: u32) {
+        let counts = began.falls == self.falls;
+        match *verdict {
+            Verdict::Retry { reason, .. } => {
+                let is_slow = reason == Reason::Timeout || took >= SLOW_FAILURE;
+                let is_silent = !std::mem::take(&mut self.has_just_succeeded) && is_slow;
+                self.condition = if is_silent { Condition::Silent } else { Condition::Refusing };
+                if counts && is_overload(reason) {
+                    (self.size, self.falls) = ((self.size / 2.0).max(1.0), self.falls.wrapping_add(1));
+                }
+            }
+            Verdict::Succeeded => {
+                (self.condition, self.has_just_succeeded) = (Condition::Well, true);
+                if counts && began.was_used {
+                    let step = if self.falls == 0 { 1.0 } else { 1.0 / self.size.floor() };
+                    self.size = (self.size + step).min(f64::from(largest).max(FIRST));
+                }
+            }
+            // The receiver was not asked.
+            Verdict::Failed { reason: Reason::Expired } | Verdict::Defer { .. } | Verdict::Cancelled { .. } => {}
+            Verdict::Failed { .. } => self.condition = Condition::Well,
+        }
+    }
+}
+
+const fn is_overload(reason: Reason) -> bool {
+    match reason {
+        Reason::Code(status) => matches!(status.get(), 429 | 502..=504),
+        _ => matches!(reason, Reason::Timeout | Reason::Connection),
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    /// Fills the window, ends all attempts with this error or without one, and returns the new size.
+    fn round(window: &mut Window, error: Option<&str>) -> u32 {
+        let retry =
+            |error: &str| Verdict::Retry { reason: error.parse().unwrap(), wait: SLOW_FAILURE, owner_waits: None };
+        let began = window.begin(window.size());
+        for _ in 0..window.size() {
+            window.end(began, &error.map_or(Verdict::Succeeded, retry), Duration::ZERO, LARGEST);
+        }
+        window.size()
+    }
+
+    #[test]
+    fn a_window_doubles_falls_by_half_and_then_grows_by_one() {
+        for overload in ["timeout", "429", "503"].map(Some) {
+            let mut window = Window::default();
+            let errors = [None, None, None, None, None, Some("404"), overload, overload, None];
+            assert_eq!(errors.map(|error| round(&mut window, error)), [8, 16, 32, 64, 64, 64, 32, 16, 17]);
+            assert_eq!([overload; 5].map(|error| round(&mut window, error)), [8, 4, 2, 1, 1]);
+            assert_eq!(round(&mut window, None), 2);
+        }
+    }
+
+    #[test]
+    fn one_timeout_after_a_success_makes_no_receiver_silent() {
+        let timeout = Verdict::Retry { reason: Reason::Timeout, wait: SLOW_FAILURE, owner_waits: None };
+        let mut window = Window::default();
+        let conditions = [timeout, Verdict::Succeeded, timeout, timeout].map(|verdict| {
+            window.end(window.begin(1), &verdict, Duration::ZERO, LARGEST);
+            window.condition
+        });
+        assert_eq!(conditions, [Condition::Silent, Condition::Well, Condition::Refusing, Condition::Silent]);
+    }
+
+    #[test]
+    fn a_window_that_is_not_used_does_not_grow() {
+        let mut window = Window::default();
+        for _ in 0..100 {
+            window.end(window.begin(1), &Verdict::Succeeded, Duration::ZERO, LARGEST);
+        }
+        assert_eq!(window.size(), 4);
+    }
+}

@@ -1,0 +1,87 @@
+//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions.
+
+/// The condition of the index `deliveries_ready` for a delivery `d`: it is pending and waits behind no other. With an
+/// owner, it selects that owner's part of the index, which is in the order of `ready_at`.
+macro_rules! is_ready {
+    () => {
+        "(d.status = 'pending' and (d.claimable or d.parked)) is true"
+    };
+    ($channel:literal, $owner:literal) => {
+        concat!(is_ready!(), " and d.channel = ", $channel, " and d.owner collate \"C\" = ", $owner)
+    };
+}
+pub(super) use is_ready;
+
+/// Whether an owner's lane must allow each attempt: the owner is held, has a rate, is paused, or starts again slowly.
+/// Unlike `exists`, these subqueries never read all rows of the channel.
+macro_rules! is_paced {
+    ($channel:literal, $owner:literal) => {
+        concat! {
+            "coalesce((select true from postrider.delivery_holds h where h.channel = ", $channel, " and h.owner = ", $owner, "),
+                      (select true from postrider.owner_rates r where r.channel = ", $channel, " and r.owner = ", $owner, "),
+                      (select l.stands or l.resumed_at > pg_catalog.statement_timestamp() - interval '20 s' -- RISES_FOR
+                         from postrider.delivery_lanes l where l.channel = ", $channel, " and l.owner = ", $owner, "),
+                      false)"
+        }
+    };
+}
+pub(super) use is_paced;
+
+/// The start of the maximum age of a delivery `d`. It starts over when a hold of its channel or owner ends.
+macro_rules! ages_from {
+    ($channel:literal) => {
+        concat! {
+            "greatest(d.status_since, (select c.released_at from postrider.channels c where c.name = ", $channel, "),
+                      (select l.released_at from postrider.delivery_lanes l where l.channel = d.channel and l.owner = d.owner))"
+        }
+    };
+}
+pub(super) use ages_from;
+
+/// One row about the channel `$1`, for a search that begins at `$2`.
+///
+/// - `has_lanes`: an owner may be paced.
+/// - `has_parked`: an older release left deliveries in lanes, outside the due index. Only a search of everything asks.
+/// - `releases`: an ordering key is still to be unblocked.
+macro_rules! channel_state {
+    () => {
+        "select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,
+                exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
+                    or exists (select from postrider.delivery_holds h where h.channel = $1)
+                    or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
+                $2::timestamptz is null
+                    and (select d.owner from postrider.deliveries d
+                          where d.channel = $1 and d.status = 'pending' and d.parked and d.claimable < true
+                          order by d.owner, d.claimable
+                          limit 1) is not null as has_parked,
+                exists (select from postrider.delivery_releases r where r.due_at <= statement_timestamp()) as releases"
+    };
+}
+pub(super) use channel_state;
+
+/// Counts an owner's attempts under way in all replicas. This needs a fixed limit for each owner, which marks them.
+macro_rules! marked_attempts {
+    ($channel:literal, $owner:literal) => {
+        concat! {
+            "(select pg_catalog.count(*)
+                from (select from postrider.deliveries d
+                       where d.channel = ", $channel, " and d.owner = ", $owner, " and d.status = 'pending' and d.parked
+                         and d.claimable > false and d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp()
+                       order by d.claimable) attempts)"
+        }
+    };
+}
+pub(super) use marked_attempts;
+
+/// Estimates the same for any channel. Claims take the longest ready first, so it reads only the owner's first deliveries.
+macro_rules! owners_attempts {
+    ($channel:literal, $owner:literal, $most:literal) => {
+        concat! {
+            "(select greatest(pg_catalog.count(*), ", marked_attempts!($channel, $owner), ")
+                from (select d.claim_token, d.due_at from postrider.deliveries d
+                       where ", is_ready!($channel, $owner), " order by d.ready_at limit ", $most, ") first
+               where first.claim_token is not null and first.due_at > pg_catalog.statement_timestamp())"
+        }
+    };
+}
+pub(super) use owners_attempts;
