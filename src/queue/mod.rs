@@ -3,8 +3,8 @@
 //!
 //! Locks are taken in one order everywhere: first the delivery's row, then its key's row in `delivery_orderings`. Only
 //! [`Recorder::record`](crate::Recorder::record) waits for a key's row. All other code locks it with SKIP LOCKED,
-//! because the host that records may hold it for as long as its transaction is open. [`relocate`] alone may wait for
-//! such a host, half a second at a time, while the host creates a key.
+//! because the host that records may hold it for as long as its transaction is open. Only [`relocate`] and cleanup
+//! wait for such a host, half a second at a time.
 //!
 //! If a host records to a key and then operates on that key's deliveries in the same transaction, it takes the locks in
 //! the opposite order. PostgreSQL may then end that transaction to resolve a deadlock, as with any rows.
@@ -108,7 +108,7 @@ const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct PgQueue {
     pool: PgPool,
     kept: Arc<ChannelConnections>,
-    releases: Arc<ordering::unblock::PostponedUnblocks>,
+    releases: Arc<ordering::postponed::PostponedUnblocks>,
     cursors: Arc<ClaimCursors>,
     lanes: Arc<OwnerLimits>,
     suspects: Arc<Suspects>,

@@ -85,3 +85,26 @@ macro_rules! owners_attempts {
     };
 }
 pub(super) use owners_attempts;
+
+/// One row with the `held_until` and `ages_from` of a key `k`, including the ends that its row does not count yet.
+macro_rules! key_times {
+    () => {
+        "(select greatest(k.held_until, pg_catalog.max(r.held_until)) as held_until,
+                 greatest(k.ages_from, pg_catalog.max(r.postponed_at) filter (where r.restarts_ages)) as ages_from
+            from (select r.held_until, r.postponed_at, r.restarts_ages
+                    from postrider.delivery_releases r
+                   where r.channel = k.channel and r.ordering_key = k.ordering_key and r.due_at = '-infinity'
+                     and (r.restarts_ages or r.held_until > '-infinity') > false
+                   order by r.restarts_ages or r.held_until > '-infinity') r)"
+    };
+}
+pub(super) use key_times;
+
+/// The pending and failed deliveries of a key `o`. Its row also counts the ends that are postponed.
+macro_rules! unfinished {
+    () => {
+        "(o.unfinished - (select pg_catalog.count(*) from postrider.delivery_releases r
+                           where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity'))"
+    };
+}
+pub(super) use unfinished;

@@ -14,7 +14,7 @@ use crate::asked::{LEASE, name};
 use crate::harness::{Postgres, postgres};
 
 /// The channel `laws` as the program that serves it declares it.
-async fn declared() -> Postgres {
+pub async fn declared() -> Postgres {
     let postgres = postgres().await;
     let declare =
         "insert into postrider.channels (name, max_age, errors, declared_at) values ('laws', '1 day', '{}', now())";
@@ -22,7 +22,7 @@ async fn declared() -> Postgres {
     postgres
 }
 
-async fn enqueue(connection: &mut PgConnection, further: &str) -> Result<Uuid, sqlx::Error> {
+pub async fn enqueue(connection: &mut PgConnection, further: &str) -> Result<Uuid, sqlx::Error> {
     let call = format!("select postrider.enqueue('laws', 'ann', 'https://a.example', '{{\"n\": 1}}'{further})");
     sqlx::query_scalar(AssertSqlSafe(call)).fetch_one(connection).await
 }

@@ -199,12 +199,13 @@ async fn a_successor_counts_for_its_owners_limit_and_lets_the_owners_other_deliv
 }
 
 #[tokio::test]
-async fn a_key_to_which_a_host_commits_during_a_recording_is_left_to_the_next_claim() {
+async fn a_key_to_which_a_host_commits_during_a_recording_goes_on_once() {
     for before in [1, 2] {
         let (postgres, mut ids, first) = key_of(before).await;
         let host = async { ids.extend(postgres.ask("laws", vec![ordered("key")]).await) };
-        assert_eq!(during(&postgres, "deliveries", hand_over(&postgres.queue, &first), host).await, None);
-        assert_eq!(postgres.claimed("laws").await, [ids[1]]);
+        let successor = during(&postgres, "deliveries", hand_over(&postgres.queue, &first), host).await;
+        let leases = successor.into_iter().chain(postgres.claim("laws").await);
+        assert_eq!(leases.map(|lease| lease.delivery.id).collect::<Vec<_>>(), [ids[1]]);
         nothing_is_found(&postgres, "after a late commit").await;
     }
 }

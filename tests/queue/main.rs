@@ -7,6 +7,7 @@ mod asked;
 mod audit;
 mod backlog;
 mod bulk;
+mod busy_hosts;
 mod by_owner;
 mod deadlocks;
 mod effects;

@@ -92,7 +92,7 @@ async fn c34_what_commits_late_is_claimed_all_the_same_and_gaps_stall_nothing() 
 }
 
 /// A host may lock a key's row for as long as its transaction is open. An outcome is recorded all the same, and the key
-/// goes on as soon as the host commits or rolls back.
+/// goes on with the deliveries that are committed.
 #[tokio::test]
 async fn an_outcome_never_waits_for_a_hosts_open_transaction() {
     for commits in [true, false] {
@@ -104,7 +104,8 @@ async fn an_outcome_never_waits_for_a_hosts_open_transaction() {
 
         let settled = tokio::time::timeout(SOON, succeed(&postgres, &head)).await.expect("does not wait");
         assert_eq!(settled, Settled::Recorded(Status::Succeeded));
-        assert_eq!(claim(&postgres).await, [], "the key is held by the host's transaction");
+        let second = claim(&postgres).await.remove(0);
+        assert_eq!(succeed(&postgres, &second).await, Settled::Recorded(Status::Succeeded));
         if commits {
             host.commit().await.unwrap()
         } else {
@@ -116,7 +117,7 @@ async fn an_outcome_never_waits_for_a_hosts_open_transaction() {
             assert_eq!(succeed(&postgres, &next).await, Settled::Recorded(Status::Succeeded));
             order.push(next.delivery.id);
         }
-        assert_eq!(order.len(), if commits { 2 } else { 1 });
+        assert_eq!(order.len(), usize::from(commits));
         assert_eq!(order.contains(&inserted), commits);
         let left: i64 = sqlx::query_scalar("select count(*) from postrider.delivery_releases")
             .fetch_one(postgres.database.pool())

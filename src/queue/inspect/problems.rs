@@ -7,6 +7,7 @@ use sqlx::PgConnection;
 
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
 use crate::queue::inspect::messages::error_in_words;
+use crate::queue::sql::unfinished;
 
 /// If an error has more owners than this, they are one problem. Most likely something that they share is broken, such as the
 /// mail relay.
@@ -125,7 +126,7 @@ impl From<Group> for Problem {
 /// Groups the deliveries whose last attempt did not succeed. A delivery that was only deferred has no attempt yet and does
 /// not count.
 async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::Error> {
-    sqlx::query_as(
+    sqlx::query_as(concat!(
         "with recursive groups as (
              -- Jumps from group to group through the index. After the last owner that is of interest, it jumps to the next
              -- error.
@@ -162,7 +163,7 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
            left join postrider.channels c on c.name = g.channel
           cross join lateral (
                 select pg_catalog.count(*) as deliveries, pg_catalog.min(d.due_at) filter (where g.status = 'pending') as next_attempt,
-                       pg_catalog.sum(o.unfinished - 1) as blocked,
+                       pg_catalog.sum(", unfinished!(), " - 1) as blocked,
                        -- The end of the first attempt that was noted, or of the last one of a failed delivery.
                        pg_catalog.min(case when g.status = 'failed' then d.status_since else coalesce(
                            pg_catalog.to_timestamp(pg_catalog.split_part(d.history[1], ' ', 2)::double precision / 1000),
@@ -183,7 +184,7 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
                    -- The sender of a test message sees its result.
                    and d.subject is distinct from $4) s
           where s.deliveries > 0
-            and (g.nth > $1 or (g.channel, g.status, g.last_error) not in (select t.channel, t.status, t.last_error from several t))",
+            and (g.nth > $1 or (g.channel, g.status, g.last_error) not in (select t.channel, t.status, t.last_error from several t))"),
     )
     .bind(OWNERS)
     .bind(GROUPS)

@@ -5,6 +5,7 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
 use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::sql::key_times;
 
 /// The most deliveries that one call makes due.
 const ROWS: i64 = 1000;
@@ -68,12 +69,15 @@ async fn make_batch_due(
         Waiting::Retries(error) => (true, error),
     };
     let mut transaction = Connection::begin(connection).await?;
-    let made_due = sqlx::query(
+    let made_due = sqlx::query(concat!(
         "with later as materialized (
              select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until) as at
                from postrider.deliveries d
-               left join postrider.delivery_orderings o
-                 on o.channel = d.channel and o.ordering_key = d.ordering_key
+               left join postrider.delivery_orderings k
+                 on k.channel = d.channel and k.ordering_key = d.ordering_key
+              cross join lateral ",
+        key_times!(),
+        " o
               where d.channel = $1 and ($2::text is null or d.owner = $2)
                 and d.status = 'pending' and d.status <> 'succeeded' and d.claim_token is null
                 and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until)
@@ -85,7 +89,7 @@ async fn make_batch_due(
             set due_at = l.at, ready_at = l.at
            from later l
           where d.id = l.id",
-    )
+    ))
     .bind(channel.as_str())
     .bind(owner)
     .bind(ROWS)

@@ -204,6 +204,7 @@ async fn lock_keys(
         "select o.ordering_key, o.last_ordinal, o.unfinished
            from postrider.delivery_orderings o
           where o.channel = $1 and o.ordering_key = any ($2)
+            and o.draws < 16 -- otherwise this transaction has recorded more than the row says
             for update skip locked",
     )
     .bind(channel.as_str())

@@ -7,6 +7,7 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use crate::queue::ordering::unblock::{EndedOrdered, release};
+use crate::queue::sql::unfinished;
 
 /// The most deliveries that one transaction cancels.
 const ROWS: i64 = 5000;
@@ -38,16 +39,20 @@ pub async fn key_state(
     ordering_key: &str,
 ) -> Result<Option<KeyState>, sqlx::Error> {
     sqlx::query_as(
-        "select o.last_ordinal, o.unfinished, head.id as head, head.status as head_status, head.last_error as head_error,
+        concat!("select o.last_ordinal + lag.ordinals as last_ordinal, ", unfinished!(), " + lag.ordinals as unfinished,
+                head.id as head, head.status as head_status, head.last_error as head_error,
                 head.created_at as head_created_at
            from postrider.delivery_orderings o
+          -- The row lags if this transaction has recorded to the key very often (migration 20).
+          cross join greatest(0, case when o.draws >= 16
+                                      then postrider.last_unfinished_ordinal($1, $2) - o.last_ordinal end) as lag (ordinals)
            left join lateral (
                 select d.id, d.status, d.last_error, d.created_at
                   from postrider.deliveries d
                  where d.channel = o.channel and d.ordering_key = o.ordering_key and d.status in ('pending', 'failed')
                  order by d.ordinal
                  limit 1) head on true
-          where o.channel = $1 and o.ordering_key = $2",
+          where o.channel = $1 and o.ordering_key = $2"),
     )
     .bind(channel.as_str())
     .bind(ordering_key)

@@ -4,6 +4,7 @@ pub(super) mod abandon;
 pub(super) mod keys;
 pub(super) mod newer;
 pub(super) mod of_owner;
+pub(super) mod postponed;
 pub(crate) mod stream_events;
 pub(super) mod supersede;
 pub(super) mod unblock;

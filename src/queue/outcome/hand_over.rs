@@ -8,8 +8,10 @@
 //!   indexed column, which halves PostgreSQL's work. Only a guard in `delivery_releases` leads to such a lease. The guard
 //!   is due no later than the lease ends, and the claim that deletes it makes the delivery claimable (migration 17).
 //! - It becomes **claimable**, for the next claim.
-//! - It is **postponed**, if another session has locked the key, or has changed the key or the delivery since this
-//!   statement began. A claim then unblocks the key: see [`unblock`](crate::queue::ordering::unblock).
+//! - It is left to a claim, if it was committed or changed after this statement began.
+//!
+//! A host that has locked the key holds none of this up, because it can only add deliveries behind those that are
+//! committed. The end is then [`postponed`](crate::queue::ordering::postponed): the key's row counts it later.
 //!
 //! The commit waits for the disk, so an outcome is durable before the next delivery of its key is sent.
 
@@ -24,7 +26,7 @@ use crate::queue::ordering::unblock::Released;
 use crate::queue::outcome::effect::Effect;
 use crate::queue::outcome::transition::{WrittenRow, with_outcomes, write_outcomes};
 use crate::queue::rows::interval;
-use crate::queue::sql::{ages_from, is_paced};
+use crate::queue::sql::{ages_from, is_paced, key_times};
 
 /// A key needs more unfinished deliveries than this for a run. With fewer, the guard costs more than it saves.
 const SHORTEST_RUN: i64 = 8;
@@ -37,9 +39,10 @@ const STATEMENT: &str = concat!(
     write_outcomes!(),
     ", d.ordinal, d.owner, d.due_at),
      ended as materialized (
-         select w.token, w.ordering_key, w.retried, k.ctid as key_row, k.held_until, n.ctid as next_row,
+         select w.token, w.ordering_key, w.retried, k.key_row, k.held_until, n.ctid as next_row,
                 case when w.retried then statement_timestamp() else k.ages_from end as ages_from,
-                not $13 and k.unfinished > $14 as in_run,
+                -- The session that has locked the key may be deleting its guard.
+                not $13 and k.unfinished > $14 and k.key_row is not null as in_run,
                 -- Only a claim waits for a standby.
                 (select $12::interval is not null and current_setting('synchronous_standby_names') = ''
                     and not exists (select from postrider.channels c where c.name = $11 and c.held_since is not null))
@@ -52,15 +55,21 @@ const STATEMENT: &str = concat!(
     " as claims
            from written w
            left join lateral (
-                select k.ctid, k.held_until, k.ages_from, k.unfinished
+                select t.held_until, t.ages_from, k.unfinished,
+                       (select case when free.ctid = k.ctid then k.ctid end
+                          from postrider.delivery_orderings free
+                         where free.ctid = k.ctid
+                           for update skip locked) as key_row
                   from postrider.delivery_orderings k
+                 cross join lateral ",
+    key_times!(),
+    " t
                  where k.channel = $11 and k.ordering_key = w.ordering_key
-                   for update skip locked) k on true
+                offset 0) k on true
            left join lateral (
                 select n.ctid, n.owner, n.due_at
                   from postrider.deliveries n
-                 where (select true from postrider.delivery_orderings unchanged where unchanged.ctid = k.ctid)
-                   and n.channel = $11 and n.ordering_key = w.ordering_key
+                 where n.channel = $11 and n.ordering_key = w.ordering_key
                    and n.ordinal > w.ordinal and n.status in ('pending', 'failed')
                  order by n.ordinal
                  limit 1) n on true

@@ -199,7 +199,7 @@ async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Res
         let WentOn { rows, released, successors } =
             write_and_go_on(connection, channel, outcomes, &queue.replica, limits, lease, yielding).await?;
         queue.releases.postponed(&released);
-        if released.postponed > 0 {
+        if released.postponed > 0 && successors.len() < outcomes.len() {
             // The other session may have committed already, and then no hint follows.
             queue.lanes.look_in(&channel.name, Duration::ZERO);
         }

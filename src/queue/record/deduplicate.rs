@@ -81,46 +81,25 @@ async fn place(
     let found: Vec<(i64, Uuid, bool)> = sqlx::query_as(
         "with wanted as materialized (
              select w.nth, w.id, w.channel, w.dedup_key, w.owner, w.subject, w.destination, w.payload, w.metadata, w.delay,
-                    w.traceparent
+                    w.traceparent, f.waiting, f.free_token
                from unnest($2::uuid[], $3::text[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[],
                            $9::text[], $10::interval[], $11::text[]) with ordinality
                     as w (id, channel, dedup_key, owner, subject, destination, payload, metadata, delay, traceparent,
-                          nth)),
-         waiting as materialized (
-             select w.nth, first.id
-               from wanted w
-              cross join lateral (
-                    select d.id
-                      from postrider.deliveries d
-                     where d.channel = w.channel and d.dedup_key = w.dedup_key and d.status = 'pending'
-                       and d.claim_token is null
-                     limit 1
-                       for share) first),
+                          nth)
+              cross join lateral postrider.find_duplicate(w.channel, w.dedup_key) f),
          inserted as (
              insert into postrider.deliveries
                     (id, event_id, channel, owner, subject, destination, payload, metadata, dedup_key, dedup_after, due_at,
                      ready_at, traceparent)
              select w.id, $1, w.channel, w.owner, w.subject, w.destination, w.payload::jsonb, w.metadata::jsonb, w.dedup_key,
-                    -- The first free token. There is always one: each delivery under way takes one and adds its own.
-                    (select a.token
-                       from (select '00000000-0000-0000-0000-000000000000'::uuid
-                              union all
-                             select d.claim_token
-                               from postrider.deliveries d
-                              where d.channel = w.channel and d.dedup_key = w.dedup_key and d.status = 'pending'
-                                and d.claim_token is not null) a (token)
-                      where not exists (select from postrider.deliveries d
-                                         where d.channel = w.channel and d.dedup_key = w.dedup_key
-                                           and d.status = 'pending' and d.dedup_after = a.token)
-                      order by a.token
-                      limit 1),
+                    w.free_token,
                     pg_catalog.statement_timestamp() + w.delay, pg_catalog.statement_timestamp() + w.delay, w.traceparent
                from wanted w
-              where not exists (select from waiting where waiting.nth = w.nth)
+              where w.waiting is null
               order by w.nth
                  on conflict do nothing
           returning id)
-         select waiting.nth, waiting.id, false from waiting
+         select w.nth, w.waiting, false from wanted w where w.waiting is not null
           union all
          select w.nth, w.id, true from wanted w join inserted on inserted.id = w.id",
     )
@@ -135,8 +114,7 @@ async fn place(
     .bind(rows.iter().map(|(_, row)| row.metadata.as_ref().map(Metadata::as_json)).collect::<Vec<_>>())
     .bind(rows.iter().map(|(_, row)| interval(row.delay)).collect::<Vec<_>>())
     .bind(rows.iter().map(|(_, row)| row.traceparent.map(|parent| parent.to_string())).collect::<Vec<_>>())
-    // Each row is looked up by index. For a few rows, a cached plan is good enough, whatever size the table had when it
-    // was made.
+    // For a few rows, a cached plan is good enough.
     .persistent(rows.len() <= FEW)
     .fetch_all(connection)
     .await?;

@@ -87,7 +87,7 @@ struct Drawn {
     channel: String,
     ordering_key: String,
     last_ordinal: i64,
-    unfinished: i64,
+    waits: bool,
     held_until: Option<DateTime<Utc>>,
 }
 
@@ -108,30 +108,21 @@ async fn draw_ordinals(connection: &mut PgConnection, deliveries: &[Row<'_>]) ->
     let keys: Vec<&str> = by_key.keys().map(|(_, key)| *key).collect();
     let counts: Vec<i64> = by_key.values().map(|indexes| indexes.len() as i64).collect();
     let drawn: Vec<Drawn> = sqlx::query_as(
-        "insert into postrider.delivery_orderings as o (channel, ordering_key, last_ordinal, unfinished)
-         select k.channel, k.ordering_key, k.added, k.added
+        "select k.channel, k.ordering_key, p.last_ordinal, p.waits, p.held_until
            from unnest($1::text[], $2::text[], $3::bigint[]) as k (channel, ordering_key, added)
-             on conflict (channel, ordering_key) do update
-            set last_ordinal = o.last_ordinal + excluded.last_ordinal,
-                unfinished = o.unfinished + excluded.unfinished
-      returning o.channel, o.ordering_key, o.last_ordinal, o.unfinished,
-                nullif(o.held_until, '-infinity') as held_until",
+          cross join lateral postrider.draw_ordinals(k.channel, k.ordering_key, k.added) p",
     )
     .bind(channels)
     .bind(keys)
     .bind(counts)
     .fetch_all(connection)
     .await?;
-    for Drawn { channel, ordering_key, last_ordinal, unfinished, held_until } in drawn {
+    for Drawn { channel, ordering_key, last_ordinal, waits, held_until } in drawn {
         let indexes = by_key.get(&(channel.as_str(), ordering_key.as_str())).map(Vec::as_slice).unwrap_or_default();
         let added = indexes.len() as i64;
-        let something_before = unfinished > added;
         for (nth, index) in indexes.iter().enumerate() {
-            places[*index] = Place {
-                ordinal: Some(last_ordinal - added + 1 + nth as i64),
-                waits: something_before || nth > 0,
-                held_until,
-            };
+            places[*index] =
+                Place { ordinal: Some(last_ordinal - added + 1 + nth as i64), waits: waits || nth > 0, held_until };
         }
     }
     Ok(places)

@@ -8,6 +8,7 @@ use sqlx::PgConnection;
 
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::ordering::abandon::abandon;
+use crate::queue::ordering::postponed::complete_contended;
 use crate::queue::owners;
 use crate::queue::rows::interval;
 
@@ -19,7 +20,6 @@ pub(in crate::queue) async fn clean_up(
     retention: &Retention,
 ) -> Result<CleanedUp, sqlx::Error> {
     let mut done = CleanedUp::default();
-    owners::lanes::forget_idle(&mut *connection).await?;
     for channel in channels_with_rows(&mut *connection).await? {
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),
@@ -38,6 +38,10 @@ pub(in crate::queue) async fn clean_up(
             done.more = true;
             break;
         }
+    }
+    if !done.more {
+        owners::lanes::forget_idle(&mut *connection).await?;
+        complete_contended(connection).await?;
     }
     Ok(done)
 }

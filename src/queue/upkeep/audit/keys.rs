@@ -109,12 +109,13 @@ pub(super) async fn releases(connection: &mut PgConnection, policy: &AuditPolicy
         "select r.channel, r.kind, pg_catalog.count(*) as found,
                 coalesce((pg_catalog.array_agg(r.waiting) filter (where r.waiting is not null))[1:$3], '{}') as examples
            from (select r.channel, head.id as waiting,
-                        case when r.postponed_at < pg_catalog.now() - $1 then 'release_postponed' end as kind
-                   from (select r.id, r.channel, r.ordering_key, greatest(r.postponed_at, r.due_at) as postponed_at
+                        case when r.postponed_at < pg_catalog.now() - $1 and head.is_blocked then 'release_postponed' end as kind
+                   from (select r.due_at, r.channel, r.ordering_key, greatest(r.postponed_at, r.due_at) as postponed_at
                            from postrider.delivery_releases r
                           where r.due_at <= pg_catalog.now() order by r.due_at, r.id limit $2) r
                    left join lateral (
-                        select d.id
+                        select d.id, not (d.claimable or d.parked)
+                                     and (d.claim_token is null or r.due_at > '-infinity') as is_blocked
                           from postrider.deliveries d
                          where d.channel = r.channel and d.ordering_key = r.ordering_key
                            and d.status in ('pending', 'failed')

@@ -18,7 +18,7 @@ pub const fn meaning(kind: FindingKind) -> &'static str {
         FindingKind::KeyWithoutHead => "the head of its ordering key, but it waits and nothing will unblock it",
         FindingKind::KeyMissing => "the row of its ordering key in delivery_orderings is missing",
         FindingKind::KeyMiscounted => "the row of an ordering key in delivery_orderings does not match its deliveries",
-        FindingKind::ReleasePostponed => "its turn has come, but a transaction locks its ordering key",
+        FindingKind::ReleasePostponed => "its turn has come, but a transaction locks it or no replica runs",
         FindingKind::RuleMissing => "a constraint or index that protects the queue is missing or not valid",
     }
 }

@@ -1,0 +1,129 @@
+//! Completes the ends of ordered deliveries that found their key, or the next delivery, locked.
+//!
+//! Each such end is a row in `delivery_releases`, and counts as unfinished until the key's row is free. Hosts whose
+//! transactions overlap never leave it free. So claims let such a key advance without its lock, and cleanup queues for
+//! the lock now and then.
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use sqlx::{Connection, PgConnection};
+
+use crate::queue::connection::plans::BEGIN_AND_PLAN_EACH_TIME;
+use crate::queue::ordering::unblock::{EndedOrdered, Key, Released, columns, make_heads_claimable, release};
+
+/// Whether keys are still to be unblocked, as far as this process knows.
+#[derive(Debug, Default)]
+pub(in crate::queue) struct PostponedUnblocks(AtomicBool);
+
+impl PostponedUnblocks {
+    /// Notes the result of [`release`] in this process.
+    pub(in crate::queue) fn postponed(&self, released: &Released) {
+        if released.postponed > 0 {
+            self.note(true);
+        }
+    }
+
+    pub(in crate::queue) fn note(&self, postponed: bool) {
+        self.0.store(postponed, Ordering::Release);
+    }
+
+    pub(in crate::queue) fn are_there(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+
+    /// Unblocks the postponed keys, and completes those that are free. The next claim sees whether any are left.
+    pub(in crate::queue) async fn release(&self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+        let mut keys = postponed_keys(&mut *connection).await?;
+        let mut transaction = connection.begin_with(BEGIN_AND_PLAN_EACH_TIME).await?;
+        let completed = complete(&mut transaction, &keys).await?;
+        keys.retain(|key| !completed.contains(key));
+        make_heads_claimable(&mut transaction, &keys, false).await?;
+        transaction.commit().await
+    }
+}
+
+/// The keys with postponed ends or a due guard. It steps from key to key, however many rows each has.
+async fn postponed_keys(connection: &mut PgConnection) -> Result<Vec<Key>, sqlx::Error> {
+    sqlx::query_as(
+        "with recursive step (channel, ordering_key) as (
+             select '', ''
+              union all
+             select next.channel, next.ordering_key
+               from step
+              cross join lateral (
+                    select r.channel, r.ordering_key
+                      from postrider.delivery_releases r
+                     where r.due_at = '-infinity' and (r.channel, r.ordering_key) > (step.channel, step.ordering_key)
+                     order by r.channel, r.ordering_key
+                     limit 1) next)
+         (select step.channel, step.ordering_key from step offset 1)
+          union
+         (select r.channel, r.ordering_key
+            from postrider.delivery_releases r
+           where r.due_at > '-infinity' and r.due_at <= statement_timestamp()
+           order by r.due_at)",
+    )
+    .fetch_all(connection)
+    .await
+}
+
+/// Counts the postponed ends of those `keys` that no other session has locked, and returns these keys. Deleting the guard
+/// of a run ends the run, by a trigger: see [`hand_over`](crate::queue::outcome::hand_over).
+async fn complete(transaction: &mut PgConnection, keys: &[Key]) -> Result<HashSet<Key>, sqlx::Error> {
+    let (channels, names) = columns(keys);
+    let ended: Vec<EndedOrdered> = sqlx::query_as(
+        "with free as materialized (
+             select o.channel, o.ordering_key
+               from unnest($1::text[], $2::text[]) as k (channel, ordering_key)
+               join postrider.delivery_orderings o on o.channel = k.channel and o.ordering_key = k.ordering_key
+              limit 500
+                for update of o skip locked)
+         delete from postrider.delivery_releases
+          where id = any (array(
+                select r.id
+                  from postrider.delivery_releases r
+                 where exists (select from free) and r.due_at <= statement_timestamp()
+                   and ((r.channel, r.ordering_key) in (select free.channel, free.ordering_key from free)) is true
+                 limit 100000
+                   for update skip locked))
+      returning channel, ordering_key, nullif(held_until, '-infinity') as held_until, restarts_ages",
+    )
+    .bind(channels)
+    .bind(names)
+    .fetch_all(&mut *transaction)
+    .await?;
+    release(transaction, &ended).await?;
+    Ok(ended.into_iter().map(|one| (one.channel, one.ordering_key)).collect())
+}
+
+/// Completes the keys with the most postponed ends. It waits briefly for each, while it holds no other lock.
+pub(in crate::queue) async fn complete_contended(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+    let keys: Vec<Key> = sqlx::query_as(
+        "select r.channel, r.ordering_key
+           from postrider.delivery_releases r
+          where r.due_at = '-infinity'
+          group by r.channel, r.ordering_key
+         having count(*) > 1
+          order by count(*) desc
+          limit 10",
+    )
+    .fetch_all(&mut *connection)
+    .await?;
+    for key in keys {
+        let mut transaction = connection.begin_with("begin; set local lock_timeout = '500ms'").await?;
+        let lock = "select from postrider.delivery_orderings o where o.channel = $1 and o.ordering_key = $2 for update";
+        match sqlx::query(lock).bind(&key.0).bind(&key.1).execute(&mut *transaction).await {
+            // The lock timeout starts over for each host in the queue, so the statement may time out first.
+            Err(sqlx::Error::Database(error)) if matches!(error.code().as_deref(), Some("55P03" | "57014")) => {
+                transaction.rollback().await?;
+            }
+            locked => {
+                locked?;
+                complete(&mut transaction, &[key]).await?;
+                transaction.commit().await?;
+            }
+        }
+    }
+    Ok(())
+}
