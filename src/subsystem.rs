@@ -157,7 +157,7 @@ impl Subsystem {
         channels: Channels,
         config: SubsystemConfig,
     ) -> Result<Self, SetupError> {
-        Self::start(options, channels, config, None).await
+        Self::start(options, channels, config, None, None).await
     }
 
     /// Like [`Subsystem::spawn`], but linked to `parent`, an actor of the host. The parent's supervision is told when
@@ -171,7 +171,21 @@ impl Subsystem {
         config: SubsystemConfig,
         parent: ActorCell,
     ) -> Result<Self, SetupError> {
-        Self::start(options, channels, config, Some(parent)).await
+        Self::start(options, channels, config, Some(parent), None).await
+    }
+
+    /// Like [`Subsystem::spawn`], and cleanup also deletes rows of `postrider.events` at the age `keep_events`. That
+    /// includes the acts of operators. No delivery depends on its event. `None` keeps them for ever.
+    ///
+    /// # Errors
+    /// Those of [`Subsystem::spawn`], and an error if the role may not delete events.
+    pub async fn spawn_with_event_retention(
+        options: PgConnectOptions,
+        channels: Channels,
+        config: SubsystemConfig,
+        keep_events: Option<Duration>,
+    ) -> Result<Self, SetupError> {
+        Self::start(options, channels, config, None, keep_events).await
     }
 
     async fn start(
@@ -179,14 +193,15 @@ impl Subsystem {
         channels: Channels,
         config: SubsystemConfig,
         parent: Option<ActorCell>,
+        keep_events: Option<Duration>,
     ) -> Result<Self, SetupError> {
         config.prove(&channels)?;
         let channels = slots::decide(&channels, config.engine.slots_per_sender, crate::open_files::most_slots());
         let names: Vec<ChannelName> = channels.policies().into_iter().map(|policy| policy.name).collect();
-        let pool = pool(options, names.len(), &config).await?;
+        let pool = pool(options, names.len(), &config, keep_events.is_some()).await?;
         crate::metrics::describe(&channels.policies());
 
-        let queue = PgQueue::new(pool.clone());
+        let queue = PgQueue::new(pool.clone()).keeping_events(keep_events);
         // Only operators' tools read it, so a failure delays no delivery.
         if let Err(error) = queue.declare(&channels.declared()).await {
             tracing::warn!(%error, "could not store the channels' settings; `explain` may show older ones");
@@ -302,12 +317,17 @@ fn kept_by(channels: usize) -> u32 {
     u32::try_from(channels).unwrap_or(u32::MAX).saturating_mul(PgQueue::KEPT_BY_A_CHANNEL)
 }
 
-async fn pool(options: PgConnectOptions, channels: usize, config: &SubsystemConfig) -> Result<PgPool, SetupError> {
+async fn pool(
+    options: PgConnectOptions,
+    channels: usize,
+    config: &SubsystemConfig,
+    deletes_events: bool,
+) -> Result<PgPool, SetupError> {
     let size = config.pool_size_for(channels)? - kept_by(channels);
     let timeout = config.engine.queue_timeout;
     // Check first that the session lasts. Prepared statements would fail behind a pooler that switches sessions.
     let mut connection = queue::connect(&options, timeout).await?;
-    let checked = tokio::time::timeout(CHECK_TIMEOUT, check(&mut connection)).await;
+    let checked = tokio::time::timeout(CHECK_TIMEOUT, check(&mut connection, deletes_events)).await;
     // The session ends with the connection, even if closing it fails or takes too long.
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, connection.close()).await;
     checked.map_err(|_| SetupError::Unreachable(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))??;
@@ -316,7 +336,7 @@ async fn pool(options: PgConnectOptions, channels: usize, config: &SubsystemConf
 
 /// Checks rights on the queue's schema alone, because a host may use the queue without the reference domain and grant
 /// no rights on that.
-async fn check(connection: &mut PgConnection) -> Result<(), SchemaError> {
-    queue::check_rights(connection, &["postrider"]).await?;
+async fn check(connection: &mut PgConnection, deletes_events: bool) -> Result<(), SchemaError> {
+    queue::check_privileges(connection, &["postrider"], deletes_events).await?;
     check_schema(connection).await
 }

@@ -52,6 +52,7 @@ use self::connection::guard::{BorrowedConnection, ConnectionGuard};
 pub(crate) use self::connection::reads::{READING_CONNECTIONS, UNTIL_READABLE};
 pub use self::connection::reads::{Reading, Reads};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
+pub(crate) use self::connection::rights::check_privileges;
 pub use self::connection::rights::{MissingRights, check_rights};
 pub(crate) use self::connection::session::now;
 pub use self::connection::session::{connect, connect_options, pool_options};
@@ -122,6 +123,7 @@ pub struct PgQueue {
     meters: Arc<Meters>,
     watch: Arc<ProblemWatch>,
     replica: Arc<str>,
+    keep_events: Option<Duration>,
 }
 
 impl PgQueue {
@@ -143,6 +145,7 @@ impl PgQueue {
             meters: Arc::default(),
             watch: Arc::default(),
             replica: Uuid::new_v4().simple().to_string()[..8].into(),
+            keep_events: None,
         }
     }
 
@@ -154,6 +157,11 @@ impl PgQueue {
     /// Lets the limits of a channel adapt to its receivers. `slots` are those of both senders.
     pub(crate) fn adapt(&self, channel: &ChannelName, slots: usize, are_set: bool) {
         self.lanes.turns(channel, |turns| turns.adapt(u32::try_from(slots).unwrap_or(u32::MAX), are_set));
+    }
+
+    /// Lets cleanup delete events of this age.
+    pub(crate) fn keeping_events(self, keep_events: Option<Duration>) -> Self {
+        Self { keep_events, ..self }
     }
 
     /// Claims nothing in these channels.
@@ -242,7 +250,7 @@ impl PgQueue {
 
     async fn clean_up_once(&self, retention: &Retention) -> Result<CleanedUp, QueueError> {
         let mut held = self.connection("cleaning up").await?;
-        let answer = upkeep::clean_up::clean_up(held.get()?, retention).await;
+        let answer = upkeep::clean_up::clean_up(held.get()?, retention, self.keep_events).await;
         held.end(answer)
     }
 }

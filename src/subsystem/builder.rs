@@ -1,6 +1,7 @@
 //! Starts everything that a host needs: migrations, channels and actors.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{Connection, PgConnection, PgPool};
@@ -30,6 +31,7 @@ pub struct SubsystemBuilder {
     database: PgConnectOptions,
     channels: Vec<Arc<dyn Channel>>,
     config: SubsystemConfig,
+    keep_events: Option<Duration>,
 }
 
 impl Subsystem {
@@ -45,7 +47,7 @@ impl Subsystem {
     /// ```
     pub fn builder(pool: &PgPool) -> SubsystemBuilder {
         let database = pool.connect_options().as_ref().clone();
-        SubsystemBuilder { database, channels: Vec::new(), config: SubsystemConfig::default() }
+        SubsystemBuilder { database, channels: Vec::new(), config: SubsystemConfig::default(), keep_events: None }
     }
 }
 
@@ -61,6 +63,11 @@ impl SubsystemBuilder {
         Self { config, ..self }
     }
 
+    /// Deletes events at this age: see [`Subsystem::spawn_with_event_retention`]. By default they are kept.
+    pub fn keep_events(self, age: Duration) -> Self {
+        Self { keep_events: Some(age), ..self }
+    }
+
     /// Migrates the database and starts the actors. Any number of replicas may do so at once. If your service must not
     /// migrate, use [`Subsystem::spawn`].
     ///
@@ -72,7 +79,7 @@ impl SubsystemBuilder {
         let mut connection = PgConnection::connect_with(&self.database).await?;
         migrate(&mut connection).await?;
         connection.close().await?;
-        Ok(Subsystem::spawn(self.database, channels, self.config).await?)
+        Ok(Subsystem::spawn_with_event_retention(self.database, channels, self.config, self.keep_events).await?)
     }
 }
 

@@ -222,3 +222,31 @@ async fn with_sending_off_deliveries_wait_and_all_else_works() {
     eventually(PATIENCE, "it is sent", async || status(&database, delivery).await == "succeeded").await;
     serve.terminate().await;
 }
+
+#[tokio::test]
+async fn events_are_deleted_at_their_age_only_if_the_operator_asks() {
+    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (key, url, pool) = (scratch.arg("webhook.key"), database.url(), database.pool());
+    run(&["keys", "generate-link-key", &key]).await.ok();
+    // The last event is from a host whose clock is years behind.
+    let events = "insert into postrider.events (id, kind, payload, recorded_at)
+                  select ('0190' || substr(gen_random_uuid()::text, 5))::uuid, 'happened', '{}',
+                         now() - case n when 2500 then interval '29 days' else interval '31 days' end
+                    from generate_series(1, 2500) n";
+    sqlx::raw_sql(events).execute(pool).await.unwrap();
+    for (flags, left) in [(&[][..], 2500), (&["--keep-events", "30d"], 1)] {
+        // Cleanup deletes an idle lane last.
+        let lane =
+            "insert into postrider.delivery_lanes (channel, owner, turn_at) values ('gone', 'idle', '2020-01-01')";
+        sqlx::raw_sql(lane).execute(pool).await.unwrap();
+        let usual = ["--database-url", &url, "--webhook-key", &key, "--name-server", "127.0.0.1:9"];
+        let serve = Serve::start(&scratch, &[&usual[..], flags].concat()).await;
+        let count = async |rows: &'static str| sqlx::query_scalar::<_, i64>(rows).fetch_one(pool).await.unwrap();
+        eventually(PATIENCE, "cleanup is done", async || {
+            count("select count(*) from postrider.delivery_lanes").await == 0
+        })
+        .await;
+        assert_eq!(count("select count(*) from postrider.events").await, left);
+        serve.terminate().await;
+    }
+}

@@ -42,12 +42,21 @@ struct Refused {
 /// # Errors
 /// [`MissingRights::of`] gives the rights that are missing. Any other error is the database's.
 pub async fn check_rights(connection: &mut PgConnection, schemas: &[&str]) -> Result<(), sqlx::Error> {
+    check_privileges(connection, schemas, false).await
+}
+
+/// Like [`check_rights`]. Unless the role `deletes_events`, it only has to insert them.
+pub(crate) async fn check_privileges(
+    connection: &mut PgConnection,
+    schemas: &[&str],
+    deletes_events: bool,
+) -> Result<(), sqlx::Error> {
     let refused: Vec<Refused> = sqlx::query_as(
         "select t.name, pg_catalog.quote_ident(current_user) as role, t.allowed as hidden
            from (select pg_catalog.format('%I.%I', n.nspname, c.relname) as name,
                         pg_catalog.has_schema_privilege(n.oid, 'usage') and not exists (
                             select from pg_catalog.unnest(
-                                       case when c.relname = 'events' then array['insert']
+                                       case when c.relname = 'events' and not $2 then array['insert']
                                             when c.relname = 'compatibility' or c.relname like '%migrations' then array['select']
                                             else array['select', 'insert', 'update', 'delete'] end) needed (right_to)
                              where not pg_catalog.has_table_privilege(c.oid, needed.right_to)) as allowed,
@@ -60,6 +69,7 @@ pub async fn check_rights(connection: &mut PgConnection, schemas: &[&str]) -> Re
           order by t.allowed, t.name",
     )
     .bind(schemas)
+    .bind(deletes_events)
     .fetch_all(connection)
     .await?;
     match refused.split_first() {

@@ -18,6 +18,7 @@ const BATCH: i64 = 1000;
 pub(in crate::queue) async fn clean_up(
     connection: &mut PgConnection,
     retention: &Retention,
+    keep_events: Option<Duration>,
 ) -> Result<CleanedUp, sqlx::Error> {
     let mut done = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
@@ -39,11 +40,32 @@ pub(in crate::queue) async fn clean_up(
             break;
         }
     }
+    if let Some(age) = keep_events {
+        done.more |= delete_events(&mut *connection, age).await? >= BATCH.unsigned_abs();
+    }
     if !done.more {
         owners::lanes::forget_idle(&mut *connection).await?;
         complete_contended(connection).await?;
     }
     Ok(done)
+}
+
+/// An event's id begins with its time (RFC 9562 5.7), so the primary key finds the old ones, and hosts write no second
+/// index. That time is the host's, so `recorded_at` decides.
+async fn delete_events(connection: &mut PgConnection, age: Duration) -> Result<u64, sqlx::Error> {
+    let deleted = sqlx::query(
+        "delete from postrider.events
+          where id = any (array(
+                select e.id
+                  from postrider.events e
+                 where e.id < (select rpad(lpad(to_hex(greatest(0, date_part('epoch', statement_timestamp() - $1) * 1000)::bigint),
+                                                12, '0'), 32, 'f')::uuid)
+                   and e.recorded_at < statement_timestamp() - $1
+                 order by e.id
+                 limit $2
+                   for update skip locked))",
+    );
+    Ok(deleted.bind(interval(age)).bind(BATCH).execute(connection).await?.rows_affected())
 }
 
 /// Deletes old deliveries of a status. Failures with an ordering key stay: see [`abandon`].

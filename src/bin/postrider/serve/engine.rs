@@ -202,6 +202,9 @@ pub(super) struct EngineArguments {
     /// How long to keep failed and cancelled deliveries. A failed one blocks its ordering key for that long.
     #[arg(long, env = "POSTRIDER_KEEP_FAILED", value_name = "TIME", default_value = "30d", value_parser = duration::parse)]
     keep_failed: Duration,
+    /// How long to keep the rows of postrider.events, which include the acts of operators. Default: for ever.
+    #[arg(long, env = "POSTRIDER_KEEP_EVENTS", value_name = "TIME", value_parser = duration::parse)]
+    pub(super) keep_events: Option<Duration>,
     /// The number of database connections of the actors. Default: 6, and 2 for each channel.
     #[arg(long, env = "POSTRIDER_ACTORS_POOL_SIZE", value_name = "N")]
     actors_pool_size: Option<u32>,

@@ -90,7 +90,12 @@ impl Ground {
         let relays = arguments.mail.relays_alone(arguments)?;
         let queue_timeout = config.engine.queue_timeout;
         let names = channels.policies().iter().map(|policy| policy.name.to_string()).collect();
-        let spawn = Subsystem::spawn(database.options.clone(), channels, config);
+        let spawn = Subsystem::spawn_with_event_retention(
+            database.options.clone(),
+            channels,
+            config,
+            arguments.engine.keep_events,
+        );
         let spawned = tokio::time::timeout(*timeout, spawn).await;
         let subsystem = spawned
             .map_err(|_| {
