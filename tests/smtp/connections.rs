@@ -213,3 +213,66 @@ async fn a_send_that_is_dropped_leaves_no_connection_behind() {
         assert_eq!(server.log().connections().len(), 2, "{point:?}");
     }
 }
+
+/// Sends `each` messages one after the other in each of 16 slots.
+async fn in_all_slots(smtp: Smtp, each: usize) -> Vec<Outcome> {
+    let smtp = Arc::new(smtp);
+    let slot = |smtp: Arc<Smtp>| async move {
+        let mut outcomes = Vec::new();
+        for _ in 0..each {
+            outcomes.push(smtp.send(&message()).await);
+        }
+        outcomes
+    };
+    (0..16).map(|_| slot(Arc::clone(&smtp))).collect::<JoinSet<_>>().join_all().await.concat()
+}
+
+#[tokio::test]
+async fn a_thousand_messages_make_few_logins_with_a_password_that_is_refused() {
+    let server = Server::like(Script::clear().on(Point::Auth, say("535 no"))).await;
+    let smtp = Smtp::new(config(vec![server.relay_by("smtp+plain://mailer:wrong@127.0.0.1")])).unwrap();
+    for outcome in in_all_slots(smtp, 64).await {
+        assert!(
+            matches!(outcome, Outcome::Retry { reason, .. } | Outcome::Deferred { reason, .. } if reason == code(535))
+        );
+    }
+    let logins = server.log().connections().len();
+    assert!((2..=5).contains(&logins), "{logins} logins");
+}
+
+#[tokio::test]
+async fn a_login_is_tried_again_when_the_deferred_messages_come_back() {
+    let refusing = Script::clear().on(Point::Auth, say("535 no"));
+    let server = Server::start(vec![refusing.clone(), refusing, Script::clear()]).await;
+    let smtp = Smtp::new(config(vec![server.relay_by("smtp+plain://mailer:secret@127.0.0.1")])).unwrap();
+    for _ in 0..2 {
+        assert_eq!(smtp.send(&message()).await, Outcome::retry(code(535)));
+    }
+    let Outcome::Deferred { wait, .. } = smtp.send(&message()).await else { panic!("a third login at once") };
+    tokio::time::pause();
+    tokio::time::advance(wait).await;
+    tokio::time::resume();
+    assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
+}
+
+#[tokio::test]
+async fn messages_queue_for_the_connections_that_a_relay_allows_and_leave_one_to_others() {
+    let slow =
+        Script::clear().on(Point::DataEnd, [vec![Act::Pause(Duration::from_millis(50))], say("250 ok")].concat());
+    let full = Script::clear().on(Point::Greeting, [say("421 too many connections"), vec![Act::Close]].concat());
+    let server = Server::start(vec![slow.clone(), slow.clone(), slow, full]).await;
+    assert_eq!(in_all_slots(Smtp::new(server.config()).unwrap(), 3).await, [Outcome::Succeeded; 48]);
+    let all = server.log().connections();
+    assert!((4..=7).contains(&all.len()), "{} connections", all.len());
+    assert!(all[..3].iter().any(|seen| seen.verbs().ends_with(&["QUIT".to_owned()])));
+}
+
+#[tokio::test]
+async fn connections_that_a_relay_leaves_unanswered_hold_up_no_other_message() {
+    let slow =
+        Script::clear().on(Point::DataEnd, [vec![Act::Pause(Duration::from_millis(20))], say("250 ok")].concat());
+    let server = Server::start(vec![slow.clone(), slow, Script::clear().on(Point::Greeting, vec![Act::Stall])]).await;
+    let mut settings = server.config();
+    settings.stage_timeouts.reply = Duration::from_secs(2);
+    assert_eq!(in_all_slots(Smtp::new(settings).unwrap(), 2).await, [Outcome::Succeeded; 32]);
+}

@@ -90,7 +90,7 @@ const fn is_final(code: ReplyCode) -> bool {
     matches!(code.get(), 500..=599) && !is_of_the_login(code)
 }
 
-const fn is_of_the_login(code: ReplyCode) -> bool {
+pub(super) const fn is_of_the_login(code: ReplyCode) -> bool {
     matches!(code.get(), 530 | 534 | 535)
 }
 

@@ -1,9 +1,9 @@
 //! Hands messages to relays by SMTP (RFC 5321) and judges their answers. The mailer calls it for each attempt.
 //!
 //! One attempt passes through these steps: `wire` (a last check of the message) -> `standing` (the order of the relays)
-//! -> `pool` (a kept connection) or `connection` (look-up, connect, TLS, EHLO, AUTH, through mail-send) ->
-//! `transaction` (MAIL, RCPT, DATA) -> `judge`. `guard` sits between mail-send and the relay and lets only whole,
-//! bounded, well-formed replies through.
+//! -> `admission` (how many at once) -> `pool` (a kept connection) or `connection` (look-up, connect, TLS, EHLO, AUTH,
+//! through mail-send) -> `transaction` (MAIL, RCPT, DATA) -> `judge`. `guard` sits between mail-send and the relay and
+//! lets only whole, bounded, well-formed replies through.
 //!
 //! Guarantees:
 //!
@@ -21,6 +21,7 @@
 //!
 //! Not guaranteed: an idle connection past its limits stays open until the next send.
 
+mod admission;
 mod config;
 mod connection;
 #[cfg(fuzzing)]

@@ -69,6 +69,10 @@ impl<C> Pool<C> {
         None
     }
 
+    pub(super) fn idle(&self, relay: usize) -> usize {
+        self.of(relay).len()
+    }
+
     /// Takes out all connections.
     pub(super) fn drain(&self) -> Vec<C> {
         (0..self.idle.len())

@@ -1,11 +1,13 @@
 //! Makes one attempt: sends a message once, through the first relay that accepts or refuses it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use postrider_actors::{Outcome, Reason};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
+use super::admission::{Admission, NotAdmitted, Permit};
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::connection::{Connection, Opener};
 use super::judge::{Refused, Stage, is_of_the_session, judge, wants_mending};
@@ -27,10 +29,11 @@ const KEPT_FOR_THE_MESSAGE: u32 = 4;
 /// See [the module](super) for its guarantees.
 pub struct Smtp {
     relays: Vec<Relay>,
+    admissions: Vec<Admission>,
     opener: Opener,
     pool: Pool<Connection>,
     standing: Standing,
-    total_timeout: std::time::Duration,
+    total_timeout: Duration,
 }
 
 /// The result of trying one relay.
@@ -41,6 +44,8 @@ enum Tried {
     Unusable(Reason, Pace),
     /// The relay works but can never accept this message.
     Unsuited(Reason),
+    /// The relay was not asked, and may be after this time.
+    Later(Reason, Duration),
 }
 
 impl Smtp {
@@ -75,6 +80,7 @@ impl Smtp {
         Ok(Self {
             pool: Pool::new(config.connections, config.relays.len()),
             standing: Standing::new(config.relays.len()),
+            admissions: config.relays.iter().map(|_| Admission::default()).collect(),
             relays: config.relays,
             opener,
             total_timeout: config.total_timeout,
@@ -90,7 +96,7 @@ impl Smtp {
     /// The relays are tried in order, each with an equal share of the time that is left, until one accepts the message,
     /// refuses it, or may have accepted it. If none did, the reason is the first one that an operator has to fix (the
     /// login, TLS), or else that of the relay tried first. The message fails only if every relay was reached and none
-    /// can ever accept it.
+    /// can ever accept it. It is deferred if no relay was asked, because none had a connection free or took the login lately.
     pub async fn send(&self, message: &Message) -> Outcome {
         self.send_with(message, &FixedTime).await
     }
@@ -106,6 +112,7 @@ impl Smtp {
         let (mut unusable, mut unsuited): (Option<Reason>, Option<Reason>) = (None, None);
         // Late only if no relay may accept it sooner.
         let mut pace = Pace::Late;
+        let mut deferred = None;
         for (tried, relay) in order.iter().enumerate() {
             let still_to_try = u32::try_from(order.len() - tried).unwrap_or(u32::MAX);
             let share = begin_by.saturating_duration_since(Instant::now()) / still_to_try;
@@ -124,6 +131,10 @@ impl Smtp {
                         unusable = Some(reason);
                     }
                 }
+                Tried::Later(reason, wait) => {
+                    pace = Pace::Usual;
+                    deferred.get_or_insert(Outcome::Deferred { reason, wait });
+                }
                 Tried::Unsuited(reason) => {
                     self.standing.worked(*relay);
                     unsuited.get_or_insert(reason);
@@ -131,9 +142,10 @@ impl Smtp {
             }
         }
         patience.set_pace(pace);
-        match (unusable, unsuited) {
-            (None, Some(reason)) => Outcome::failed(reason),
-            (reason, _) => judge(Stage::Session, reason.unwrap_or(Reason::Connection)),
+        match (unusable, deferred, unsuited) {
+            (None, Some(deferred), _) => deferred,
+            (None, None, Some(reason)) => Outcome::failed(reason),
+            (reason, ..) => judge(Stage::Session, reason.unwrap_or(Reason::Connection)),
         }
     }
 
@@ -172,39 +184,61 @@ impl Smtp {
         deadline: Instant,
         patience: &dyn Patience,
     ) -> Tried {
-        if let Some(kept) = self.kept(relay, begin_by).await {
-            match tried(self.transact(relay, kept, message, begin_by, deadline, patience).await) {
-                Tried::Unusable(reason, Pace::Usual) if reason != Reason::Timeout => {}
-                tried => return tried,
+        // The other half is for opening a connection and for the envelope.
+        let admit_by = begin_by - begin_by.saturating_duration_since(Instant::now()) / 2;
+        let mut takes_kept = true;
+        loop {
+            let idle = move || if takes_kept { self.pool.idle(relay) } else { 0 };
+            let mut permit = match self.admissions[relay].admit(admit_by, idle).await {
+                Ok(permit) => permit,
+                Err(NotAdmitted::Failed(reason)) => return Tried::Unusable(reason, Pace::Usual),
+                Err(NotAdmitted::Later(reason, wait)) => return Tried::Later(reason, wait),
+            };
+            if std::mem::take(&mut takes_kept)
+                && let Some(mut kept) = self.kept(relay).await
+            {
+                permit.connected();
+                if kept.connection.is_alive(begin_by, &self.opener.stages).await {
+                    match tried(self.transact(relay, (permit, kept), message, begin_by, deadline, patience).await) {
+                        Tried::Unusable(reason, Pace::Usual) if reason != Reason::Timeout => {}
+                        tried => return tried,
+                    }
+                }
+                continue;
             }
-        }
-        match self.opener.open(&self.relays[relay], begin_by).await {
-            Ok(connection) => {
-                metrics::count_relay_connection(relay);
-                tried(
-                    self.transact(relay, PooledConnection::fresh(connection), message, begin_by, deadline, patience)
-                        .await,
-                )
+            match self.opener.open(&self.relays[relay], begin_by).await {
+                Ok(connection) => {
+                    metrics::count_relay_connection(relay);
+                    permit.connected();
+                    let lent = (permit, PooledConnection::fresh(connection));
+                    return tried(self.transact(relay, lent, message, begin_by, deadline, patience).await);
+                }
+                Err(reason @ (Reason::Code(_) | Reason::Connection | Reason::Tls | Reason::Timeout))
+                    if permit.was_one_too_many(reason, self.pool.idle(relay)) =>
+                {
+                    takes_kept = true;
+                }
+                Err(reason) => {
+                    permit.failed(reason);
+                    return Tried::Unusable(reason, Pace::Usual);
+                }
             }
-            Err(reason) => Tried::Unusable(reason, Pace::Usual),
         }
     }
 
-    /// An idle connection that still answers.
-    async fn kept(&self, relay: usize, deadline: Instant) -> Option<PooledConnection<Connection>> {
+    async fn kept(&self, relay: usize) -> Option<PooledConnection<Connection>> {
         let taken = self.pool.take(relay);
         for connection in taken.expired {
             connection.quit().await;
         }
-        let mut lent = taken.usable?;
-        lent.connection.is_alive(deadline, &self.opener.stages).await.then_some(lent)
+        taken.usable
     }
 
     /// Runs one transaction. Afterwards the connection is kept, ended with QUIT or dropped.
     async fn transact(
         &self,
         relay: usize,
-        mut lent: PooledConnection<Connection>,
+        (permit, mut lent): (Permit<'_>, PooledConnection<Connection>),
         message: &Message,
         begin_by: Instant,
         deadline: Instant,
@@ -212,10 +246,17 @@ impl Smtp {
     ) -> Result<(), Refused> {
         let transacting = lent.connection.transact(message, begin_by, deadline, &self.opener.stages, patience);
         let end = self.watched(relay, deadline, transacting).await;
-        if lent.connection.can_go_on(&end)
-            && let Some(done) = self.pool.give_back(relay, lent)
+        // Some relays count connections only when they carry a message, such as Exchange with 432.
+        if let Err(Refused { reason: reason @ Reason::Code(code), .. }) = end
+            && matches!(code.get(), 421 | 432)
         {
-            done.quit().await;
+            permit.was_one_too_many(reason, self.pool.idle(relay));
+        }
+        if lent.connection.can_go_on(&end) {
+            let is_surplus = permit.is_surplus(self.pool.idle(relay));
+            if let Some(done) = if is_surplus { Some(lent.connection) } else { self.pool.give_back(relay, lent) } {
+                done.quit().await;
+            }
         }
         end
     }
