@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use postrider::observers::{Observer, Transition};
 use postrider::queue::{Effect, Reads};
-use postrider::{Channel, Limits, NewDelivery, Occurred, RecordError};
+use postrider::{Channel, ChannelPolicy, Limits, NewDelivery, Occurred, RecordError};
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -31,16 +31,12 @@ impl Measured {
 
 #[async_trait]
 impl Channel for Measured {
-    fn name(&self) -> ChannelName {
-        self.name.clone()
-    }
-
-    fn max_age(&self) -> Duration {
-        Self::MAX_AGE
-    }
-
-    fn limits(&self) -> Limits {
-        Limits { owner_in_flight: self.orders.owner_in_flight, ..Limits::default() }
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::new(self.name.clone())
+            .with_max_age(Self::MAX_AGE)
+            .with_limits(Limits { owner_in_flight: self.orders.owner_in_flight, ..Limits::default() })
+            .with_default_slots_per_sender(self.orders.slots_per_sender.try_into().unwrap())
+            .with_adaptive_limits(self.orders.adaptive)
     }
 
     async fn deliveries(&self, _: &mut PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
@@ -125,16 +121,8 @@ pub struct Watched {
 
 #[async_trait]
 impl Channel for Watched {
-    fn name(&self) -> ChannelName {
-        self.channel.name()
-    }
-
-    fn max_age(&self) -> Duration {
-        self.channel.max_age()
-    }
-
-    fn limits(&self) -> Limits {
-        self.channel.limits()
+    fn policy(&self) -> ChannelPolicy {
+        self.channel.policy()
     }
 
     async fn deliveries(

@@ -1,6 +1,5 @@
 //! Measures whether one owner with many new deliveries and a slow receiver holds back the other owners.
 
-use std::num::NonZeroU32;
 use std::time::Duration;
 
 use sqlx::Connection;
@@ -15,7 +14,6 @@ use crate::worker::{Order, Orders, Sending};
 /// The owner whose receiver takes [`SLOWLY`] for each delivery.
 pub const BIG: &str = "owner-big";
 pub const SLOWLY: Duration = Duration::from_millis(100);
-const SLOTS_PER_SENDER: u32 = 25;
 const TIME: Duration = Duration::from_secs(8);
 
 pub async fn run(settings: &Settings, report: &mut Report) {
@@ -35,20 +33,15 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     report
         .ratio("fairness", "p99 beside it, to alone", &quantiles(&beside, 0.99), &quantiles(&alone, 0.99))
         .at_most(2.0);
-    report.add("fairness", "the large owner, whose limit allows 250 a second", "/s", &of_big);
+    report.add("fairness", "the large owner, whose limit allows 640 a second", "/s", &of_big);
 }
 
 /// Latency from commit to start for deliveries of a hundred owners, from the moment when `arriving` deliveries of the
 /// large owner are committed. Also returns the large owner's attempts a second.
 async fn of_a_hundred(arriving: i64) -> (Latency, f64) {
     let database = rows::database(&[]).await;
-    let orders = Orders {
-        sending: Sending::SlowForOne,
-        slots_per_sender: SLOTS_PER_SENDER as usize,
-        // One owner gets half of the slots, as in `serve`.
-        owner_in_flight: NonZeroU32::new(SLOTS_PER_SENDER),
-        ..Orders::draining(database.url())
-    };
+    let mut orders = Orders { sending: Sending::SlowForOne, ..Orders::draining(database.url()) };
+    orders.as_serve();
     let mut process = orders.start().await;
     let paced = |time| Order::Host(Hosting::Paced { per_second: 50.0, time });
     let mut connection = database.connect().await;

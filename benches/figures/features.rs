@@ -14,10 +14,11 @@ type Feature = (&'static str, Rows, fn(&mut Orders));
 
 pub async fn run(settings: &Settings, report: &mut Report) {
     let count = settings.rows(50_000);
+    default_limits(settings, report).await;
     let limit = |orders: &mut Orders| orders.owner_in_flight = NonZeroU32::new(25);
     let features: [Feature; 5] = [
-        ("a limit that no owner exceeds", Rows { owners: 10_000, ..Rows::due(count) }, limit),
-        ("a limit that every owner exceeds", Rows::due(count), limit),
+        ("a fixed limit that no owner exceeds", Rows { owners: 10_000, ..Rows::due(count) }, limit),
+        ("a fixed limit that every owner exceeds", Rows::due(count), limit),
         ("an observer", Rows::due(count), |orders| orders.observed = true),
         ("history", Rows { history: true, ..Rows::due(count) }, |_| ()),
         ("dedup keys", Rows { dedup: true, ..Rows::due(count) }, |_| ()),
@@ -36,4 +37,24 @@ pub async fn run(settings: &Settings, report: &mut Report) {
         report.ratio("features", format!("time to drain with {name}"), &plain, rates);
     }
     report.ratio("features", "time to record with dedup keys", &recording, &deduplicating);
+}
+
+/// Both sides have the slots of `serve`.
+async fn default_limits(settings: &Settings, report: &mut Report) {
+    let count = settings.rows(100_000);
+    for owners in [100, 10_000] {
+        let [mut without, mut with] = [const { Vec::new() }; 2];
+        for _ in 0..settings.rounds {
+            for (adaptive, rates) in [(false, &mut without), (true, &mut with)] {
+                let change = |orders: &mut Orders| {
+                    orders.as_serve();
+                    orders.adaptive = adaptive;
+                };
+                rates.push(once_with(&[Rows { owners, ..Rows::due(count) }], count, 1, change).await.rate);
+            }
+        }
+        report
+            .ratio("features", format!("time to drain with the default limits, {owners} owners"), &without, &with)
+            .at_most(1.3);
+    }
 }

@@ -43,11 +43,11 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 }
 
 /// Rows for `count` tokens to receivers of one kind.
-pub fn tokens(listening: &Listening, kind: Kind, count: i64) -> Rows {
+fn tokens(listening: &Listening, kind: Kind, count: i64) -> Rows {
     Rows { channel: Some("backchannel_logout"), destination: listening.url(kind), ..Rows::due(count) }
 }
 
-pub fn orders(database: String, listening: &Listening, kinds: &[Kind], slots_per_sender: usize) -> Orders {
+fn orders(database: String, listening: &Listening, kinds: &[Kind], slots_per_sender: usize) -> Orders {
     let https = Https { receiver: listening.clone(), kinds: kinds.to_vec() };
     Orders { sending: Sending::Https(https), slots_per_sender, ..Orders::draining(database) }
 }
@@ -82,6 +82,7 @@ async fn end_to_end(report: &mut Report, what: &str, per_second: f64, kinds: &[K
             Kind::Busy => "429, Retry-After 1 s, then 200",
             Kind::Failing => "503, then 200",
             Kind::Holding => "200 after 8 s",
+            Kind::Silent => "no answer",
         };
         let latency = Latency::between(&committed.collect(), accepted);
         latency.add(report, "https", &format!("commit to 200, {what}, {says}"));

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod bare_client;
+mod busy_hosts;
 #[path = "../../tests/outbound/support/ca.rs"]
 mod ca;
 mod ceiling;
@@ -24,18 +25,27 @@ mod hosting;
 mod http_peer;
 mod https;
 mod idle;
+#[path = "../../src/bin/postrider/demo/mailbox/mod.rs"]
+#[allow(dead_code)]
+mod mailbox;
 mod memory;
 mod ordered;
 mod peers;
 mod pgbench;
 mod pickup;
 mod process;
+#[path = "../../tests/cli/program.rs"]
+#[allow(dead_code)]
+mod program;
 mod receiver;
 mod record;
 mod report;
 mod rows;
 mod scale;
+mod served;
 mod settings;
+mod silent;
+mod site;
 mod small;
 mod soak;
 #[path = "../../tests/support/mod.rs"]
@@ -70,8 +80,8 @@ async fn measure(settings: &Settings) {
         };
     }
     cases!(
-        small, ceiling, drain, ordered, peers, http_peer, record, pickup, growth, fairness, https, features, wal,
-        memory, idle, herd, scale, soak
+        served, silent, busy_hosts, small, ceiling, drain, ordered, peers, http_peer, record, pickup, growth, fairness,
+        https, features, wal, memory, idle, herd, scale, soak
     );
     report.finish(settings).await;
 }

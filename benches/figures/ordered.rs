@@ -1,7 +1,5 @@
 //! Measures deliveries with ordering keys: many keys beside a drain without order, and one key beside bare commits.
 
-use std::num::NonZeroU32;
-
 use crate::drain::{once, once_with};
 use crate::pgbench::{self, Until};
 use crate::report::Report;
@@ -13,20 +11,18 @@ use crate::{growth, support};
 pub async fn run(settings: &Settings, report: &mut Report) {
     let (many, fewer, few) = (settings.rows(100_000), settings.rows(30_000), settings.rows(2_000));
     let in_keys = |keys, count| [Rows { keys, ..Rows::due(count) }];
-    let limit = |orders: &mut Orders| orders.owner_in_flight = NonZeroU32::new(100);
-    let as_serve = |orders: &mut Orders| (orders.slots_per_sender, orders.owner_in_flight) = (1, NonZeroU32::new(1));
     let [mut unordered, mut thousand, mut limited, mut own, mut one, mut bare] = [const { Vec::new() }; 6];
     for _ in 0..settings.rounds {
         unordered.push(once(&[Rows::due(many)], many).await.rate);
         thousand.push(once(&in_keys(1_000, many), many).await.rate);
         own.push(once(&in_keys(many, many), many).await.rate);
-        limited.push(once_with(&in_keys(1_000, fewer), fewer, 1, limit).await.rate);
-        one.push(once_with(&[Rows { owners: 1, keys: 1, ..Rows::due(few) }], few, 1, as_serve).await.rate);
+        limited.push(once_with(&in_keys(1_000, fewer), fewer, 1, Orders::as_serve).await.rate);
+        one.push(once_with(&[Rows { owners: 1, keys: 1, ..Rows::due(few) }], few, 1, Orders::as_serve).await.rate);
         bare.push(commits().await);
     }
     report.add("ordered", "drain in 1,000 keys", "/s", &thousand);
     report.ratio("ordered", "1,000 keys, to no order", &thousand, &unordered).at_least(0.6);
-    report.add("ordered", "drain in 1,000 keys, with a limit for each owner", "/s", &limited);
+    report.add("ordered", "drain in 1,000 keys, with the defaults of serve", "/s", &limited);
     report.ratio("ordered", "time with 100,000 keys, to that with 1,000", &thousand, &own).at_most(growth::GOAL);
     report.add("ordered", "one key, with the defaults of serve", "/s", &one).at_least(1000.0);
     report.add("ordered", "bare commits, one after the other", "/s", &bare);

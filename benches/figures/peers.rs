@@ -18,11 +18,14 @@ use crate::support::{self, TestDatabase};
 /// The least ratio of Postrider's rate to the rate of each peer.
 pub const GOAL: f64 = 1.5;
 
+pub const GRAPHILE_WORKER: Peer =
+    Peer { name: "graphile-worker", version: "0.17", runtime: Runtime::Node, rows: 100_000 };
+
 const PEERS: [Peer; 5] = [
     Peer { name: "graphile_worker", version: "0.14", runtime: Runtime::Rust, rows: 100_000 },
     Peer { name: "awa", version: "0.6", runtime: Runtime::Rust, rows: 20_000 },
     Peer { name: "apalis-postgres", version: "1.0", runtime: Runtime::Rust, rows: 60_000 },
-    Peer { name: "graphile-worker", version: "0.17", runtime: Runtime::Node, rows: 100_000 },
+    GRAPHILE_WORKER,
     Peer { name: "pg-boss", version: "10.4", runtime: Runtime::Node, rows: 80_000 },
 ];
 

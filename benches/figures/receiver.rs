@@ -17,7 +17,7 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio_rustls::TlsAcceptor;
 use uuid::Uuid;
 
@@ -38,10 +38,12 @@ pub enum Kind {
     Failing,
     /// 200 after 8 s.
     Holding,
+    /// No answer.
+    Silent,
 }
 
 impl Kind {
-    pub const ALL: [Self; 5] = [Self::Fast, Self::Slow, Self::Busy, Self::Failing, Self::Holding];
+    pub const ALL: [Self; 6] = [Self::Fast, Self::Slow, Self::Busy, Self::Failing, Self::Holding, Self::Silent];
 
     fn of(path: &str) -> Self {
         Self::ALL.into_iter().find(|kind| path.starts_with(&format!("/{kind:?}/"))).unwrap()
@@ -98,7 +100,10 @@ pub async fn run() {
     let ca = Ca::new();
     let mut tls = ca.certify(&["*.receivers.example", "127.0.0.1"]).server_config();
     tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    // It stands for hundreds of servers, which all may get a connection at once.
+    let listener = socket.listen(4096).unwrap();
     let dns = Dns::saying(Found::at(&["127.0.0.1"])).await;
     let (port, roots) = (listener.local_addr().unwrap().port(), ca.path().to_str().unwrap().to_owned());
     let state = Arc::new(State::default());
@@ -129,7 +134,7 @@ async fn listen(listener: TcpListener, tls: TlsAcceptor, state: Arc<State>) {
 
 async fn answer(request: Request<Incoming>, state: Arc<State>) -> Result<Response<Empty<Bytes>>, Infallible> {
     let kind = Kind::of(request.uri().path());
-    let event = webhooksmith_event(&request);
+    let event = webhook_id(&request);
     let body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
     let delivery = event.unwrap_or_else(|| delivery(&body));
     state.under_way.fetch_add(1, Ordering::Relaxed);
@@ -141,6 +146,7 @@ async fn answer(request: Request<Incoming>, state: Arc<State>) -> Result<Respons
     match kind {
         Kind::Slow => tokio::time::sleep(Duration::from_millis(100)).await,
         Kind::Holding => tokio::time::sleep(Duration::from_secs(8)).await,
+        Kind::Silent => std::future::pending().await,
         _ => {}
     }
     if status == 200 {
@@ -152,9 +158,10 @@ async fn answer(request: Request<Incoming>, state: Arc<State>) -> Result<Respons
     Ok(answer.body(Empty::new()).unwrap())
 }
 
-/// The event's id, if the request is from webhooksmith.
-fn webhooksmith_event(request: &Request<Incoming>) -> Option<Uuid> {
-    Some(Uuid::try_parse_ascii(request.headers().get("x-hooksmith-event-id")?.as_bytes()).unwrap())
+/// The message's id, if the request is a webhook.
+fn webhook_id(request: &Request<Incoming>) -> Option<Uuid> {
+    let id = ["webhook-id", "x-hooksmith-event-id"].into_iter().find_map(|name| request.headers().get(name))?;
+    Some(Uuid::try_parse_ascii(id.as_bytes()).unwrap())
 }
 
 /// The delivery's id: `jti` of the token in the form field `logout_token`.

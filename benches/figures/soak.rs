@@ -7,7 +7,6 @@ use sqlx::PgConnection;
 use tokio::time::{Instant, sleep_until};
 
 use crate::drain::MIB;
-use crate::growth;
 use crate::report::Report;
 use crate::rows::{self, Rows, State};
 use crate::scale::REPLICAS;
@@ -33,7 +32,9 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     let database = rows::database(&[]).await;
     let mut workers = Vec::new();
     for _ in 0..REPLICAS {
-        workers.push(Orders { keep: Some(minute), ..Orders::draining(database.url()) }.start().await);
+        let mut orders = Orders { keep: Some(minute), ..Orders::draining(database.url()) };
+        orders.as_serve();
+        workers.push(orders.start().await);
     }
     let mut connection = database.connect().await;
     let full = record(&mut connection, f64::INFINITY, minute / 6).await;
@@ -54,7 +55,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     {
         report.add("soak", format!("{what}, each minute"), "MiB", &sizes);
         let grown = sizes[MINUTES - 1] / sizes[MINUTES / 2 - 1];
-        report.add("soak", format!("{what} after 10 minutes, to after 5"), "×", &[grown]).at_most(growth::GOAL);
+        report.add("soak", format!("{what} after 10 minutes, to after 5"), "×", &[grown]).at_most(1.1);
     }
     report.add("soak", "automatic vacuums", "", &[samples[MINUTES - 1].vacuums]);
 }

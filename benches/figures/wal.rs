@@ -13,7 +13,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     let count = settings.rows(20_000);
     written(report, "no order", &Rows::due(count), None).await;
     written(report, "in order", &Rows { keys: 200, ..Rows::due(count) }, None).await;
-    written(report, "in lanes", &Rows::due(count), NonZeroU32::new(25)).await;
+    written(report, "with a fixed limit", &Rows::due(count), NonZeroU32::new(25)).await;
 }
 
 /// Records and delivers `rows`, and reports each relation that gets a byte or more for each of them.

@@ -29,6 +29,8 @@ pub struct Orders {
     pub sending: Sending,
     pub wake_ups: bool,
     pub owner_in_flight: Option<NonZeroU32>,
+    /// The channels have the default limits of the built-in ones.
+    pub adaptive: bool,
     /// An observer hears of each outcome.
     pub observed: bool,
     /// Each recorded delivery has a dedup key.
@@ -70,10 +72,16 @@ impl Orders {
             sending: Sending::Nothing,
             wake_ups: true,
             owner_in_flight: None,
+            adaptive: false,
             observed: false,
             dedup: false,
             keep: None,
         }
+    }
+
+    /// Takes the slots and limits that `serve` has for webhooks.
+    pub fn as_serve(&mut self) {
+        (self.slots_per_sender, self.adaptive) = (256, true);
     }
 
     pub fn policies(&self) -> Vec<ChannelPolicy> {
@@ -105,7 +113,8 @@ impl Orders {
     }
 
     fn config(&self) -> SubsystemConfig {
-        let slots_per_sender = self.slots_per_sender.try_into().unwrap();
+        // A number that is set here would lift the default limits, so the channel brings its own.
+        let slots_per_sender = if self.adaptive { 1 } else { self.slots_per_sender }.try_into().unwrap();
         let mut engine = EngineConfig { slots_per_sender, ..EngineConfig::default() };
         if let Sending::Never = self.sending {
             let long = Duration::from_secs(3600);

@@ -1,5 +1,9 @@
 // graphile-worker with the settings of its page on performance: a local queue, and completions in batches.
 // The local queue is as large as in the benchmark of its Rust port, which was faster than 500.
+// With POST_TO, each job is a signed webhook on a kept connection, and JOBS of them run at once.
+import { createHmac, randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { Agent, request } from 'node:https'
 import { Logger, makeWorkerUtils, run } from 'graphile-worker'
 import { begins, connectionString, data, pool, serve } from './peer.mjs'
 
@@ -7,9 +11,23 @@ const logger = new Logger(() => () => {})
 const utils = await makeWorkerUtils({ connectionString, logger })
 await utils.migrate()
 
+const { POST_TO, JOBS = 24 } = process.env
+const agent = new Agent({ keepAlive: true, maxFreeSockets: Number(JOBS) })
+
+async function bench (job) {
+  begins(job)
+  if (!POST_TO) return
+  const [id, text] = [randomUUID(), JSON.stringify(job)]
+  const sent = request(POST_TO, { agent, method: 'POST' })
+  sent.setHeader('webhook-id', id)
+  sent.setHeader('webhook-signature', createHmac('sha256', 'key').update(id).update(text).digest('base64'))
+  const [answer] = await once(sent.end(text), 'response')
+  await once(answer.resume(), 'end')
+}
+
 const worker = {
   connectionString,
-  concurrentJobs: 24,
+  concurrentJobs: Number(JOBS),
   maxPoolSize: 25,
   localQueue: { size: 5000 },
   completeJobBatchDelay: 0,
@@ -25,7 +43,7 @@ await serve({
       [count, JSON.stringify(data)])
   },
   add: (payload) => utils.addJob('bench', payload),
-  work: () => run({ preset: { worker }, logger, noHandleSignals: true, taskList: { bench: async (job) => begins(job) } }),
+  work: () => run({ preset: { worker }, logger, noHandleSignals: true, taskList: { bench } }),
   async left () {
     const { rows } = await pool.query('select exists (select from graphile_worker._private_jobs) as left')
     return rows[0].left

@@ -1,0 +1,156 @@
+//! `postrider serve` as a user starts it: with its defaults, and with hosts that record from SQL.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use postrider::identity::{NewClient, register_client};
+use postrider::outbound::AddressPolicy;
+use postrider::signing::SigningAlgorithm;
+use postrider::webhooks::{NewEndpoint, add_endpoint};
+use sqlx::AssertSqlSafe;
+use tokio::time::{Instant, sleep};
+
+use crate::mailbox::Mailbox;
+use crate::pickup::Latency;
+use crate::process::{Moments, Process, now};
+use crate::program::{Scratch, Serve, run};
+use crate::receiver::{self, Accepted, Kind, Listening, Order};
+use crate::rows::{self, PAYLOAD};
+use crate::support::TestDatabase;
+
+const LOOPBACK: &str = "127.0.0.0/8";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Message {
+    Webhook,
+    Logout,
+    Mail,
+}
+
+pub struct Site {
+    pub serve: Serve,
+    pub database: TestDatabase,
+    pub receiver: Process,
+    message: Message,
+    listening: Listening,
+    relay: Mailbox,
+    _scratch: Scratch,
+}
+
+impl Site {
+    /// Starts `serve` with all three channels. Its flags only name keys and the receivers on this machine.
+    pub async fn start(message: Message) -> Self {
+        let (scratch, database) = (Scratch::new(), rows::database(&[]).await);
+        let ((receiver, listening), relay) = (receiver::start().await, Mailbox::start(None).await.unwrap());
+        let (signing, key) = (scratch.arg("signing.pem"), scratch.arg("key"));
+        run(&["keys", "generate", &signing]).await.ok();
+        run(&["keys", "generate-link-key", &key]).await.ok();
+        let flags = [
+            ["--database-url", &database.url()],
+            ["--issuer", "https://idp.example"],
+            ["--signing-key", &signing],
+            ["--link-key", &key],
+            ["--webhook-key", &key],
+            ["--smtp-url", &format!("smtp+plain://{}", relay.address())],
+            ["--mail-from", "no-reply@idp.example"],
+            ["--name-server", &listening.name_server.to_string()],
+            ["--extra-roots", &listening.roots],
+            ["--allow-network-for-tests-and-demos", LOOPBACK],
+        ];
+        let serve = Serve::start(&scratch, flags.as_flattened()).await;
+        Self { serve, database, receiver, message, listening, relay, _scratch: scratch }
+    }
+
+    /// Adds receivers, each with a URL of its own and its number as its name.
+    pub async fn add(&self, numbers: Range<i64>, kind: Kind, is_ordered: bool) {
+        let policy = AddressPolicy::allowing_networks_for_tests_and_demos(vec![LOOPBACK.parse().unwrap()]);
+        let connection = &mut self.database.connect().await;
+        for number in numbers {
+            let (id, url) = (&number.to_string(), &format!("{}/{number}", self.listening.url_by_address(kind)));
+            match self.message {
+                Message::Webhook => {
+                    let event_types = &["*".to_owned()];
+                    let new =
+                        NewEndpoint { owner: id, url, event_types, description: "", is_ordered, per_second: None };
+                    add_endpoint(connection, &new, &policy).await.unwrap();
+                }
+                Message::Logout => {
+                    let (backchannel_logout_uri, algorithm) = (Some(url.as_str()), SigningAlgorithm::Es256);
+                    let new = NewClient { id, name: id, backchannel_logout_uri, session_required: false, algorithm };
+                    register_client(connection, &new, &policy).await.unwrap();
+                }
+                Message::Mail if kind == Kind::Slow => self.relay.answer_after(Duration::from_millis(100)),
+                Message::Mail => {}
+            }
+        }
+    }
+
+    /// Records `count` messages in one transaction, to `receivers` in turns.
+    pub async fn record(&self, receivers: Range<i64>, count: i64) {
+        let call = match self.message {
+            Message::Webhook => &format!("send_webhook(receiver, 'invoice.paid', '{PAYLOAD}')"),
+            Message::Logout => "log_out('248289761001', session => n::text, client => receiver)",
+            Message::Mail => {
+                r#"send_email(n || '@rcpt.example', 'address_added', '{"handle": "ada", "page": "https://idp.example"}')"#
+            }
+        };
+        let all = format!(
+            "select count(postrider.{call}) from generate_series(1, $3) n, concat($1 + n % ($2 - $1)) receiver"
+        );
+        let all = sqlx::query(AssertSqlSafe(all)).bind(receivers.start).bind(receivers.end).bind(count);
+        all.execute(self.database.pool()).await.unwrap();
+    }
+
+    /// Messages a second, from the commit of `count` until the last success is recorded.
+    pub async fn rate(&self, receivers: Range<i64>, count: i64) -> f64 {
+        self.record(receivers, count).await;
+        let committed = now();
+        self.until("not exists (select from postrider.deliveries where status = 'pending')").await;
+        rows::check(&self.database, count, &postrider::channels::built_in()).await;
+        let last = self.moments("status_since").await.into_values().max().unwrap();
+        count as f64 * 1e6 / (last - committed) as f64
+    }
+
+    /// The time from the host's call to the answer of a fast receiver, at 50 messages a second. For mail it ends when that
+    /// answer is recorded.
+    pub async fn latency(&mut self, receivers: Range<i64>, count: usize) -> Latency {
+        let mut pace = tokio::time::interval(Duration::from_millis(20));
+        for receiver in receivers.cycle().take(count) {
+            pace.tick().await;
+            self.record(receiver..receiver + 1, 1).await;
+        }
+        self.until(&format!("count(*) = {count} from postrider.deliveries where status = 'succeeded'")).await;
+        let answered = match self.message {
+            Message::Mail => self.moments("status_since").await,
+            _ => self.receiver.ask::<Accepted>(&Order::TellAccepted).await.remove(&Kind::Fast).unwrap(),
+        };
+        Latency::between(&self.moments("created_at").await, &answered)
+    }
+
+    /// A column of the deliveries that succeeded.
+    pub async fn moments(&self, column: &str) -> Moments {
+        let all = format!(
+            "select id, (extract(epoch from {column}) * 1e6)::bigint from postrider.deliveries where status = 'succeeded'"
+        );
+        sqlx::query_as(AssertSqlSafe(all)).fetch_all(self.database.pool()).await.unwrap().into_iter().collect()
+    }
+
+    /// Waits for a condition in SQL. It asks rarely, because the question takes time from what is measured.
+    pub async fn until(&self, condition: &str) {
+        let (began, pool) = (Instant::now(), self.database.pool());
+        while !sqlx::query_scalar::<_, bool>(AssertSqlSafe(format!("select {condition}")))
+            .fetch_one(pool)
+            .await
+            .unwrap()
+        {
+            assert!(began.elapsed() < Duration::from_secs(300), "never: {condition}\n{}", self.serve.stderr());
+            sleep(Duration::from_millis(500)).await;
+        }
+    }
+
+    pub async fn end(self) {
+        drop(self.serve);
+        self.receiver.end().await;
+        self.database.close().await;
+    }
+}
