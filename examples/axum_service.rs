@@ -21,8 +21,8 @@ use postrider::channels::BackchannelLogout;
 use postrider::identity::{
     ReferenceDirectory, RevokedBy, SessionId, Sessions, create_account, create_session, revoke_sessions,
 };
+use postrider::keys::signing::SigningKeys;
 use postrider::outbound::{HttpsClient, HttpsConfig};
-use postrider::signing::SigningKeys;
 use postrider::{Recorder, Subsystem};
 use sqlx::PgPool;
 use tokio::signal::unix::{Signal, SignalKind, signal};

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the folder of the PostgreSQL server binaries (initdb, postgres; 14 or newer) that Postrider uses. It searches
-# the same places as `Binaries::find` in src/private_postgres/: only POSTRIDER_PG_BIN if that is set, or else PATH, the
+# the same places as `Binaries::find` in src/local/postgres/: only POSTRIDER_PG_BIN if that is set, or else PATH, the
 # distribution's newest release, and the folder of get-postgres.sh. Exit status 1 if there are none.
 #   --unpacked   prints the default folder of get-postgres.sh instead
 set -euo pipefail

@@ -13,4 +13,5 @@ while [ $# != 0 ]; do
     shift
 done
 RUSTC_BOOTSTRAP=1 exec rustdoc "${arguments[@]}" -Z unstable-options --output-format json --cap-lints allow \
+    --document-hidden-items \
     --out-dir "$POSTRIDER_API_FOLDER"

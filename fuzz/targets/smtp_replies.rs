@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use postrider::actors::{DeliveryId, Outcome};
-use postrider::mail::smtp::fuzzing::Session;
-use postrider::mail::{Draft, EmailAddress, Mailbox, Message, compose};
+use postrider::channels::mail::smtp::fuzzing::Session;
+use postrider::channels::mail::{Draft, EmailAddress, Mailbox, Message, compose};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex, split};
 
 static SESSION: LazyLock<Session> = LazyLock::new(|| Session::new().expect("nothing can be missing"));

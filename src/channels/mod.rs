@@ -1,24 +1,20 @@
 //! The channels that Postrider ships.
 
-mod announcement;
-mod backchannel_logout;
-mod email;
-mod post;
-mod scim;
-mod ssf_poll;
-mod ssf_push;
-mod webhook;
+pub mod logout;
+pub mod mail;
+pub mod scim;
+pub mod ssf;
+pub mod test_messages;
+pub mod webhook;
 
 use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, Outcome, Reason};
 
-pub use self::announcement::{Announcement, AnnouncementPayload};
-pub use self::backchannel_logout::{BackchannelLogout, LogoutPayload};
-pub use self::email::{Email, EmailMessage, EmailPayload};
+pub use self::logout::{BackchannelLogout, LogoutPayload};
+pub use self::mail::{Announcement, AnnouncementPayload, Email, EmailMessage, EmailPayload};
 pub use self::scim::{Scim, ScimPayload};
-pub use self::ssf_poll::SsfPoll;
-pub use self::ssf_push::SsfPush;
+pub use self::ssf::{SsfPoll, SsfPush};
 pub use self::webhook::Webhook;
 
 /// The names and maximum ages of all of them.

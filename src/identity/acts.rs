@@ -1,8 +1,8 @@
 //! The result and error types that the functions of the reference domain share.
 
 use super::sessions::RevokeError;
-use crate::mail::AddressError;
-use crate::recorder::{RecordError, Recorded};
+use crate::host::recorder::{RecordError, Recorded};
+use crate::identity::email_address::AddressError;
 
 /// The kind of item that a call should change and could not find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

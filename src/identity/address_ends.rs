@@ -8,9 +8,9 @@ use super::acts::{ActError, Acted};
 use super::addresses::{Address, insert, lock_address};
 use super::notify::{self, To};
 use super::recovery::cancel_open;
-use crate::directory::Notice;
-use crate::mail::EmailAddress;
-use crate::recorder::{Recorded, Recorder};
+use crate::host::recorder::{Recorded, Recorder};
+use crate::identity::directory::Notice;
+use crate::identity::email_address::EmailAddress;
 
 /// Removes an address. The primary address cannot be removed.
 ///

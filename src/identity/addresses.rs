@@ -8,9 +8,9 @@ use super::acts::{ActError, Acted, Missing};
 use super::notify::{self, To};
 use super::recovery::cancel_open;
 use super::{AccountId, AddressId};
-use crate::directory::Notice;
-use crate::mail::EmailAddress;
-use crate::recorder::Recorder;
+use crate::host::recorder::Recorder;
+use crate::identity::directory::Notice;
+use crate::identity::email_address::EmailAddress;
 
 /// An address that an account has and that was not removed.
 #[derive(Clone, PartialEq, Eq, sqlx::FromRow)]

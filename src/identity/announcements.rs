@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 
 use super::acts::{ActError, Acted, Missing};
 use super::{AnnouncementId, AnnouncementSent};
-use crate::recorder::Recorder;
+use crate::host::recorder::Recorder;
 
 /// The longest subject, in characters.
 const MAX_SUBJECT: usize = 200;

@@ -4,9 +4,9 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::SessionId;
-use crate::directory::{LogoutOptions, SessionClient};
+use crate::identity::directory::{LogoutOptions, SessionClient};
+use crate::keys::signing::SigningAlgorithm;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
-use crate::signing::SigningAlgorithm;
 
 /// A client to register.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Derives security events about credentials from the notices that users receive.
 
 use super::AccountId;
-use crate::directory::events::CredentialChanged;
-use crate::directory::{Notice, SecuringStep};
-use crate::ssf::{Credential, CredentialChange, Initiator};
+use crate::identity::directory::events::CredentialChanged;
+use crate::identity::directory::signals::{Credential, CredentialChange, Initiator};
+use crate::identity::directory::{Notice, SecuringStep};
 
 /// Returns the change of credentials that a notice reports, if it reports one.
 pub(super) fn told_by(account: AccountId, notice: &Notice) -> Option<CredentialChanged> {

@@ -6,9 +6,9 @@ use super::AccountId;
 use super::accounts::{AccountState, set_state};
 use super::acts::{ActError, Acted};
 use super::sessions::{Sessions, revoke_sessions};
-use crate::directory::events::{AccountChanged, AccountDisabled, AccountEnabled, RevokedBy};
-use crate::recorder::Recorder;
-use crate::ssf::AccountDisabledReason;
+use crate::host::recorder::Recorder;
+use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountEnabled, RevokedBy};
+use crate::identity::directory::signals::AccountDisabledReason;
 
 /// Disables an account and ends its sessions in the caller's transaction. Returns true if the account was not disabled
 /// before. Receivers of security events learn of both.

@@ -4,8 +4,8 @@ use sqlx::PgConnection;
 
 use super::acts::{ActError, Acted, Missing};
 use super::{AccountId, GroupId};
-use crate::directory::events::GroupChanged;
-use crate::recorder::Recorder;
+use crate::host::recorder::Recorder;
+use crate::identity::directory::events::GroupChanged;
 
 /// Creates a group without members.
 ///

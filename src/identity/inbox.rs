@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::notice::stored_notice;
 use super::{AccountId, AnnouncementId, NotificationId, RecoveryId};
-use crate::directory::Notice;
+use crate::identity::directory::Notice;
 
 /// A notification in an inbox.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,10 +12,12 @@ mod addresses;
 mod announcements;
 mod clients;
 mod credentials;
-mod directory;
+pub mod directory;
 mod disable;
+pub(crate) mod email_address;
 mod groups;
 mod inbox;
+pub(crate) mod link_keys;
 mod notice;
 mod notify;
 mod preferences;
@@ -24,18 +26,19 @@ mod purge;
 mod receivers;
 mod recipient;
 mod recovery;
+mod reference_directory;
 mod secure;
 mod sessions;
 mod stream_directory;
 mod streams;
 mod verification;
 
-pub use crate::directory::events::{
+pub use crate::identity::directory::events::{
     AccountChanged, AccountDisabled, AccountEnabled, AccountPurged, AnnouncementSent, CredentialChangeRequired,
     CredentialChanged, GroupChanged, Notified, RecoveryInformationChanged, RecoveryRequested, RevokedBy,
     SessionRevoked, StreamUpdated, StreamVerificationRequested, VerificationRequested,
 };
-pub use crate::directory::ids::{
+pub use crate::identity::directory::ids::{
     AccountId, AddressId, AnnouncementId, DestinationId, GroupId, NotificationId, RecoveryId, SessionId, StreamId,
 };
 
@@ -45,7 +48,6 @@ pub use self::address_ends::{remove_address, replace_address};
 pub use self::addresses::{Address, add_address, addresses, make_primary, primary};
 pub use self::announcements::{AnnouncementDraft, Reach, draft_announcement, preview_announcement, send_announcement};
 pub use self::clients::{ListedClient, NewClient, RegistrationError, clients, register_client, set_logout_options};
-pub use self::directory::ReferenceDirectory;
 pub use self::disable::{disable_account, enable_account};
 pub use self::groups::{create_group, delete_group, join_group, leave_group, rename_group};
 pub use self::inbox::{InboxEntry, InboxText, inbox, mark_read};
@@ -56,6 +58,7 @@ pub use self::purge::delete_account;
 pub use self::receivers::{name_receivers, receiver_names};
 pub use self::recipient::owner_of_mail;
 pub use self::recovery::{Recovered, cancel_recovery, request_recovery, undo_recovery, use_recovery};
+pub use self::reference_directory::ReferenceDirectory;
 pub use self::secure::secure_account;
 pub use self::sessions::{RevokeError, Revoked, Sessions, create_session, issue_code, redeem_code, revoke_sessions};
 pub use self::streams::{

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::RecoveryId;
-use crate::directory::{Notice, SecuringStep};
+use crate::identity::directory::{Notice, SecuringStep};
 
 /// Returns the kind and the facts to store for a notice. Never rename a kind, because rows of older releases hold it.
 pub(super) fn stored(notice: &Notice) -> (&'static str, Value) {

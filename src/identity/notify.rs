@@ -5,8 +5,8 @@ use sqlx::PgConnection;
 use super::acts::{ActError, Acted, Missing};
 use super::notice::stored;
 use super::{AccountId, AddressId, NotificationId, Notified, credentials};
-use crate::directory::Notice;
-use crate::recorder::Recorder;
+use crate::host::recorder::Recorder;
+use crate::identity::directory::Notice;
 
 /// The addresses of an account that a notification is mailed to.
 #[derive(Debug, Clone, Copy)]

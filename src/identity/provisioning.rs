@@ -7,9 +7,9 @@ use uuid::Uuid;
 
 use super::acts::{ActError, Acted};
 use super::{AccountId, AccountState, DestinationId, GroupId, ReferenceDirectory};
-use crate::directory::events::AccountChanged;
-use crate::directory::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
-use crate::recorder::Recorder;
+use crate::host::recorder::Recorder;
+use crate::identity::directory::events::AccountChanged;
+use crate::identity::directory::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
 
 /// Tells other systems that an account changed. Call this in the transaction that creates the account or changes its
 /// handle, its state or its verified addresses. [`delete_account`](super::delete_account) tells them by itself.

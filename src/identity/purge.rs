@@ -5,10 +5,10 @@ use sqlx::PgConnection;
 use super::provisioning::groups_of;
 use super::sessions::{RevokeError, Revoked, Sessions, revoke_sessions};
 use super::{AccountId, AccountPurged};
-use crate::channel::names;
-use crate::directory::events::RevokedBy;
+use crate::host::recorder::Recorder;
+use crate::identity::directory::events::RevokedBy;
+use crate::model::names;
 use crate::queue::delete_of_owner;
-use crate::recorder::Recorder;
 
 /// Purges an account in the caller's transaction.
 ///

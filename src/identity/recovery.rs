@@ -11,11 +11,12 @@ use super::notify::notify;
 use super::secure::secure_account;
 use super::sessions::{Sessions, revoke_sessions};
 use super::{AccountId, NotificationId, RecoveryId, RecoveryRequested};
-use crate::directory::Notice;
-use crate::directory::events::RevokedBy;
-use crate::links::{LinkKeys, TokenDigest};
+use crate::host::recorder::Recorder;
+use crate::identity::directory::Notice;
+use crate::identity::directory::TokenDigest;
+use crate::identity::directory::events::RevokedBy;
+use crate::identity::link_keys::LinkKeys;
 use crate::queue::interval;
-use crate::recorder::Recorder;
 
 /// Requests a recovery link to the account's primary address. The link works for one hour and only while that address
 /// is the primary one. Earlier links stop working.

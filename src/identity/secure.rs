@@ -8,9 +8,9 @@ use super::notify::notify;
 use super::recovery::cancel_open;
 use super::sessions::{Sessions, revoke_sessions};
 use super::{AccountId, NotificationId};
-use crate::directory::events::RevokedBy;
-use crate::directory::{Notice, SecuringStep};
-use crate::recorder::Recorder;
+use crate::host::recorder::Recorder;
+use crate::identity::directory::events::RevokedBy;
+use crate::identity::directory::{Notice, SecuringStep};
 
 /// Ends every session of the account, cancels its recoveries and sends a notice of these steps to every verified
 /// address. `more` lists further steps that the host took in the same transaction.

@@ -3,8 +3,8 @@
 use sqlx::PgConnection;
 
 use super::{AccountId, SessionId};
-use crate::directory::events::{RevokedBy, SessionRevoked};
-use crate::recorder::{RecordError, Recorded, Recorder};
+use crate::host::recorder::{RecordError, Recorded, Recorder};
+use crate::identity::directory::events::{RevokedBy, SessionRevoked};
 
 /// The sessions to revoke.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use sqlx::PgConnection;
 
 use super::{AccountId, ReferenceDirectory, StreamId};
-use crate::directory::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
-use crate::ssf::{EventType, RiscEvent, SubjectClaim};
+use crate::identity::directory::signals::{EventType, RiscEvent, SubjectClaim};
+use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
 
 #[derive(sqlx::FromRow)]
 struct StreamRow {

@@ -8,16 +8,16 @@ use sqlx::PgConnection;
 use super::StreamId;
 use super::acts::{ActError, Acted, Missing};
 use super::stream_directory::read;
-use crate::channel::names;
-use crate::directory::StreamDelivery;
-use crate::directory::events::{StreamUpdated, StreamVerificationRequested};
+use crate::host::recorder::Recorder;
+use crate::identity::directory::StreamDelivery;
+use crate::identity::directory::events::{StreamUpdated, StreamVerificationRequested};
+use crate::identity::directory::signals::{EventType, RiscEvent, StreamStatus, SubjectClaim, SubjectFormat};
+use crate::keys::secrets::SecretRef;
+use crate::keys::signing::SigningAlgorithm;
+use crate::model::names;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::queue::fetch::cancel_waiting;
 use crate::queue::stream_events::wake;
-use crate::recorder::Recorder;
-use crate::secrets::SecretRef;
-use crate::signing::SigningAlgorithm;
-use crate::ssf::{EventType, RiscEvent, StreamStatus, SubjectClaim, SubjectFormat};
 
 /// A stream to register. The destination and the audience never change afterwards; register another stream instead.
 #[derive(Debug, Clone)]

@@ -6,8 +6,9 @@ use super::accounts::lock_active;
 use super::acts::{ActError, Acted, Missing};
 use super::addresses::{lock_address, primary, set_primary};
 use super::{AccountId, AddressId, VerificationRequested};
-use crate::links::{LinkKeys, TokenDigest};
-use crate::recorder::Recorder;
+use crate::host::recorder::Recorder;
+use crate::identity::directory::TokenDigest;
+use crate::identity::link_keys::LinkKeys;
 
 /// Requests a verification link to `address`. A repeated request sends the same link, unless the first link key changed
 /// in between.

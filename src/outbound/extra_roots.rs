@@ -7,8 +7,8 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem;
 
 use super::tls::TlsSetupError;
-use crate::text_file::pem::{Damaged, sections};
-use crate::text_file::{TextFileError, TextProblem, decode_ascii, read_bytes};
+use crate::keys::text_file::pem::{Damaged, sections};
+use crate::keys::text_file::{TextFileError, TextProblem, decode_ascii, read_bytes};
 
 /// The largest file: many times the roots of a system.
 const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;

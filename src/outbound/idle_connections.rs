@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::address::PublicAddr;
 use super::exchange::Link;
-use crate::open_files::most_idle_connections;
+use crate::outbound::open_files::most_idle_connections;
 
 /// The longest that a connection is used, however busy, because the certificate is verified only at its start.
 const LONGEST_LIFE: Duration = Duration::from_secs(60);

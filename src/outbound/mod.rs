@@ -25,6 +25,7 @@ mod idle_connections;
 mod judge;
 mod metered;
 mod named_certificates;
+pub(crate) mod open_files;
 mod private_networks;
 mod registry;
 mod reply;

@@ -97,7 +97,7 @@ pub async fn settle(
     .fetch_all(connection)
     .await?;
     let failed = refused.iter().filter(|refused| **refused).count();
-    crate::metrics::count_fetched(channel, refused.len() - failed, failed);
+    crate::telemetry::metrics::count_fetched(channel, refused.len() - failed, failed);
     Ok(())
 }
 

@@ -18,6 +18,7 @@ mod operate;
 mod ordering;
 mod outcome;
 mod owners;
+pub mod pooler;
 pub(crate) mod record;
 mod rows;
 mod sql;
@@ -38,7 +39,7 @@ use postrider_actors::{
 use sqlx::{PgConnection, PgPool};
 use uuid::Uuid;
 
-use crate::observers::ObserverQueues;
+use crate::telemetry::observers::ObserverQueues;
 
 use self::claim::Claiming;
 use self::claim::attention::{self, Attention};
@@ -98,8 +99,8 @@ pub use self::owners::holds::{HeldOwner, held_owners, hold, release};
 pub(crate) use self::rows::interval;
 pub use self::upkeep::migrate::{MigrateError, SchemaError, check_schema, migrate, oldest_supported_server};
 use self::watch::ProblemWatch;
-use crate::limits::Limits;
-use crate::metrics::{Call, Meters};
+use crate::model::limits::Limits;
+use crate::telemetry::metrics::{Call, Meters};
 
 /// Applies to each statement of the actors' audit. One call runs several.
 const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -316,7 +317,7 @@ impl Queue for PgQueue {
 
     async fn count_pending(&self, channels: &[ChannelName]) -> Result<Vec<PendingCount>, QueueError> {
         // If the count fails or is dropped at its deadline, the gauges lose their numbers instead of showing old ones.
-        let no_numbers = crate::metrics::NoNumbers::unless_counted(channels);
+        let no_numbers = crate::telemetry::metrics::NoNumbers::unless_counted(channels);
         let counting = async {
             let mut held = self.connection("counting").await?;
             let connection = held.get()?;
@@ -351,7 +352,7 @@ impl Queue for PgQueue {
     }
 
     async fn audit(&self, policy: &AuditPolicy) -> Result<Vec<FindingCount>, QueueError> {
-        let no_findings = crate::metrics::NoFindings::unless_audited();
+        let no_findings = crate::telemetry::metrics::NoFindings::unless_audited();
         let auditing = async {
             let mut held = self.connection("auditing").await?;
             let answer = audit::audit(held.get()?, policy, AUDIT_STATEMENT_TIMEOUT).await;

@@ -7,9 +7,9 @@ use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
-use crate::metrics::{ProblemGauges, ProblemGroup};
 use crate::queue::connection::session::now;
 use crate::queue::inspect::problems::{Problem, ProblemState, problems};
+use crate::telemetry::metrics::{ProblemGauges, ProblemGroup};
 
 /// A receiver is logged only if it has failed for this long, because most faults pass by themselves.
 const LOGGED_AFTER: TimeDelta = TimeDelta::seconds(60);

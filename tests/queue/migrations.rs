@@ -202,7 +202,7 @@ fn c36_nothing_that_decides_over_a_lease_or_a_time_in_the_queue_reads_this_hosts
         .map(|(path, _)| path)
         .collect();
     assert_eq!(readers.len(), 2, "{readers:?}");
-    assert!(readers[0].ends_with("src/channels/backchannel_logout/transport.rs"));
+    assert!(readers[0].ends_with("src/channels/logout/transport.rs"));
     assert!(readers[1].ends_with("src/outbound/reply.rs"));
 }
 

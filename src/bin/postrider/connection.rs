@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::pooler::{PoolerError, SessionError, connect_to_session};
+use postrider::queue::pooler::{PoolerError, SessionError, connect_to_session};
 use postrider::queue::{MissingRights, SchemaError};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection};

@@ -6,9 +6,9 @@ use std::path::Path;
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
 use clap::ValueEnum;
-use postrider::admin::{Role, Visitor};
+use postrider::keys::text_file::{self, SMALL};
 use postrider::queue::Operator;
-use postrider::text_file::{self, SMALL};
+use postrider::web::admin::{Role, Visitor};
 use uuid::Uuid;
 
 use super::failure::{Exit, Failure};

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use postrider::private_postgres::{self, Binaries, Error, Found, Options, PrivatePostgres, default_data_folder};
+use postrider::local::postgres::{self, Binaries, Error, Found, Options, PrivatePostgres, default_data_folder};
 use sqlx::postgres::PgConnectOptions;
 use url::Url;
 
@@ -53,7 +53,7 @@ impl Database {
             return Self::at(url);
         }
         let data = data_folder(global)?;
-        match private_postgres::look(&data).map_err(|error| failure(&error))? {
+        match postgres::look(&data).map_err(|error| failure(&error))? {
             Found::Running(attached) => {
                 Ok(Self { options: attached.connect_options(PRIVATE_DATABASE), server: None, private: true })
             }

@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::Command;
-use postrider::text_file::{self, SMALL};
+use postrider::keys::text_file::{self, SMALL};
 
 /// systemd puts this before the name of each file of the folder that it loads.
 const PREFIX: &str = "postrider_";

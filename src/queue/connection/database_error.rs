@@ -11,9 +11,9 @@ use sqlx::{ConnectOptions, Connection, PgPool, Postgres};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::metrics::count_database_error;
 use crate::queue::claim::standby::StandbyAway;
 use crate::queue::connection::by_channel::ChannelConnections;
+use crate::telemetry::metrics::count_database_error;
 
 /// How long a call waits for a new connection before it looks for one that another call gives back.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(100);

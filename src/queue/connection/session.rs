@@ -8,8 +8,8 @@ use chrono::{DateTime, Utc};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
-use crate::pooler;
-use crate::pooler::{Lasting, SessionError, WRITES, call_only_functions_of_postgres};
+use crate::queue::pooler;
+use crate::queue::pooler::{Lasting, SessionError, WRITES, call_only_functions_of_postgres};
 
 /// These are checked after a session is set up. If a pooler lost them, it lost all settings.
 const SHOWN: [(&str, &str); 2] = [("plan_cache_mode", "force_custom_plan"), ("enable_seqscan", "off")];

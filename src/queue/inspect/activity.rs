@@ -6,8 +6,8 @@ use chrono::{DateTime, Utc};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
-use crate::metrics::{ActivityCounts, BOUNDS};
 use crate::queue::rows::interval;
+use crate::telemetry::metrics::{ActivityCounts, BOUNDS};
 
 /// The attempts of a channel in one period.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]

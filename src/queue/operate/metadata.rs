@@ -3,7 +3,7 @@
 use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
 
-use crate::delivery::metadata::Metadata;
+use crate::model::delivery::metadata::Metadata;
 
 /// Replaces a delivery's metadata; `None` removes it. Returns false if there is no such delivery. This is allowed in
 /// any status, and also during an attempt: neither the lease nor the outcome is touched.

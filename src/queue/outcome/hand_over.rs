@@ -20,7 +20,7 @@ use std::time::Duration;
 use postrider_actors::{ChannelPolicy, ClaimToken, Ended, Lease, Successor};
 use sqlx::{FromRow, PgConnection, Row};
 
-use crate::limits::Limits;
+use crate::model::limits::Limits;
 use crate::queue::claim::claimed_row::{ClaimedRow, claimed_columns, new_token};
 use crate::queue::ordering::unblock::Released;
 use crate::queue::outcome::effect::Effect;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
-use crate::limits::Limits;
+use crate::model::limits::Limits;
 use crate::queue::owners::expire::expire;
 use crate::queue::owners::pace::{HoldKind, Lane, Turn};
 use crate::queue::owners::turns::Taken;

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use postrider_actors::{ChannelName, ChannelPolicy, Ended, Successor};
 
-use crate::limits::Limits;
+use crate::model::limits::Limits;
 pub(super) use crate::queue::owners::answers::{Heard, note_answers};
 pub(super) use crate::queue::owners::budget::take as take_budget;
 use crate::queue::owners::turns::Turns;

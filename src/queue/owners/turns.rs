@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use postrider_actors::{ClaimToken, Ended, Lease};
 
-use crate::limits::Limits;
+use crate::model::limits::Limits;
 use crate::queue::owners::search::{Found, Newest, Sweep, Swept};
 use crate::queue::owners::window::{Began, Condition, LARGEST, Window};
 

@@ -7,7 +7,7 @@ use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::delivery::metadata::Metadata;
+use crate::model::delivery::metadata::Metadata;
 use crate::queue::record::insert::{FEW, ROWS, Row};
 use crate::queue::rows::interval;
 

@@ -8,8 +8,8 @@ use sqlx::postgres::PgArguments;
 use sqlx::{Arguments, PgConnection, Postgres, QueryBuilder};
 use uuid::Uuid;
 
-use crate::delivery::NewDelivery;
-use crate::delivery::metadata::Metadata;
+use crate::model::delivery::NewDelivery;
+use crate::model::delivery::metadata::Metadata;
 use crate::queue::record::deduplicate::insert_once;
 use crate::queue::rows::interval;
 

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use postrider::channel::{Channel, Channels};
 use postrider::channels::Announcement;
+use postrider::channels::test_messages;
+use postrider::host::channel::{Channel, Channels};
+use postrider::host::recorder::Recorder;
 use postrider::identity::{
     ActError, AnnouncementDraft, Reach, ReferenceDirectory, draft_announcement, preview_announcement, send_announcement,
 };
-use postrider::recorder::Recorder;
-use postrider::test_messages;
-use postrider::text_file::{self, TextProblem};
+use postrider::keys::text_file::{self, TextProblem};
 use sqlx::{Connection, PgConnection};
 
 use crate::arguments::Global;

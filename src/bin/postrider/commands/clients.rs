@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use postrider::identity::{ListedClient, NewClient, RegistrationError, clients, register_client, set_logout_options};
-use postrider::signing::SigningAlgorithm;
+use postrider::keys::signing::SigningAlgorithm;
 use sqlx::PgConnection;
 
 use super::deliveries::table::{Column, Table};

@@ -3,9 +3,9 @@
 use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 
-use postrider::pooler::SessionError;
-use postrider::private_postgres::default_data_folder;
-use postrider::subsystem::SetupError;
+use postrider::host::subsystem::SetupError;
+use postrider::local::postgres::default_data_folder;
+use postrider::queue::pooler::SessionError;
 
 use crate::arguments::Global;
 use crate::database::Database;

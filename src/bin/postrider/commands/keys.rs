@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use postrider::links::{LinkKey, LinkKeyProblem};
-use postrider::mail::DkimSigner;
-use postrider::signing::{KeyFile, KeyProblem, SigningAlgorithm, SigningKey, SigningKeys};
+use postrider::channels::mail::DkimSigner;
+use postrider::channels::mail::links::{LinkKey, LinkKeyProblem};
+use postrider::keys::signing::{KeyFile, KeyProblem, SigningAlgorithm, SigningKey, SigningKeys};
 
 use crate::credentials;
 use crate::credentials::CredentialRole;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::signing::SigningAlgorithm;
+use postrider::keys::signing::SigningAlgorithm;
 use postrider_actors::{Reason, ReplyCode, Status};
 
 use super::pace::Pace;

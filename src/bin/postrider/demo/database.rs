@@ -17,7 +17,7 @@ const LOCK: i64 = 0x6465_6d6f;
 
 /// Migrates the schema, on a connection that is closed afterwards.
 pub(super) async fn migrate(database: &PgConnectOptions) -> Result<(), DemoError> {
-    let mut connection = postrider::pooler::connect_to_session(database).await?;
+    let mut connection = postrider::queue::pooler::connect_to_session(database).await?;
     let migrated = postrider::queue::migrate(&mut connection).await;
     let _ = connection.close().await; // if this fails, the server notices by itself
     Ok(migrated?)

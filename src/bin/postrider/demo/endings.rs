@@ -1,7 +1,7 @@
 //! Ends sessions, in transactions that commit and in transactions that roll back.
 
+use postrider::host::recorder::Recorder;
 use postrider::identity::{Revoked, RevokedBy, Sessions, delete_account, revoke_sessions};
-use postrider::recorder::Recorder;
 use sqlx::{Connection, PgConnection};
 
 use super::DemoError;

@@ -2,12 +2,12 @@
 
 use std::io;
 
+use postrider::host::subsystem::SetupError;
 use postrider::identity::{ActError, RegistrationError, RevokeError};
+use postrider::keys::signing::{CryptographyFailed, SigningKeysError};
 use postrider::outbound::HttpsSetupError;
-use postrider::pooler::SessionError;
+use postrider::queue::pooler::SessionError;
 use postrider::queue::{MigrateError, OperateError};
-use postrider::signing::{CryptographyFailed, SigningKeysError};
-use postrider::subsystem::SetupError;
 
 use super::mail::MailSetupError;
 

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use postrider::channel::Channels;
 use postrider::channels::BackchannelLogout;
+use postrider::host::channel::Channels;
+use postrider::host::subsystem::{Subsystem, SubsystemConfig};
 use postrider::identity::ReferenceDirectory;
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
-use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
-use postrider::subsystem::{Subsystem, SubsystemConfig};
 use postrider_actors::{ChildId, ShutdownReport};
 use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use postrider::keys::secrets::Secrets;
 use postrider::queue::{connect_options, pool_options};
-use postrider::secrets::Secrets;
 use sqlx::postgres::{PgConnectOptions, PgListener};
 use sqlx::{Connection, PgConnection};
 use tokio::time::timeout;

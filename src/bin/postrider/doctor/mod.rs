@@ -8,7 +8,7 @@ mod receivers;
 mod server;
 
 use clap::Args;
-use postrider::secrets::Secrets;
+use postrider::keys::secrets::Secrets;
 use serde::Serialize;
 use sqlx::PgConnection;
 

@@ -1,8 +1,8 @@
 //! Checks the secrets of the receivers that are in the database.
 
+use postrider::channels::scim::destinations;
 use postrider::identity::streams;
-use postrider::scim::destinations;
-use postrider::secrets::{SecretError, SecretRef, Secrets};
+use postrider::keys::secrets::{SecretError, SecretRef, Secrets};
 use sqlx::PgConnection;
 
 use super::check::Check;
@@ -50,7 +50,7 @@ fn judge(used: &[(String, SecretRef)], secrets: &dyn Secrets) -> Check {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use postrider::secrets::LocalSecrets;
+    use postrider::keys::secrets::LocalSecrets;
 
     use super::super::check::Verdict;
     use super::*;

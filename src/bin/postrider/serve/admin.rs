@@ -9,9 +9,9 @@ use axum::http::HeaderMap;
 use axum::http::header::{FORWARDED, HOST};
 use axum::http::request::Parts;
 use clap::Args;
-use postrider::admin::{Admin, Role, Visitor, router};
+use postrider::host::subsystem::Subsystem;
 use postrider::queue::Operator;
-use postrider::subsystem::Subsystem;
+use postrider::web::admin::{Admin, Role, Visitor, router};
 use sqlx::postgres::PgConnectOptions;
 
 use super::engine::Switch;

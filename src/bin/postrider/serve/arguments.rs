@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
-use postrider::secrets::LocalSecrets;
-use postrider::signing::KeyFile;
+use postrider::keys::secrets::LocalSecrets;
+use postrider::keys::signing::KeyFile;
 
 use super::admin::AdminArguments;
 use super::engine::{EngineArguments, LimitArguments, PolicyArguments};

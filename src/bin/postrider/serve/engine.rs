@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use postrider::ChannelPolicy;
 use postrider::channels::built_in;
-use postrider::limits::Limits;
-use postrider::subsystem::{SetupError, SubsystemConfig};
+use postrider::host::subsystem::{SetupError, SubsystemConfig};
+use postrider::model::limits::Limits;
 use postrider_actors::{Backoff, ChannelName, ConfigError, EngineConfig, Retention};
 
 use crate::duration;

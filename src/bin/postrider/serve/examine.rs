@@ -1,6 +1,6 @@
 //! Checks the settings of `serve`, the name servers and the mail relays for `postrider doctor`.
 
-use postrider::mail::smtp::Smtp;
+use postrider::channels::mail::smtp::Smtp;
 use postrider_actors::Reason;
 
 use super::arguments::ServeArguments;

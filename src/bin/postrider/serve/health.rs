@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use postrider::host::subsystem::Subsystem;
 use postrider::queue::Connections;
-use postrider::subsystem::Subsystem;
 use postrider_actors::{ActorHealth, ActorState, ChannelHealth, ChildId, DatabaseFault, PendingCount, TreeHealth};
 use serde::Serialize;
 

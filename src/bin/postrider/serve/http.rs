@@ -10,8 +10,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use postrider::HISTOGRAM_BUCKETS;
-use postrider::ssf::Poll;
-use postrider::unsubscribe::Unsubscribe;
+use postrider::channels::mail::unsubscribe::Unsubscribe;
+use postrider::channels::ssf::Poll;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -73,7 +73,9 @@ impl Server {
         tasks.spawn(keep_up(metrics.clone(), end.clone()));
         let router = router(Shared { jwks, metrics, readiness });
         let router = match unsubscribe {
-            Some(unsubscribe) => router.nest("/unsubscribe", postrider::unsubscribe::router(unsubscribe)),
+            Some(unsubscribe) => {
+                router.nest("/unsubscribe", postrider::channels::mail::unsubscribe::router(unsubscribe))
+            }
             None => router,
         };
         let router = match admin {
@@ -81,7 +83,7 @@ impl Server {
             None => router,
         };
         let router = match ssf_poll {
-            Some(poll) => router.nest("/ssf/poll", postrider::ssf::router(poll)),
+            Some(poll) => router.nest("/ssf/poll", postrider::channels::ssf::router(poll)),
             None => router,
         };
         let serving = serve(listener, router, Limits::default(), end.clone());

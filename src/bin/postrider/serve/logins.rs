@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
 
-use postrider::admin::Visitor;
+use postrider::web::admin::Visitor;
 
 use crate::credentials::Credentials;
 use crate::failure::Failure;

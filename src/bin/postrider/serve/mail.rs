@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
-use postrider::channel::Channel;
+use postrider::channels::mail::content::{Letterhead, Renderer};
+use postrider::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
+use postrider::channels::mail::{DkimSigner, EmailAddress, Mailbox, Mailer};
 use postrider::channels::{Announcement, Email};
-use postrider::content::{Letterhead, Renderer};
+use postrider::host::channel::Channel;
 use postrider::identity::ReferenceDirectory;
-use postrider::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
-use postrider::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
-use postrider::mail::{DkimSigner, EmailAddress, Mailbox, Mailer};
-use postrider::signing::SigningKey;
-use postrider::text_file::{self, SMALL};
+use postrider::keys::signing::SigningKey;
+use postrider::keys::text_file::{self, SMALL};
 use url::Url;
 
 use super::arguments::ServeArguments;

@@ -37,7 +37,7 @@ enum End {
     /// The actors ended by themselves.
     Actors,
     /// The private PostgreSQL ended by itself.
-    Database(postrider::private_postgres::Error),
+    Database(postrider::local::postgres::Error),
     /// The HTTP server ended by itself.
     Http,
 }

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider::channel::{Channel, Channels};
 use postrider::channels::BackchannelLogout;
+use postrider::channels::mail::links::LinkKeys;
+use postrider::host::channel::{Channel, Channels};
+use postrider::host::subsystem::SubsystemConfig;
 use postrider::identity::ReferenceDirectory;
-use postrider::links::LinkKeys;
+use postrider::keys::signing::SigningKeys;
 use postrider::outbound::{HttpsClient, HttpsConfig, HttpsSetupError};
-use postrider::signing::SigningKeys;
-use postrider::subsystem::SubsystemConfig;
 use url::Url;
 
 use super::admin::Access;

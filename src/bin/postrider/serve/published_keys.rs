@@ -1,9 +1,9 @@
 //! Checks for `postrider doctor` that the issuer publishes the signing keys, because clients find them only there.
 
+use postrider::keys::signing::{SigningKey, SigningKeys};
 use postrider::outbound::header::{ACCEPT, HeaderValue};
 use postrider::outbound::{Bytes, Destination, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method, ReplyBody};
 use postrider::queue::messages::error_in_words;
-use postrider::signing::{SigningKey, SigningKeys};
 use serde_json::Value;
 
 use super::arguments::ServeArguments;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
-use postrider::channel::Channel;
 use postrider::channels::Scim;
+use postrider::host::channel::Channel;
 use postrider::identity::ReferenceDirectory;
 
 use super::arguments::ServeArguments;

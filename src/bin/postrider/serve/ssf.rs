@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
-use postrider::channel::Channel;
+use postrider::channels::ssf::Poll;
 use postrider::channels::{SsfPoll, SsfPush};
+use postrider::host::channel::Channel;
 use postrider::identity::ReferenceDirectory;
-use postrider::secrets::Secrets;
-use postrider::signing::SigningKeys;
-use postrider::ssf::Poll;
+use postrider::keys::secrets::Secrets;
+use postrider::keys::signing::SigningKeys;
 
 use super::arguments::ServeArguments;
 use super::plan::client;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
+use postrider::channels::mail::unsubscribe::Unsubscribe;
+use postrider::host::subsystem::{SetupError, Subsystem};
 use postrider::identity::ReferenceDirectory;
+use postrider::keys::secrets::Secrets;
+use postrider::keys::signing::SigningKeys;
 use postrider::queue::{check_rights, connect_options, pool_options};
-use postrider::secrets::Secrets;
-use postrider::signing::SigningKeys;
-use postrider::subsystem::{SetupError, Subsystem};
-use postrider::unsubscribe::Unsubscribe;
 use sqlx::Connection;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use postrider::channel::Channel;
 use postrider::channels::Webhook;
+use postrider::host::channel::Channel;
 
 use super::arguments::ServeArguments;
 use super::plan::client;

@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 use clap::Command;
-use postrider::text_file::{self, SMALL};
+use postrider::keys::text_file::{self, SMALL};
 
 use super::clean::value;
 use super::{every_argument, with_default};

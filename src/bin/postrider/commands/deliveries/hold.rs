@@ -2,7 +2,7 @@
 //! held owners.
 
 use clap::Args;
-use postrider::delivery::MAX_KEY_BYTES;
+use postrider::model::delivery::MAX_KEY_BYTES;
 use postrider::queue::{self, Filter, HeldOwner, Operator, messages};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
-use postrider::content::{Content, Letterhead, Rendered, Renderer};
+use postrider::channels::mail::content::{Content, Letterhead, Rendered, Renderer};
 
 use crate::failure::{Exit, Failure};
 use crate::signals::Signals;

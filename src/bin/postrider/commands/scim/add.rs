@@ -1,8 +1,8 @@
 //! `postrider scim destinations add`: registers a destination.
 
 use clap::Args;
-use postrider::scim::{DestinationRefused, NewDestination, add_destination};
-use postrider::secrets::SecretRef;
+use postrider::channels::scim::{DestinationRefused, NewDestination, add_destination};
+use postrider::keys::secrets::SecretRef;
 use sqlx::PgConnection;
 
 use crate::arguments::networks::NetworkArguments;

@@ -1,8 +1,8 @@
 //! `postrider scim destinations list`: shows the destinations and their unfinished deliveries.
 
 use postrider::channels::Scim;
+use postrider::channels::scim::{ChangeMethod, change_method, destinations};
 use postrider::queue::owner_state;
-use postrider::scim::{ChangeMethod, change_method, destinations};
 use serde::Serialize;
 use sqlx::PgConnection;
 

@@ -6,8 +6,8 @@ mod set;
 mod sync;
 
 use clap::Subcommand;
+use postrider::channels::scim::{pause_destination, remove_destination};
 use postrider::identity::DestinationId;
-use postrider::scim::{pause_destination, remove_destination};
 use sqlx::PgConnection;
 use uuid::Uuid;
 

@@ -1,8 +1,8 @@
 //! `postrider scim destinations set`: sets the options of a destination.
 
 use clap::{Args, ValueEnum};
+use postrider::channels::scim::{ChangeMethod, set_change_method};
 use postrider::identity::DestinationId;
-use postrider::scim::{ChangeMethod, set_change_method};
 use sqlx::PgConnection;
 use uuid::Uuid;
 

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider::channel::{Channel, Channels};
 use postrider::channels::Scim;
+use postrider::channels::scim::{SynchroniseError, Synchronised, destinations, synchronise};
+use postrider::host::channel::{Channel, Channels};
+use postrider::host::recorder::Recorder;
 use postrider::identity::{DestinationId, ReferenceDirectory};
-use postrider::recorder::Recorder;
-use postrider::scim::{SynchroniseError, Synchronised, destinations, synchronise};
 
 use crate::arguments::Global;
 use crate::connection::{ask_for, failed};

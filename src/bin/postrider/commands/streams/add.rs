@@ -3,11 +3,11 @@
 use std::str::FromStr;
 
 use clap::Args;
-use postrider::directory::StreamDelivery;
+use postrider::channels::ssf::{EventType, RiscEvent, SubjectClaim, SubjectFormat};
+use postrider::identity::directory::StreamDelivery;
 use postrider::identity::{NewStream, StreamError, StreamOptions, add_stream_with};
-use postrider::secrets::SecretRef;
-use postrider::signing::SigningAlgorithm;
-use postrider::ssf::{EventType, RiscEvent, SubjectClaim, SubjectFormat};
+use postrider::keys::secrets::SecretRef;
+use postrider::keys::signing::SigningAlgorithm;
 use sqlx::PgConnection;
 
 use crate::arguments::networks::NetworkArguments;

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
+use postrider::channels::ssf::SubjectClaim;
 use postrider::identity::{ListedStream, StreamId, streams, subject_claims};
-use postrider::ssf::SubjectClaim;
 use serde::Serialize;
 use sqlx::PgConnection;
 

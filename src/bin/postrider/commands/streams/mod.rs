@@ -6,11 +6,11 @@ mod list;
 use std::sync::Arc;
 
 use clap::Subcommand;
-use postrider::channel::{Channel, Channels};
+use postrider::channels::ssf::{StreamStatus, SubjectClaim};
 use postrider::channels::{SsfPoll, SsfPush};
+use postrider::host::channel::{Channel, Channels};
+use postrider::host::recorder::Recorder;
 use postrider::identity::{self, ActError, Acted, ReferenceDirectory, StreamId};
-use postrider::recorder::Recorder;
-use postrider::ssf::{StreamStatus, SubjectClaim};
 use sqlx::{Connection, PgConnection};
 
 use self::add::AddArguments;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use postrider::channels::test_messages;
+use postrider::channels::webhook::{EndpointId, endpoint, send_test};
 use postrider::queue::declared::error_meanings;
 use postrider::queue::{AttemptOutcome, AttemptRow, Operator, attempts, cancel, get, messages::error_in_words};
-use postrider::test_messages;
-use postrider::webhooks::{EndpointId, endpoint, send_test};
 use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
 use tokio::time::{Instant, sleep};

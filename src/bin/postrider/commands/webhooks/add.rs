@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use clap::Args;
-use postrider::webhooks::{EndpointRefused, NewEndpoint, add_endpoint};
+use postrider::channels::webhook::{EndpointRefused, NewEndpoint, add_endpoint};
 use sqlx::PgConnection;
 
 use crate::arguments::networks::NetworkArguments;

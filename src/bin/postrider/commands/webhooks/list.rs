@@ -1,7 +1,7 @@
 //! `postrider webhooks list`: shows the endpoints.
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use postrider::webhooks::{Endpoint, endpoints};
+use postrider::channels::webhook::{Endpoint, endpoints};
 use sqlx::PgConnection;
 
 use crate::commands::deliveries::table::{Column, Table};

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use postrider::channels::Webhook;
+use postrider::channels::webhook::{Endpoint, EndpointId, WebhookKey, endpoint, remove_endpoint, rotate_secret};
 use postrider::queue::release;
-use postrider::webhooks::{Endpoint, EndpointId, WebhookKey, endpoint, remove_endpoint, rotate_secret};
 use sqlx::PgConnection;
 use uuid::Uuid;
 

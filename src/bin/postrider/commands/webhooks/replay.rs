@@ -1,7 +1,7 @@
 //! `postrider webhooks replay`: sends the messages of a period again.
 
 use clap::Args;
-use postrider::webhooks::{Endpoint, replay_accepted, replay_refused};
+use postrider::channels::webhook::{Endpoint, replay_accepted, replay_refused};
 use sqlx::PgConnection;
 use uuid::Uuid;
 

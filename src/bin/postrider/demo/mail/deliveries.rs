@@ -1,7 +1,7 @@
 //! Reads the second act's deliveries from the queue.
 
+use postrider::channels::mail::content::Content;
 use postrider::channels::{Announcement, AnnouncementPayload, Email, EmailMessage, EmailPayload};
-use postrider::content::Content;
 use postrider::identity::{AccountId, AnnouncementId};
 use postrider_actors::Status;
 use serde_json::Value;

@@ -1,9 +1,9 @@
 //! The errors that stop the second act before it starts.
 
-use postrider::content::TemplateError;
-use postrider::links::{NoLinkKeys, PagesError};
-use postrider::mail::AddressError;
-use postrider::mail::smtp::{RelayError, SmtpSetupError};
+use postrider::channels::mail::AddressError;
+use postrider::channels::mail::content::TemplateError;
+use postrider::channels::mail::links::{NoLinkKeys, PagesError};
+use postrider::channels::mail::smtp::{RelayError, SmtpSetupError};
 
 /// The mail channels could not be made.
 #[derive(Debug, thiserror::Error)]

@@ -1,6 +1,6 @@
 //! A scene: notices about accounts go to addresses that accept them, refuse them, or accept them only later.
 
-use postrider::directory::Notice;
+use postrider::identity::directory::Notice;
 use postrider::identity::{notify, replace_address};
 use sqlx::Connection;
 

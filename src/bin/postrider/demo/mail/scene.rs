@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use postrider::host::recorder::Recorder;
 use postrider::identity::Acted;
-use postrider::recorder::Recorder;
 use sqlx::{PgConnection, Postgres, Transaction};
 
 use super::super::DemoError;

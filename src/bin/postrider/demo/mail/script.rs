@@ -1,6 +1,6 @@
 //! Runs the scenes of the second act and compares the results.
 
-use postrider::recorder::Recorder;
+use postrider::host::recorder::Recorder;
 use sqlx::PgConnection;
 
 use super::super::DemoError;

@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use postrider::channel::Channel;
+use postrider::channels::mail::content::{Letterhead, Renderer};
+use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Page, Pages};
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
+use postrider::channels::mail::unsubscribe::{Unsubscribe, router};
+use postrider::channels::mail::{self, EmailAddress, Mailer};
 use postrider::channels::{Announcement, Email};
-use postrider::content::{Letterhead, Renderer};
+use postrider::host::channel::Channel;
 use postrider::identity::ReferenceDirectory;
-use postrider::links::{LinkKey, LinkKeys, Links, Page, Pages};
-use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
-use postrider::mail::{self, EmailAddress, Mailer};
-use postrider::unsubscribe::{Unsubscribe, router};
 use rustls::ClientConfig;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use tokio_rustls::TlsAcceptor;

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use chrono::Utc;
-use postrider::signing::{FORM_CONTENT_TYPE, SigningAlgorithm};
+use postrider::channels::logout::FORM_CONTENT_TYPE;
+use postrider::keys::signing::SigningAlgorithm;
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;

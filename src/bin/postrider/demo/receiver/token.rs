@@ -9,7 +9,8 @@ use aws_lc_rs::signature::{
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use chrono::{DateTime, Utc};
-use postrider::signing::{BACKCHANNEL_LOGOUT_EVENT, LOGOUT_TOKEN_LIFETIME, LOGOUT_TOKEN_TYPE, SigningAlgorithm};
+use postrider::channels::logout::{BACKCHANNEL_LOGOUT_EVENT, LOGOUT_TOKEN_LIFETIME, LOGOUT_TOKEN_TYPE};
+use postrider::keys::signing::SigningAlgorithm;
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
@@ -139,7 +140,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use postrider::signing::{LogoutSubject, LogoutToken, SigningKey, SigningKeys};
+    use postrider::channels::logout::{LogoutSubject, LogoutToken};
+    use postrider::keys::signing::{SigningKey, SigningKeys};
 
     const ISSUER: &str = "https://id.example.com";
     const SID: &str = "0190b5a4-8c7e-7c3a-9d52-3f1e6a7b8c9d";

@@ -1,0 +1,85 @@
+//! Sends one logout token.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use chrono::Utc;
+use postrider_actors::{Attempted, DeliveryId, Lease, Outcome, Reason, ReplyCode, Transport};
+use uuid::Uuid;
+
+use super::payload::RecordedPayload;
+use super::repeat::{PROBABLY_LOGGED_OUT, may_have_arrived};
+use super::{FORM_CONTENT_TYPE, LOGOUT_TOKEN_TYPE, LogoutSubject, LogoutToken, logout_token_form};
+use crate::channels::left_for_newer;
+use crate::keys::signing::SigningKeys;
+use crate::outbound::header::{CONTENT_TYPE, HeaderValue};
+use crate::outbound::{Destination, HeaderMap, HttpsClient, judge, pass_on_trace};
+use crate::queue::{Effect, Reads};
+
+pub(super) struct LogoutTransport {
+    pub(super) client: Arc<HttpsClient>,
+    pub(super) signer: Signer,
+    pub(super) reads: Reads,
+}
+
+#[async_trait]
+impl Transport<Effect> for LogoutTransport {
+    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        let Some(payload) = RecordedPayload::parse(&lease.delivery.payload) else {
+            return left_for_newer().into();
+        };
+        let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
+            return Outcome::failed(Reason::RefusedDestination).into();
+        };
+        let token = match self.signer.token(lease.delivery.id, &payload) {
+            Ok(token) => token,
+            // An operator can fix the keys, so the delivery waits for them.
+            Err(reason) => return Outcome::retry(reason).into(),
+        };
+        let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(FORM_CONTENT_TYPE))]);
+        pass_on_trace(&mut headers, &lease.delivery);
+        let answer = self.client.post(&destination, headers, logout_token_form(&token).into()).await;
+        match judge(&answer) {
+            Outcome::Failed { reason: Reason::Code(code) } if code.get() == 400 => {
+                self.refused(lease, &payload, code).await.into()
+            }
+            outcome => outcome.into(),
+        }
+    }
+}
+
+impl LogoutTransport {
+    /// Judges an answer 400. It can mean that the token is not accepted, that the logout failed at the client, or that the
+    /// client has seen this `jti` before.
+    async fn refused(&self, lease: &Lease, payload: &RecordedPayload, code: ReplyCode) -> Outcome {
+        let is_repeat = !payload.options.jti_per_attempt && may_have_arrived(&self.reads, lease).await;
+        let reason = Reason::Code(if is_repeat { code.with_kind(&PROBABLY_LOGGED_OUT) } else { code });
+        if payload.options.retry_400 { Outcome::retry(reason) } else { Outcome::failed(reason) }
+    }
+}
+
+/// Signs tokens for the issuer.
+#[derive(Clone)]
+pub(super) struct Signer {
+    pub(super) issuer: Arc<str>,
+    pub(super) keys: SigningKeys,
+}
+
+impl Signer {
+    /// Signs the token of one attempt. Only `iat` and `exp` differ between the attempts, unless the client needs another
+    /// `jti` for each.
+    fn token(&self, delivery: DeliveryId, recorded: &RecordedPayload) -> Result<String, Reason> {
+        let RecordedPayload { payload, options } = recorded;
+        let subject = LogoutSubject::new(payload.sub.as_deref(), payload.sid.as_deref())
+            .map_err(|_| Reason::UnreadablePayload)?;
+        let client_id = &payload.client_id;
+        let token = LogoutToken { issuer: &self.issuer, client_id, subject, delivery, issued_at: Utc::now() };
+        let typ = (!options.omit_typ).then_some(LOGOUT_TOKEN_TYPE);
+        // An attempt's number can occur twice if the database server crashes, so it would not do.
+        let jti = match options.jti_per_attempt {
+            true => format!("{delivery}.{}", Uuid::new_v4().simple()),
+            false => delivery.to_string(),
+        };
+        token.sign_as(&self.keys, payload.algorithm, typ, jti)
+    }
+}

@@ -1,0 +1,97 @@
+//! The names that a template can use at some point in it.
+
+use std::collections::BTreeMap;
+
+use crate::channels::mail::content::facts::{Fact, FactKind, Facts, Twin};
+use crate::channels::mail::content::render::LETTER;
+
+/// A value that a template can name.
+#[derive(Debug, Clone)]
+pub(super) struct Field {
+    pub(super) shape: Shape,
+    /// The fact that counts as shown if this value is shown. A partial's argument and a list item have the fact that
+    /// they come from.
+    pub(super) fact: String,
+    /// Whether the value may be missing.
+    pub(super) optional: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Shape {
+    /// A single value, which can be shown.
+    Said { is_link: bool },
+    /// A list of values.
+    List(Box<Field>),
+    /// Further names, such as `letter.home` in `letter`.
+    Fields(BTreeMap<String, Field>),
+}
+
+impl Field {
+    /// The outermost scope of a template.
+    pub(super) fn root(facts: &Facts, twin: Twin) -> Self {
+        let mut fields: BTreeMap<_, _> =
+            facts.iter().map(|fact| (fact.name.to_owned(), Self::of(fact, twin))).collect();
+        let mut letter = BTreeMap::from([
+            ("service".to_owned(), Self::said("letter.service")),
+            ("home".to_owned(), Self::link("letter.home", false)),
+        ]);
+        if twin == Twin::Html {
+            letter.insert("subject".to_owned(), Self::said("letter.subject"));
+        }
+        fields.insert(LETTER.to_owned(), Self::fields(LETTER, letter));
+        Self::fields("this", fields)
+    }
+
+    fn of(fact: &Fact, twin: Twin) -> Self {
+        let said = Self::said(fact.name);
+        match (fact.kind, twin) {
+            (FactKind::Link, _) => Self::link(fact.name, fact.optional),
+            (FactKind::Words, _) => Self::list(said),
+            (FactKind::Text, Twin::Html) => {
+                let link = Self::link(&format!("{}.link", fact.name), true);
+                let run = BTreeMap::from([("text".to_owned(), said), ("link".to_owned(), link)]);
+                Self::list(Self::list(Self::list(Self::fields(fact.name, run))))
+            }
+            (FactKind::Word | FactKind::Text, _) => Self { optional: fact.optional, ..said },
+        }
+    }
+
+    pub(super) fn said(fact: &str) -> Self {
+        Self { shape: Shape::Said { is_link: false }, fact: fact.to_owned(), optional: false }
+    }
+
+    fn link(fact: &str, optional: bool) -> Self {
+        Self { shape: Shape::Said { is_link: true }, fact: fact.to_owned(), optional }
+    }
+
+    fn list(item: Self) -> Self {
+        Self { fact: item.fact.clone(), optional: false, shape: Shape::List(Box::new(item)) }
+    }
+
+    fn fields(fact: &str, fields: BTreeMap<String, Self>) -> Self {
+        Self { fact: fact.to_owned(), optional: false, shape: Shape::Fields(fields) }
+    }
+
+    /// The value that a path such as `letter.home` or `this` names.
+    pub(super) fn find(&self, path: &str) -> Option<&Self> {
+        if path == "this" {
+            return Some(self);
+        }
+        path.split('.').try_fold(self, |field, name| match &field.shape {
+            Shape::Fields(fields) => fields.get(name),
+            _ => None,
+        })
+    }
+
+    /// This scope with a partial's arguments added. `None` if an argument would hide another name.
+    pub(super) fn with(&self, arguments: Vec<(String, Self)>) -> Option<Self> {
+        let Shape::Fields(mut fields) = self.shape.clone() else { return None };
+        for (name, argument) in arguments {
+            // The runs of a text have these two names themselves, and an argument of that name would hide them.
+            if matches!(name.as_str(), "text" | "link") || fields.insert(name, argument).is_some() {
+                return None;
+            }
+        }
+        Some(Self { shape: Shape::Fields(fields), ..self.clone() })
+    }
+}

@@ -1,0 +1,146 @@
+//! The texts of e-mails: a closed list of typed contents, each with a template in plain text and one in HTML.
+//!
+//! The mailer passes a [`Content`] to a [`Renderer`], which turns it into a subject, a text and an HTML page under a
+//! [`Letterhead`]. Names and devices are cleaned on the way: controls and bidirectional characters are removed, and no
+//! subject holds a line break (RFC 5322 2.2.3). An announcement keeps its direction marks and closed isolates.
+//!
+//! The templates are in `templates/email/` and compiled into the program. [`Renderer::new`] checks each of them against
+//! its content. So a template that names a missing field, or leaves out a field, fails the tests and the start, never a
+//! message.
+//!
+//! ```
+//! use postrider::channels::mail::content::{Letterhead, PasskeyAdded, Renderer};
+//!
+//! let letterhead = Letterhead { service: "Example ID".into(), home: "https://id.example.com/".into() };
+//! let renderer = Renderer::new(&letterhead)?;
+//! let content = PasskeyAdded {
+//!     handle: "ada".into(),
+//!     passkey: "Blue\r\nkey".into(),
+//!     at: "2026-12-01T07:15:00Z".parse()?,
+//!     page: "https://id.example.com/inbox/17".into(),
+//! };
+//! let rendered = renderer.render(&content.into())?;
+//! assert_eq!(rendered.subject, "A passkey was added to your Example ID account");
+//! assert!(rendered.text.contains("“Blue key”"));
+//! # Ok::<_, Box<dyn std::error::Error>>(())
+//! ```
+
+mod access;
+mod addresses;
+mod check;
+mod error;
+mod facts;
+mod harmless;
+mod links;
+mod paragraphs;
+mod passkeys;
+mod render;
+mod templates;
+mod words;
+mod wrap;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::access::{AccountRecovered, AccountSecured, NewSignIn};
+pub use self::addresses::{AddressAdded, AddressRemoved, AddressReplaced};
+pub use self::error::{RenderError, TemplateError};
+use self::facts::{Facts, Stated};
+pub use self::links::{RecoveryLink, VerificationLink};
+pub use self::passkeys::{PasskeyAdded, PasskeyRemoved};
+pub use self::render::{Letterhead, Rendered, Renderer};
+pub use self::words::{Alert, Announcement};
+
+/// Declares [`Content`]: its variants with their names, facts and samples.
+macro_rules! contents {
+    ($($(#[$meta:meta])* $variant:ident = $name:literal,)*) => {
+        /// The content of one e-mail.
+        ///
+        /// Stored as JSON: `content` has the name, and the fields stand beside it. A release ignores unknown fields and
+        /// reads a missing option as `None`. An unknown name is an error, and the delivery is left for a newer replica.
+        /// Contents with a secret are never stored: see [`Self::VerificationLink`].
+        ///
+        /// `Debug` shows only the name.
+        #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(tag = "content")]
+        pub enum Content {
+            $($(#[$meta])* #[serde(rename = $name)] $variant($variant),)*
+        }
+
+        impl Content {
+            /// The names of all contents, and of their templates.
+            pub const NAMES: &[&str] = &[$($name),*];
+
+            /// The content's name, as it is stored.
+            pub const fn name(&self) -> &'static str {
+                match self {
+                    $(Self::$variant(_) => $name,)*
+                }
+            }
+
+            /// Made-up contents for checks and previews: at least one of each kind with every option, and one without
+            /// each option.
+            pub fn samples() -> Vec<Self> {
+                [$($variant::samples().into_iter().map(Self::$variant).collect::<Vec<_>>()),*].concat()
+            }
+
+            fn facts(&self) -> Facts {
+                match self {
+                    $(Self::$variant(content) => content.facts(),)*
+                }
+            }
+        }
+
+        $(
+            impl From<$variant> for Content {
+                fn from(content: $variant) -> Self {
+                    Self::$variant(content)
+                }
+            }
+
+            impl fmt::Debug for $variant {
+                fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                    f.write_str(stringify!($variant))
+                }
+            }
+        )*
+    };
+}
+
+contents! {
+    /// Asks the recipient to confirm an address. The link is a secret, so it is made for each attempt and cannot be
+    /// serialised.
+    #[serde(skip)]
+    VerificationLink = "verification_link",
+    /// Lets the recipient recover an account. The link is a secret, so it is made for each attempt and cannot be
+    /// serialised.
+    #[serde(skip)]
+    RecoveryLink = "recovery_link",
+    /// An account was secured.
+    AccountSecured = "account_secured",
+    /// Access to an account was recovered.
+    AccountRecovered = "account_recovered",
+    /// An address was replaced by another. Goes to the old address.
+    AddressReplaced = "address_replaced",
+    /// An address was removed. Goes to that address.
+    AddressRemoved = "address_removed",
+    /// An address was added.
+    AddressAdded = "address_added",
+    /// A passkey was added.
+    PasskeyAdded = "passkey_added",
+    /// A passkey was removed.
+    PasskeyRemoved = "passkey_removed",
+    /// A device that was not seen before signed in to an account.
+    NewSignIn = "new_sign_in",
+    /// A text that the account's owner should read.
+    Alert = "alert",
+    /// An administrator's announcement.
+    Announcement = "announcement",
+}
+
+impl fmt::Debug for Content {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Content({})", self.name())
+    }
+}

@@ -1,0 +1,159 @@
+//! Adds DKIM signatures (RFC 6376) to messages: by RSA, or by Ed25519 for receivers that support RFC 8463.
+
+mod relaxed;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use super::message::Message;
+use super::message::header_text::folded;
+use crate::identity::email_address::host_name;
+use crate::keys::signing::{CryptographyFailed, SigningAlgorithm, SigningKey};
+
+/// The headers that a signature covers if a message has them: those that readers and mail clients rely on (RFC 6376
+/// 5.4.1), and the two of a one-click unsubscribe link, as RFC 8058 4 demands.
+const SIGNED: [&str; 11] = [
+    "from",
+    "reply-to",
+    "to",
+    "subject",
+    "date",
+    "message-id",
+    "auto-submitted",
+    "list-unsubscribe",
+    "list-unsubscribe-post",
+    "mime-version",
+    "content-type",
+];
+/// The headers of [`SIGNED`] that some relays replace.
+const REPLACED: [&str; 2] = ["date", "message-id"];
+const NAME: &str = "DKIM-Signature";
+
+/// Signs messages for a domain.
+///
+/// Use it only if the relay does not sign: one signature by the domain of `From` is enough (RFC 7489 3.1). A message
+/// gets the same signature in every attempt, so the signature carries no time.
+///
+/// ```
+/// use postrider::channels::mail::DkimSigner;
+/// use postrider::keys::signing::{SigningAlgorithm, SigningKey};
+///
+/// let key = SigningKey::generate(SigningAlgorithm::EdDsa)?;
+/// let signer = DkimSigner::new("example.com", "postrider2026", key)?;
+/// assert_eq!(signer.record_name(), "postrider2026._domainkey.example.com");
+/// assert!(signer.record()?.starts_with("v=DKIM1; k=ed25519; p="));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Debug)]
+pub struct DkimSigner {
+    domain: String,
+    selector: String,
+    key: SigningKey,
+    leaves_out_replaced: bool,
+}
+
+/// A setting that no DKIM signature can be made with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum DkimError {
+    /// The domain is not a host name.
+    #[error("the DKIM domain is not a host name")]
+    Domain,
+    /// The selector does not consist of labels like those of a host name (RFC 6376 3.1).
+    #[error("the DKIM selector must have the form of a host name")]
+    Selector,
+    /// The key is neither RSA nor Ed25519 (RFC 6376 3.3, RFC 8463 3).
+    #[error("the DKIM key must be RSA or Ed25519")]
+    Algorithm,
+}
+
+impl DkimSigner {
+    /// Signs for `domain` with `key`, whose public part is published in the DNS under `selector`.
+    ///
+    /// # Errors
+    /// [`DkimError`] names the argument that cannot be used.
+    pub fn new(domain: &str, selector: &str, key: SigningKey) -> Result<Self, DkimError> {
+        if key.algorithm() == SigningAlgorithm::Es256 {
+            return Err(DkimError::Algorithm);
+        }
+        let domain = host_name(domain).ok_or(DkimError::Domain)?;
+        let selector = host_name(selector).ok_or(DkimError::Selector)?;
+        Ok(Self { domain, selector, key, leaves_out_replaced: false })
+    }
+
+    /// Leaves `Date` and `Message-ID` out of the signature, for relays that replace them, such as Amazon SES. A signature
+    /// that covers them would no longer fit.
+    pub fn without_date_and_message_id(self) -> Self {
+        Self { leaves_out_replaced: true, ..self }
+    }
+
+    /// The name of the TXT record that verifiers look up (RFC 6376 3.6.2.1).
+    pub fn record_name(&self) -> String {
+        format!("{}._domainkey.{}", self.selector, self.domain)
+    }
+
+    /// The content of that TXT record (RFC 6376 3.6.1, RFC 8463 4). Split one of over 255 octets into several strings.
+    ///
+    /// # Errors
+    /// The cryptography library cannot encode the public key.
+    pub fn record(&self) -> Result<String, CryptographyFailed> {
+        Ok(format!("v=DKIM1; k={}; p={}", self.key_type(), STANDARD.encode(self.key.public_key_bytes()?)))
+    }
+
+    /// Adds a signature before the message's headers.
+    ///
+    /// # Errors
+    /// The cryptography library cannot sign.
+    pub fn sign(&self, message: Message) -> Result<Message, CryptographyFailed> {
+        let (fields, body) = relaxed::parts(message.bytes());
+        let signed = SIGNED
+            .iter()
+            .filter(|name| !(self.leaves_out_replaced && REPLACED.contains(name)))
+            .filter_map(|name| fields.iter().find(|field| field.is(name)).map(|field| (*name, field)));
+        // List `From` once more than the message has it, so that adding a second one breaks the signature (RFC 6376
+        // 8.15).
+        let mut names = vec!["from"];
+        let mut input = Vec::new();
+        for (name, field) in signed {
+            names.push(name);
+            input.extend(field.canonical());
+        }
+        // This is already in canonical form: it has single spaces, and is folded only at them.
+        let unsigned = format!(
+            "v=1; a={}-sha256; c=relaxed/relaxed; d={}; s={}; h={}; bh={}; b=",
+            self.key_type(),
+            self.domain,
+            self.selector,
+            names.join(": "),
+            STANDARD.encode(digest(&SHA256, &relaxed::body(body))),
+        );
+        input.extend(format!("{}:{unsigned}", NAME.to_ascii_lowercase()).into_bytes());
+        let signature = STANDARD.encode(self.signature(&input)?);
+        let value = folded(&format!("{unsigned}{}", spaced(&signature)), NAME.len() + ": ".len());
+        Ok(message.with_first_header(NAME, &value))
+    }
+
+    fn key_type(&self) -> &'static str {
+        if self.key.algorithm() == SigningAlgorithm::Rs256 { "rsa" } else { "ed25519" }
+    }
+
+    /// Ed25519 signs the hash of the text, not the text itself (RFC 8463 3).
+    fn signature(&self, input: &[u8]) -> Result<Vec<u8>, CryptographyFailed> {
+        match self.key.algorithm() {
+            SigningAlgorithm::EdDsa => self.key.sign(digest(&SHA256, input).as_ref()),
+            _ => self.key.sign(input),
+        }
+    }
+}
+
+/// Splits base64 into words that fit a line. Verifiers ignore the white space (RFC 6376 3.5).
+fn spaced(base64: &str) -> String {
+    let mut words = String::with_capacity(base64.len() + base64.len() / 60);
+    for (index, character) in base64.chars().enumerate() {
+        if index > 0 && index % 64 == 0 {
+            words.push(' ');
+        }
+        words.push(character);
+    }
+    words
+}

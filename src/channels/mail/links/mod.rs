@@ -1,0 +1,21 @@
+//! Builds the links in e-mails from the addresses of the host's pages and from tokens, which are derived from keys.
+//!
+//! The database stores only the SHA-256 digest of a token, so a reader of the database cannot follow a link. The sender
+//! derives the token from a key each time it sends the link. After a change of keys it tries each configured key until
+//! one matches the digest.
+
+mod pages;
+
+pub use self::pages::{Page, Pages, PagesError};
+pub use crate::identity::directory::TokenDigest;
+pub use crate::identity::link_keys::{LinkKeys, LinkToken, NoLinkKeys};
+pub use crate::keys::link_key::{LinkKey, LinkKeyError, LinkKeyProblem};
+
+/// The pages and keys that links are built from. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Links {
+    /// The addresses of the host's pages.
+    pub pages: Pages,
+    /// The keys that tokens are derived from.
+    pub keys: LinkKeys,
+}

@@ -1,0 +1,26 @@
+//! E-mail: the channels [`Email`] and [`Announcement`]. They render, compose and sign messages, and hand them to relays
+//! by SMTP.
+
+mod announcement;
+pub mod content;
+mod dkim;
+mod email;
+pub mod links;
+mod mailer;
+mod message;
+mod post;
+pub mod smtp;
+#[cfg(feature = "http")]
+pub mod unsubscribe;
+
+pub use self::announcement::{Announcement, AnnouncementPayload};
+pub use self::dkim::{DkimError, DkimSigner};
+pub use self::email::{Email, EmailMessage, EmailPayload};
+pub use self::mailer::{Letter, Mailer};
+pub use self::message::{ComposeError, Draft, Mailbox, Message, check_header_text, compose};
+pub use crate::identity::email_address::{AddressError, EmailAddress};
+
+/// The example of docs/mail.md is compiled with the documentation's tests.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/mail.md")]
+struct Guide;

@@ -1,0 +1,92 @@
+//! One attempt of a mail channel: prepare a letter, then send it.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use postrider_actors::{Lease, Outcome, QueueError, Reason, RunningAttempt};
+use tokio::time::Instant;
+
+use crate::channels::mail::content::Content;
+use crate::channels::mail::smtp::{NO_RELAY, Pace, Patience};
+use crate::channels::mail::{Letter, Mailer};
+use crate::queue::{Reads, TEST_SUBJECT, UNTIL_READABLE};
+use crate::telemetry::metrics::{Unsent, count_unsent};
+
+/// The result of preparing a letter.
+pub(super) enum Prepared {
+    /// Send this letter.
+    Letter(Letter),
+    /// There is nothing to send any more.
+    Moot,
+    /// It cannot be made.
+    Impossible(Reason),
+}
+
+impl Prepared {
+    /// A letter without an unsubscribe link.
+    pub(super) fn letter(to: String, content: impl Into<Content>) -> Self {
+        Self::Letter(Letter { to, content: content.into(), unsubscribe: None })
+    }
+}
+
+/// An attempt of the engine. A slow relay gets more time from its lease.
+pub(super) struct Attempt<'a> {
+    pub(super) lease: &'a Lease,
+    /// `None` if the attempt has a fixed time limit.
+    pub(super) running: Option<&'a RunningAttempt>,
+    pub(super) reads: &'a Reads,
+    pub(super) mailer: &'a Mailer,
+}
+
+#[async_trait]
+impl Patience for Attempt<'_> {
+    async fn more_time(&self) -> Option<Instant> {
+        let time = self.mailer.answer_timeout();
+        let until = Instant::now() + time;
+        match self.reads.extend(self.lease, self.running?, time).await {
+            Ok(true) => Some(until),
+            Ok(false) => None,
+            Err(error) => {
+                tracing::warn!(delivery = %self.lease.delivery.id, error = %error, "no more time for a slow mail relay: the message may be sent twice");
+                None
+            }
+        }
+    }
+
+    fn set_pace(&self, pace: Pace) {
+        let Some(running) = self.running else { return };
+        let late = running.longest_backoff();
+        running.retry_no_sooner_than(match pace {
+            Pace::Usual => Duration::ZERO,
+            Pace::Late => late,
+            // So the age doubles from one attempt to the next.
+            Pace::Unanswered => late.max(self.lease.age),
+        });
+    }
+}
+
+/// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent. Without a
+/// relay the delivery is dropped, so that none waits for ever.
+pub(super) async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Result<Prepared, QueueError>>) -> Outcome {
+    let Attempt { lease, mailer, .. } = attempt;
+    let channel = &lease.delivery.channel;
+    if !mailer.has_relay() {
+        if lease.delivery.subject.as_deref() == Some(TEST_SUBJECT) {
+            return Outcome::failed(Reason::declared(&NO_RELAY));
+        }
+        count_unsent(channel, Unsent::NoRelay);
+        return Outcome::Succeeded;
+    }
+    match prepare.await {
+        Ok(Prepared::Letter(letter)) => mailer.send_with(lease.delivery.id, &letter, &attempt).await,
+        Ok(Prepared::Moot) => {
+            count_unsent(channel, Unsent::Moot);
+            Outcome::Succeeded
+        }
+        Ok(Prepared::Impossible(reason)) => Outcome::failed(reason),
+        Err(error) => {
+            tracing::warn!(delivery = %lease.delivery.id, %channel, error = %error, "cannot read the e-mail's data; the delivery waits and is tried again");
+            Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }
+        }
+    }
+}

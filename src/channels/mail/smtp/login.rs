@@ -1,0 +1,82 @@
+//! The login at a relay: a password, or an access token (XOAUTH2). Either may be in a file, which is read for each login.
+
+use std::path::{Path, PathBuf};
+
+use mail_send::Credentials;
+use percent_encoding::percent_decode_str;
+use url::Url;
+
+use super::relay::{MAX_CREDENTIAL_BYTES, RelayError};
+use crate::keys::secrets::{SecretError, read_line};
+
+/// The parameters of a URL that name a file with the login.
+const PASSWORD_FILE: &str = "password-file";
+const TOKEN_FILE: &str = "token-file";
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Login {
+    /// User and password, as the URL has them.
+    Password(Credentials<String>),
+    /// A user, and the file with the password.
+    PasswordFile(String, PathBuf),
+    /// A user, and the file with an access token. Another program renews it.
+    TokenFile(String, PathBuf),
+}
+
+impl Login {
+    /// Reads the login of a relay's URL: user and password, or a user and `?password-file=PATH` or `?token-file=PATH`.
+    pub(super) fn of(url: &Url) -> Result<Option<Self>, RelayError> {
+        let file = url.query().map(file).transpose()?;
+        match (url.username(), url.password(), file) {
+            ("", None, None) => Ok(None),
+            (user, Some(password), None) => {
+                let (username, secret) = (text(user)?, text(password)?);
+                let fits = username.len() + secret.len() <= MAX_CREDENTIAL_BYTES;
+                let login = Self::Password(Credentials::Plain { username, secret });
+                if fits { Ok(Some(login)) } else { Err(RelayError::Credentials) }
+            }
+            (user, None, Some((TOKEN_FILE, file))) => Ok(Some(Self::TokenFile(text(user)?, file))),
+            (user, None, Some((_, file))) => Ok(Some(Self::PasswordFile(text(user)?, file))),
+            _ => Err(RelayError::Credentials),
+        }
+    }
+
+    /// The credentials as they are now.
+    ///
+    /// # Errors
+    /// The file cannot be read, or does not hold one line that fits.
+    pub(super) fn read(&self) -> Result<Credentials<String>, SecretError> {
+        match self {
+            Self::Password(credentials) => Ok(credentials.clone()),
+            Self::PasswordFile(user, file) => {
+                let (username, secret) = (user.clone(), read_line(file)?);
+                let fits = username.len() + secret.len() <= MAX_CREDENTIAL_BYTES;
+                if fits { Ok(Credentials::Plain { username, secret }) } else { Err(SecretError::Unfit) }
+            }
+            Self::TokenFile(user, file) => {
+                Ok(Credentials::XOauth2 { username: user.clone(), secret: read_line(file)? })
+            }
+        }
+    }
+
+    /// The file that holds the password or the token.
+    pub(super) fn file(&self) -> Option<&Path> {
+        match self {
+            Self::Password(_) => None,
+            Self::PasswordFile(_, file) | Self::TokenFile(_, file) => Some(file),
+        }
+    }
+}
+
+fn file(query: &str) -> Result<(&'static str, PathBuf), RelayError> {
+    let (name, path) = query.split_once('=').ok_or(RelayError::Trailing)?;
+    let name = [PASSWORD_FILE, TOKEN_FILE].into_iter().find(|known| *known == name).ok_or(RelayError::Trailing)?;
+    if path.contains('&') { Err(RelayError::Trailing) } else { Ok((name, text(path)?.into())) }
+}
+
+/// A part of the URL without its percent-encoding.
+fn text(part: &str) -> Result<String, RelayError> {
+    let text = percent_decode_str(part).decode_utf8().map_err(|_| RelayError::Credentials)?;
+    let usable = !text.is_empty() && !text.chars().any(char::is_control);
+    if usable { Ok(text.into_owned()) } else { Err(RelayError::Credentials) }
+}

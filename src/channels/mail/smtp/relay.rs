@@ -1,0 +1,313 @@
+//! Parses a relay's URL as the operator writes it.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::str::FromStr;
+
+use rustls::pki_types::ServerName;
+use url::{Host, Url};
+
+use super::login::Login;
+use super::names::is_host_name;
+
+/// The most bytes of user name and password together. AUTH PLAIN then fits in one command line of 512 octets (RFC 5321
+/// 4.5.3.1.4, RFC 4954 4).
+pub const MAX_CREDENTIAL_BYTES: usize = 360;
+
+/// The protection of the connection to a relay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Security {
+    /// TLS from the first byte (RFC 8314 3.3): `smtps`.
+    Implicit,
+    /// STARTTLS (RFC 3207), required before anything is sent: `smtp`.
+    StartTls,
+    /// No protection: `smtp+plain`.
+    Plain,
+}
+
+impl Security {
+    const ALL: [(Self, &'static str, u16); 3] =
+        [(Self::Implicit, "smtps", 465), (Self::StartTls, "smtp", 587), (Self::Plain, "smtp+plain", 25)];
+
+    const fn scheme(self) -> &'static str {
+        match self {
+            Self::Implicit => Self::ALL[0].1,
+            Self::StartTls => Self::ALL[1].1,
+            Self::Plain => Self::ALL[2].1,
+        }
+    }
+}
+
+/// The fault of a text that names no relay. It never shows any part of the text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum RelayError {
+    /// The text is not a URL, or has white space or a control character in it.
+    #[error("not a URL: expected smtps://user:password@relay.example")]
+    Syntax,
+    /// The scheme is none of `smtps`, `smtp` and `smtp+plain`.
+    #[error("the URL must begin with smtps://, smtp:// or smtp+plain://")]
+    Scheme,
+    /// There is no host, or it is neither an ASCII name nor an address.
+    #[error("the host must be a name in ASCII or an IP address")]
+    Host,
+    /// The port is 0 or not a valid number.
+    #[error("the port must be from 1 to 65535")]
+    Port,
+    /// User name or password is missing, not percent-encoded, not UTF-8 or too long, or has a control character.
+    #[error(
+        "give USER:PASSWORD@ before the host, or USER@ and ?password-file=PATH or ?token-file=PATH after the port; percent-encode user and password, which have no control characters and up to {MAX_CREDENTIAL_BYTES} bytes together"
+    )]
+    Credentials,
+    /// The URL has a path, a fragment, or a query that names no file with a login.
+    #[error("remove what follows the port; only ?password-file=PATH or ?token-file=PATH can stand there")]
+    Trailing,
+}
+
+/// A mail server that forwards messages to any recipient, with its port, protection and login.
+///
+/// Neither `Debug` nor `Display` shows a user name or a password.
+///
+/// ```
+/// use postrider::channels::mail::smtp::{Relay, RelayError};
+///
+/// let relay = Relay::parse("smtps://mailer:p%40ss@relay.example")?;
+/// assert_eq!(relay.to_string(), "smtps://relay.example:465");
+/// assert_eq!(Relay::parse("http://relay.example"), Err(RelayError::Scheme));
+/// # Ok::<(), RelayError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq)]
+pub struct Relay {
+    security: Security,
+    host: Host<String>,
+    port: u16,
+    login: Option<Login>,
+}
+
+impl Relay {
+    /// Parses `smtps://user:password@relay.example:465` (implicit TLS), `smtp://relay.example:587` (STARTTLS, required)
+    /// or `smtp+plain://127.0.0.1:25`. User and password are percent-encoded and may be left out together. The port may
+    /// be left out too: it is then 465, 587 or 25.
+    ///
+    /// The password can be in a file instead: `smtps://user@relay.example?password-file=/run/secrets/smtp`. With
+    /// `?token-file=PATH`, the file holds an OAuth 2.0 access token, and the login is by XOAUTH2. Both files are read for
+    /// each login.
+    ///
+    /// # Errors
+    /// The first fault found, as a closed kind.
+    pub fn parse(text: &str) -> Result<Self, RelayError> {
+        if text.chars().any(|c| c.is_control() || c.is_whitespace()) {
+            return Err(RelayError::Syntax); // the URL parser would drop them silently
+        }
+        Self::parse_url(text).map_err(|error| if has_bare_password(text) { RelayError::Credentials } else { error })
+    }
+
+    fn parse_url(text: &str) -> Result<Self, RelayError> {
+        let url = Url::parse(text).map_err(|error| match error {
+            url::ParseError::InvalidPort => RelayError::Port,
+            url::ParseError::EmptyHost | url::ParseError::InvalidDomainCharacter => RelayError::Host,
+            _ => RelayError::Syntax,
+        })?;
+        let (security, _, default_port) =
+            Security::ALL.into_iter().find(|(_, scheme, _)| *scheme == url.scheme()).ok_or(RelayError::Scheme)?;
+        if !matches!(url.path(), "" | "/") || url.fragment().is_some() {
+            return Err(RelayError::Trailing);
+        }
+        let port = url.port().unwrap_or(default_port);
+        if port == 0 {
+            return Err(RelayError::Port);
+        }
+        Ok(Self { security, host: host(&url)?, port, login: Login::of(&url)? })
+    }
+
+    /// The protection of connections to this relay.
+    pub const fn security(&self) -> Security {
+        self.security
+    }
+
+    /// The TCP port, 1 to 65535.
+    pub const fn port(&self) -> u16 {
+        self.port
+    }
+
+    pub(super) const fn host(&self) -> &Host<String> {
+        &self.host
+    }
+
+    pub(super) const fn login(&self) -> Option<&Login> {
+        self.login.as_ref()
+    }
+
+    /// The addresses of a relay that is surely on this machine, without a look-up: a loopback address, or `localhost`
+    /// (RFC 6761 6.3).
+    pub(super) fn loopback(&self) -> Option<Vec<IpAddr>> {
+        match &self.host {
+            Host::Ipv4(v4) if v4.is_loopback() => Some(vec![(*v4).into()]),
+            Host::Ipv6(v6) if v6.is_loopback() => Some(vec![(*v6).into()]),
+            Host::Domain(name) if name.eq_ignore_ascii_case("localhost") => {
+                Some(vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()])
+            }
+            _ => None,
+        }
+    }
+
+    /// The name that the relay's certificate must have.
+    pub(super) fn server_name(&self) -> Option<ServerName<'static>> {
+        match &self.host {
+            Host::Domain(name) => ServerName::try_from(name.clone()).ok(),
+            Host::Ipv4(v4) => Some(ServerName::IpAddress(IpAddr::V4(*v4).into())),
+            Host::Ipv6(v6) => Some(ServerName::IpAddress(IpAddr::V6(*v6).into())),
+        }
+    }
+}
+
+/// Whether an `@` follows a `/`, `?` or `#`. These end the host, so the URL parser takes a password with one of them
+/// for a port.
+fn has_bare_password(text: &str) -> bool {
+    let login = text.split_once("://").and_then(|(_, rest)| rest.split_once(['/', '?', '#']));
+    login.is_some_and(|(_, rest)| rest.contains('@'))
+}
+
+fn host(url: &Url) -> Result<Host<String>, RelayError> {
+    match url.host() {
+        Some(Host::Ipv6(v6)) => Ok(Host::Ipv6(v6)),
+        Some(Host::Ipv4(v4)) => Ok(Host::Ipv4(v4)),
+        // The URL parser recognises IPv4 addresses only under the web's schemes.
+        Some(Host::Domain(name)) => match name.parse::<Ipv4Addr>() {
+            Ok(v4) => Ok(Host::Ipv4(v4)),
+            Err(_) if is_host_name(name) && !ends_in_number(name) => Ok(Host::Domain(name.to_ascii_lowercase())),
+            Err(_) => Err(RelayError::Host),
+        },
+        None => Err(RelayError::Host),
+    }
+}
+
+/// Whether the name may be an address in a spelling that some resolvers accept (`127.1`).
+fn ends_in_number(name: &str) -> bool {
+    name.rsplit('.').next().is_some_and(|last| last.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+impl FromStr for Relay {
+    type Err = RelayError;
+
+    fn from_str(text: &str) -> Result<Self, RelayError> {
+        Self::parse(text)
+    }
+}
+
+impl fmt::Display for Relay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}://{}:{}", self.security.scheme(), self.host, self.port)
+    }
+}
+
+impl fmt::Debug for Relay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Relay({self})")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use mail_send::Credentials;
+
+    use super::*;
+
+    fn login(text: &str) -> Option<(String, String)> {
+        match Relay::parse(text).unwrap().login {
+            Some(Login::Password(Credentials::Plain { username, secret })) => Some((username, secret)),
+            Some(Login::PasswordFile(user, file)) => Some((user, format!("password in {}", file.display()))),
+            Some(Login::TokenFile(user, file)) => Some((user, format!("token in {}", file.display()))),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn a_relay_is_read_and_shown_without_its_login() {
+        for (text, shown) in [
+            ("smtps://relay.example", "smtps://relay.example:465"),
+            ("smtp://Relay.Example/", "smtp://relay.example:587"),
+            ("smtp+plain://127.0.0.1", "smtp+plain://127.0.0.1:25"),
+            ("smtp+plain://[::1]:2525", "smtp+plain://[::1]:2525"),
+            ("smtps://user:secret@relay.example:1465", "smtps://relay.example:1465"),
+        ] {
+            let relay = Relay::parse(text).unwrap();
+            assert_eq!(relay.to_string(), shown);
+            assert_eq!(format!("{relay:?}"), format!("Relay({shown})"));
+        }
+    }
+
+    #[test]
+    fn a_login_is_percent_decoded() {
+        assert_eq!(login("smtps://relay.example"), None);
+        let plain = login("smtps://mailer%40example.com:p%40s%3As%2F%C3%A9@relay.example");
+        assert_eq!(plain, Some(("mailer@example.com".into(), "p@s:s/é".into())));
+    }
+
+    #[test]
+    fn a_password_or_a_token_may_be_in_a_file() {
+        for (text, login_in) in [
+            ("smtps://me@relay.example?password-file=/run/a%20b+c", "password in /run/a b+c"),
+            ("smtp://me@relay.example:25/?token-file=token", "token in token"),
+        ] {
+            assert_eq!(login(text), Some(("me".into(), login_in.into())));
+            assert!(!format!("{:?}", Relay::parse(text).unwrap()).contains("me@"));
+        }
+    }
+
+    #[test]
+    fn what_names_no_relay_is_refused_by_kind() {
+        use RelayError::*;
+        let long = format!("smtps://u:{}@h.example", "p".repeat(MAX_CREDENTIAL_BYTES));
+        for (text, kind) in [
+            ("", Syntax),
+            ("relay.example:25", Scheme),
+            ("smtps://relay.example\r\n", Syntax),
+            ("smtps://re\tlay.example", Syntax),
+            ("https://relay.example", Scheme),
+            ("lmtp://relay.example", Scheme),
+            ("smtps://", Host),
+            ("smtps:relay.example", Trailing),
+            ("smtps://b\u{fc}cher.example", Host),
+            ("smtps://a_b.example", Host),
+            ("smtps://127.1", Host),
+            ("smtps://256.0.0.1", Host),
+            ("smtps://relay.example:0", Port),
+            ("smtps://relay.example:65536", Port),
+            ("smtps://relay.example:x", Port),
+            ("smtps://user@relay.example", Credentials),
+            ("smtps://:password@relay.example", Credentials),
+            ("smtps://user:@relay.example", Credentials),
+            ("smtps://us%0Der:password@relay.example", Credentials),
+            ("smtps://us%00er:password@relay.example", Credentials),
+            ("smtps://us%FFer:password@relay.example", Credentials),
+            (&long, Credentials),
+            ("smtps://user:pass/word@relay.example", Credentials),
+            ("smtps://user:pass?word@relay.example", Credentials),
+            ("smtps://user:pass#word@relay.example", Credentials),
+            ("smtps://user:12/34@relay.example", Credentials),
+            ("smtps://user@mail.example:12#34@relay.example", Credentials),
+            ("smtps://relay.example/path", Trailing),
+            ("smtps://relay.example?a=b", Trailing),
+            ("smtps://me@relay.example?password-file", Trailing),
+            ("smtps://me@relay.example?token-file=a&token-file=b", Trailing),
+            ("smtps://me@relay.example?token-file=", Credentials),
+            ("smtps://relay.example?token-file=a", Credentials),
+            ("smtps://me:secret@relay.example?token-file=a", Credentials),
+            ("smtps://relay.example#a", Trailing),
+        ] {
+            assert_eq!(Relay::parse(text), Err(kind), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn only_loopback_is_this_machine() {
+        for here in ["smtp+plain://127.9.9.9", "smtp+plain://[::1]", "smtp+plain://LOCALHOST"] {
+            assert!(Relay::parse(here).unwrap().loopback().is_some(), "{here}");
+        }
+        for there in ["smtp+plain://10.0.0.1", "smtp+plain://localhost.example", "smtp+plain://[::ffff:127.0.0.1]"] {
+            assert!(Relay::parse(there).unwrap().loopback().is_none(), "{there}");
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! One-click unsubscribe (RFC 8058): the pages that a host mounts.
+//!
+//! A mail client posts `List-Unsubscribe=One-Click` to the link in the header, without login, cookie or question. A GET
+//! changes nothing, because link scanners send GETs. It shows a form that posts the same field. An invalid token
+//! changes nothing and gets the same answer as a valid one, so the answer does not reveal which addresses exist.
+//!
+//! ```no_run
+//! use std::sync::Arc;
+//! use postrider::identity::ReferenceDirectory;
+//! use postrider::channels::mail::links::LinkKeys;
+//! use postrider::channels::mail::unsubscribe::{Unsubscribe, router};
+//!
+//! # fn host(pool: sqlx::PgPool, keys: LinkKeys) {
+//! let unsubscribe = Unsubscribe::new(Arc::new(ReferenceDirectory), keys, pool);
+//! let site: axum::Router = axum::Router::new().nest("/unsubscribe", router(unsubscribe));
+//! # }
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{DefaultBodyLimit, FromRequest, Multipart, Path, RawForm, Request, State};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use sqlx::PgPool;
+
+use crate::channels::mail::links::LinkKeys;
+use crate::identity::directory::Directory;
+
+/// The form field that asks to unsubscribe (RFC 8058 3.2).
+const FIELD: &str = "List-Unsubscribe";
+const VALUE: &str = "One-Click";
+/// The largest request body, in bytes. No mail client sends more.
+const LARGEST_BODY: usize = 8 * 1024;
+/// The time limit for the database.
+const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The directory, keys and database that the pages use.
+#[derive(Clone)]
+pub struct Unsubscribe {
+    directory: Arc<dyn Directory>,
+    keys: LinkKeys,
+    pool: PgPool,
+}
+
+impl Unsubscribe {
+    /// Creates the pages. They opt accounts out through the `unsubscribe` method of `directory`, on a connection from
+    /// the host's `pool`.
+    pub fn new(directory: Arc<dyn Directory>, keys: LinkKeys, pool: PgPool) -> Self {
+        Self { directory, keys, pool }
+    }
+}
+
+impl std::fmt::Debug for Unsubscribe {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Unsubscribe")
+    }
+}
+
+/// Returns a router that serves `/{token}`. Mount it at the path that [`Pages`](crate::channels::mail::links::Pages) uses for its
+/// unsubscribe links. The pages need no session and neither read nor set cookies. If the host protects itself against
+/// cross-site requests, exempt this path.
+pub fn router(unsubscribe: Unsubscribe) -> Router {
+    Router::new()
+        .route("/{token}", get(ask).post(opt_out))
+        .layer(DefaultBodyLimit::max(LARGEST_BODY))
+        .with_state(unsubscribe)
+}
+
+/// Shows the form. The page is the same for every token.
+async fn ask() -> Response {
+    page(
+        StatusCode::OK,
+        "Unsubscribe",
+        "<p>Stop receiving announcements by e-mail?</p>\n\
+         <form method=\"post\"><input type=\"hidden\" name=\"List-Unsubscribe\" value=\"One-Click\">\
+         <button>Unsubscribe</button></form>",
+    )
+}
+
+async fn opt_out(
+    State(unsubscribe): State<Unsubscribe>,
+    token: Result<Path<String>, PathRejection>,
+    request: Request,
+) -> Response {
+    if !says_one_click(request).await {
+        return page(
+            StatusCode::BAD_REQUEST,
+            "Not unsubscribed",
+            "<p>The request was incomplete. Open the link in the e-mail again and press the button.</p>",
+        );
+    }
+    let account = token.ok().and_then(|Path(token)| unsubscribe.keys.read_unsubscribe_token(&token));
+    if let Some(account) = account {
+        let acting = async {
+            let mut connection = unsubscribe.pool.acquire().await?;
+            unsubscribe.directory.unsubscribe(&mut connection, account).await
+        };
+        match tokio::time::timeout(DATABASE_TIMEOUT, acting).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::warn!(error = %error, "cannot unsubscribe an account");
+                return try_again();
+            }
+            Err(_) => {
+                tracing::warn!("cannot unsubscribe an account: the database did not answer in time");
+                return try_again();
+            }
+        }
+    }
+    page(StatusCode::OK, "Done", "<p>You no longer receive announcements by e-mail.</p>")
+}
+
+fn try_again() -> Response {
+    page(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "Not unsubscribed yet",
+        "<p>Something went wrong on our side. Please try again in a minute.</p>",
+    )
+}
+
+/// Returns true if the body contains the field exactly once, in either of the formats that clients use (RFC 8058 3.2).
+async fn says_one_click(request: Request) -> bool {
+    let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let media_type = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    let values = match media_type.as_str() {
+        "application/x-www-form-urlencoded" => form_values(request).await,
+        "multipart/form-data" => multipart_values(request).await,
+        _ => None,
+    };
+    values.is_some_and(|values| values == [VALUE])
+}
+
+async fn form_values(request: Request) -> Option<Vec<String>> {
+    let RawForm(body) = RawForm::from_request(request, &()).await.ok()?;
+    let pairs = url::form_urlencoded::parse(&body);
+    Some(pairs.filter(|(name, _)| name == FIELD).map(|(_, value)| value.into_owned()).collect())
+}
+
+async fn multipart_values(request: Request) -> Option<Vec<String>> {
+    let mut parts = Multipart::from_request(request, &()).await.ok()?;
+    let mut values = Vec::new();
+    while let Some(part) = parts.next_field().await.ok()? {
+        if part.name() == Some(FIELD) {
+            values.push(part.text().await.ok()?);
+        }
+    }
+    Some(values)
+}
+
+/// Builds a small page that loads nothing from other servers.
+fn page(status: StatusCode, title: &str, body: &str) -> Response {
+    const HEADERS: [(HeaderName, HeaderValue); 5] = [
+        (CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
+        (CACHE_CONTROL, HeaderValue::from_static("no-store")),
+        (REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
+        (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
+        (
+            CONTENT_SECURITY_POLICY,
+            HeaderValue::from_static(
+                "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'",
+            ),
+        ),
+    ];
+    let html = format!(
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{title}</title>\
+         <meta name=\"viewport\" content=\"width=device-width\"><meta name=\"robots\" content=\"noindex\">\
+         <style>:root{{color-scheme:light dark}}body{{font:1.1rem/1.5 system-ui,sans-serif;max-width:32rem;margin:4rem auto;\
+         padding:0 1rem}}button{{font:inherit;padding:.5rem 1rem}}</style></head>\n\
+         <body><h1>{title}</h1>\n{body}\n</body></html>\n"
+    );
+    (status, HEADERS, html).into_response()
+}

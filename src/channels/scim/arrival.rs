@@ -1,0 +1,106 @@
+//! Sends groups again when an account arrives that they had to be sent without.
+//!
+//! Both sides first write their link and then look for the other's, so one of them finds the other.
+
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::destinations::destination;
+use super::order::new_deliveries;
+use super::subject::Subject;
+use super::synchronise::SynchronisationRequested;
+use crate::identity::directory::ids::DestinationId;
+use crate::model::delivery::json_text;
+use crate::model::event::{Event, RecordError};
+use crate::model::names;
+use crate::queue::Effect;
+use crate::queue::record::insert::{NewEvent, insert_event};
+
+/// Finds the groups that lack `subject`, if it is an account, or have it under the remote id that it had `before`. If it
+/// is a group, finds the group itself if a member that it lacks has arrived. Returns an effect that records a delivery
+/// for each, unless one waits already.
+pub(super) async fn refresh_groups(
+    connection: &mut PgConnection,
+    id: DestinationId,
+    subject: Subject,
+    before: Option<&str>,
+) -> Result<Option<Effect>, sqlx::Error> {
+    let groups = match subject {
+        Subject::User(_) => lacking(connection, id, subject, before).await?,
+        Subject::Group(_) => completed(connection, id, subject).await?,
+    };
+    Ok((!groups.is_empty()).then(|| {
+        Effect::new(move |connection| {
+            let groups = groups.clone();
+            Box::pin(async move { Ok(request(connection, id, groups).await?) })
+        })
+    }))
+}
+
+async fn lacking(
+    connection: &mut PgConnection,
+    id: DestinationId,
+    account: Subject,
+    before: Option<&str>,
+) -> Result<Vec<Uuid>, sqlx::Error> {
+    let mut groups: Vec<Uuid> = sqlx::query_scalar(
+        "select l.subject from postrider_identity.scim_links l
+          where l.destination_id = $1 and l.missing <> '{}' and l.missing @> array[$2::uuid]",
+    )
+    .bind(id)
+    .bind(account.id())
+    .fetch_all(&mut *connection)
+    .await?;
+    if let Some(before) = before {
+        let had_it = "select l.subject from postrider_identity.scim_links l
+                       where l.destination_id = $1 and l.kind = 'group' and l.members @> array[$2::text]";
+        groups.extend(sqlx::query_scalar::<_, Uuid>(had_it).bind(id).bind(before).fetch_all(connection).await?);
+    }
+    Ok(groups)
+}
+
+async fn completed(connection: &mut PgConnection, id: DestinationId, group: Subject) -> Result<Vec<Uuid>, sqlx::Error> {
+    sqlx::query_scalar(
+        "select l.subject from postrider_identity.scim_links l
+          where l.destination_id = $1 and l.subject = $2
+            and exists (select from postrider_identity.scim_links there
+                         where there.destination_id = $1 and there.subject = any (l.missing))",
+    )
+    .bind(id)
+    .bind(group.id())
+    .fetch_all(connection)
+    .await
+}
+
+/// Records the event as a [`Recorder`](crate::host::recorder::Recorder) does.
+async fn request(connection: &mut PgConnection, id: DestinationId, mut groups: Vec<Uuid>) -> Result<(), sqlx::Error> {
+    let waiting: Vec<Uuid> = sqlx::query_scalar(
+        "select d.subject::uuid from postrider.deliveries d
+          where d.channel = 'scim' and d.status = 'pending' and d.owner = $1 and d.subject = any ($2)
+            and d.claim_token is null",
+    )
+    .bind(id.to_string())
+    .bind(groups.iter().map(Uuid::to_string).collect::<Vec<_>>())
+    .persistent(false)
+    .fetch_all(&mut *connection)
+    .await?;
+    groups.sort_unstable();
+    groups.dedup();
+    groups.retain(|group| !waiting.contains(group));
+    let Some(destination) = destination(&mut *connection, id).await? else { return Ok(()) };
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let unfit = |error: RecordError| match error {
+        RecordError::Database(error) => error,
+        error => sqlx::Error::Encode(Box::new(error)),
+    };
+    let subjects = groups.into_iter().map(|group| Subject::of("group", group)).collect();
+    let event = SynchronisationRequested { destination: id, subjects };
+    let payload = json_text("event", &event).map_err(|error| unfit(error.into()))?;
+    let channel = names::named(names::SCIM);
+    let deliveries = new_deliveries(&mut *connection, &[destination], &event.subjects).await.map_err(unfit)?;
+    let deliveries: Vec<_> = deliveries.into_iter().map(|delivery| (channel.clone(), delivery)).collect();
+    let event = NewEvent { id: Uuid::now_v7(), kind: SynchronisationRequested::KIND, payload: &payload };
+    insert_event(connection, &event, &deliveries).await.map(drop)
+}

@@ -1,0 +1,186 @@
+//! Makes one attempt of a delivery: decides whether to send it, and returns the outcome.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use postrider_actors::{Attempted, Delivery, Lease, Outcome, QueueError, Reason};
+use uuid::Uuid;
+
+use super::arrival::refresh_groups;
+use super::destinations::{ChangeMethod, ScimDestination, with_method};
+use super::links::{Learnt, write_all};
+use super::peer::Peer;
+use super::provision::{Compared, Provisioner, compare, unreadable};
+use super::quirks::Quirks;
+use super::subject::Subject;
+use crate::identity::directory::ProvisioningDirectory;
+use crate::identity::directory::ids::DestinationId;
+use crate::keys::secrets::Secrets;
+use crate::outbound::{Destination, HttpsClient};
+use crate::queue::{Effect, Reads, newer_waits};
+
+/// How long a delivery to a paused destination is deferred before the destination is checked again.
+const WHILE_PAUSED: Duration = Duration::from_secs(30);
+/// A delivery that is older than this is sent even if a newer one is pending. Otherwise a subject that changes all the
+/// time would never be sent.
+const LONGEST_SUPERSEDED: Duration = Duration::from_secs(600);
+
+/// A delivery whose authorization was refused this often waits without counting further attempts, so that it follows
+/// soon after the token was replaced.
+const COUNTED_REFUSALS: u32 = 3;
+/// The wait between those attempts.
+const WHILE_UNAUTHORIZED: Duration = Duration::from_secs(60);
+
+/// The client, the secrets and the quirks of destinations, for every attempt.
+pub(crate) struct Sending {
+    client: HttpsClient,
+    secrets: Arc<dyn Secrets>,
+    quirks: Quirks,
+}
+
+impl Sending {
+    pub(crate) fn new(client: HttpsClient, secrets: Arc<dyn Secrets>) -> Self {
+        Self { client, secrets, quirks: Quirks::default() }
+    }
+
+    /// Brings `subject` up to date at the delivery's destination.
+    pub(crate) async fn attempt(
+        &self,
+        directory: &dyn ProvisioningDirectory,
+        reads: &Reads,
+        lease: &Lease,
+        subject: Subject,
+    ) -> Attempted<Effect> {
+        let (destination, method, compared) = match look(directory, reads, lease, subject).await {
+            Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
+            Ok(Look::End(outcome)) => return outcome.into(),
+            Err(error) => return unreadable(error).into(),
+        };
+        let id = destination.id;
+        let peer = match self.peer(&destination, &lease.delivery) {
+            Ok(peer) => peer,
+            Err(outcome) => return outcome.into(),
+        };
+        let mut provisioner = Provisioner {
+            directory,
+            reads,
+            peer,
+            destination,
+            may_change_method: method == ChangeMethod::Automatic,
+            refusal: None,
+            age: lease.age,
+            is_repeated: lease.attempt > 1,
+            compared: Some(*compared),
+            learnt: Vec::new(),
+            begun: Vec::new(),
+            has_advanced: false,
+            unanswered: None,
+            member_change: None,
+            has_arrived: false,
+            before: None,
+        };
+        // End the attempt before the engine does. The facts learnt so far are then written, so that a slow destination is
+        // brought up to date over several attempts.
+        let time = self.client.total_timeout() * 8 / 10;
+        let outcome = match tokio::time::timeout(time, provisioner.bring(subject)).await {
+            Ok(brought) => brought.err().unwrap_or(Outcome::Succeeded),
+            Err(_) => Outcome::retry(Reason::Timeout),
+        };
+        let outcome = match outcome {
+            // The next attempt goes on from there, so this one does not count.
+            Outcome::Retry { reason, not_before } if provisioner.has_advanced => {
+                Outcome::Deferred { reason, wait: not_before.unwrap_or_default() }
+            }
+            Outcome::Retry { reason: reason @ Reason::AuthenticationFailed, .. } => {
+                tracing::warn!(destination = %id, "a destination refuses its authorization; deliveries wait for a new one");
+                let counted = lease.attempt_since_retry <= COUNTED_REFUSALS;
+                if counted { outcome } else { Outcome::Deferred { reason, wait: WHILE_UNAUTHORIZED } }
+            }
+            outcome => outcome,
+        };
+        if let Some((subject, link)) = provisioner.unanswered.take() {
+            provisioner.learn(Learnt::Has(subject, link.changed_there(None)));
+        }
+        provisioner.note_members();
+        let Provisioner { learnt, has_arrived, before, .. } = provisioner;
+        // An earlier attempt may have ended between the writing of its facts and the search for groups.
+        let concerns_groups = match subject {
+            Subject::User(_) => has_arrived || lease.attempt > 1,
+            Subject::Group(_) => {
+                learnt.iter().any(|one| matches!(one, Learnt::Has(_, link) if !link.missing.is_empty()))
+            }
+        };
+        let concerns_groups = concerns_groups && outcome == Outcome::Succeeded;
+        if learnt.is_empty() && !concerns_groups {
+            return outcome.into();
+        }
+        let written = async {
+            let mut reading = reads.connection().await?;
+            let connection = reading.get()?;
+            let written = async {
+                write_all(&mut *connection, lease, id, &learnt).await?;
+                match concerns_groups {
+                    true => refresh_groups(connection, id, subject, before.as_deref()).await,
+                    false => Ok(None),
+                }
+            };
+            let written = written.await;
+            reading.end(written)
+        };
+        match written.await {
+            Ok(effect) => Attempted { outcome, effect },
+            Err(error) => unreadable(error).into(),
+        }
+    }
+
+    /// Prepares requests to the destination. An operator can fix a missing secret, so the delivery waits for that; a
+    /// refused URL fails it.
+    fn peer<'a>(&'a self, destination: &ScimDestination, delivery: &'a Delivery) -> Result<Peer<'a>, Outcome> {
+        let base = Destination::parse_with(&destination.base_url, self.client.policy())
+            .map_err(|_| Outcome::failed(Reason::RefusedDestination))?;
+        let secret = self.secrets.resolve(&destination.secret).map_err(|error| {
+            let (id, name) = (destination.id, &destination.secret);
+            tracing::warn!(destination = %id, secret = %name, error = %error, "the destination's secret is not available; its deliveries are retried");
+            Outcome::retry(Reason::Secret)
+        })?;
+        let quirks = &self.quirks;
+        Ok(Peer { client: &self.client, base, authorization: secret.header_value(), delivery, quirks })
+    }
+}
+
+enum Look {
+    /// Send to this destination. Also has the wanted state and the link, so that they are read only once.
+    Send(ScimDestination, ChangeMethod, Box<Compared>),
+    End(Outcome),
+}
+
+/// Decides whether to send now. No connection is held when it returns.
+async fn look(
+    directory: &dyn ProvisioningDirectory,
+    reads: &Reads,
+    lease: &Lease,
+    subject: Subject,
+) -> Result<Look, QueueError> {
+    // An owner that is not a UUID gives the nil id, which no destination has.
+    let id = DestinationId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
+    let mut reading = reads.connection().await?;
+    let connection = reading.get()?;
+    let looked = async {
+        let Some((destination, method)) = with_method(&mut *connection, id).await? else {
+            return Ok(Look::End(Outcome::Cancelled { reason: Reason::ReceiverRemoved }));
+        };
+        if destination.is_paused {
+            return Ok(Look::End(Outcome::Deferred { reason: Reason::ReceiverPaused, wait: WHILE_PAUSED }));
+        }
+        // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
+        // changed the resource without noting it.
+        let compared = compare(&mut *connection, directory, id, subject).await?;
+        let may_be_superseded = lease.attempt == 1 && lease.age < LONGEST_SUPERSEDED && compared.1.is_some();
+        if may_be_superseded && newer_waits(connection, &lease.delivery).await? {
+            return Ok(Look::End(Outcome::Cancelled { reason: Reason::Superseded }));
+        }
+        Ok(Look::Send(destination, method, Box::new(compared)))
+    };
+    let looked = looked.await;
+    reading.end(looked)
+}

@@ -1,0 +1,127 @@
+//! scim: other systems have the same accounts and groups (SCIM 2.0, RFC 7644).
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use postrider_actors::{Attempted, ChannelName, Lease, Transport};
+use sqlx::PgConnection;
+
+use crate::channels::left_for_newer;
+use crate::channels::scim::errors::ERRORS;
+pub use crate::channels::scim::order::ScimPayload;
+use crate::channels::scim::order::new_deliveries;
+use crate::channels::scim::{Sending, Subject, SynchronisationRequested, destinations};
+use crate::host::channel::{Channel, ChannelPolicy};
+use crate::identity::directory::ProvisioningDirectory;
+use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountPurged, GroupChanged};
+use crate::keys::secrets::Secrets;
+use crate::model::delivery::NewDelivery;
+use crate::model::event::Occurred;
+use crate::model::event::RecordError;
+use crate::model::limits::Limits;
+use crate::model::names;
+use crate::outbound::HttpsClient;
+use crate::queue::{Effect, Reads};
+
+/// Each attempt reads the database, and its outcome takes a transaction.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
+
+/// The channel `scim`. Deliveries are in order for each account and group at each destination, and fail after 24 h.
+///
+/// A change that a destination refuses holds back later changes of the same account or group until an operator retries or
+/// cancels it. It holds back nothing else.
+pub struct Scim {
+    directory: Arc<dyn ProvisioningDirectory>,
+    sending: Option<Arc<Sending>>,
+    limits: Limits,
+}
+
+impl Scim {
+    /// Past this age a delivery fails unsent.
+    pub const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
+    /// The fewest slots of each of the channel's two senders. A new destination gets all accounts at once, and most take
+    /// some time for each.
+    pub const LEAST_SLOTS_PER_SENDER: NonZeroUsize = const { NonZeroUsize::new(16).unwrap() };
+
+    /// Sends with `client`, whose total timeout is the engine's send timeout; `secrets` has what destinations are shown for
+    /// authorization.
+    pub fn new(directory: Arc<dyn ProvisioningDirectory>, client: HttpsClient, secrets: Arc<dyn Secrets>) -> Self {
+        Self { sending: Some(Arc::new(Sending::new(client, secrets))), ..Self::recording(directory) }
+    }
+
+    /// For a process that records changes and sends none. If it claims a delivery anyway, it defers it for another replica.
+    pub fn recording(directory: Arc<dyn ProvisioningDirectory>) -> Self {
+        Self { directory, sending: None, limits: Limits::default() }
+    }
+
+    /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Its name.
+    pub fn channel_name() -> ChannelName {
+        names::named(names::SCIM)
+    }
+}
+
+#[async_trait]
+impl Channel for Scim {
+    fn policy(&self) -> ChannelPolicy {
+        let policy = ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_adaptive_limits(true)
+            .with_max_age(Self::MAX_AGE)
+            .with_limits(self.limits);
+        policy.with_least_slots_per_sender(Self::LEAST_SLOTS_PER_SENDER).with_errors(ERRORS)
+    }
+
+    /// One for each destination and each account or group that the event is about.
+    async fn deliveries(
+        &self,
+        connection: &mut PgConnection,
+        event: &Occurred<'_>,
+    ) -> Result<Vec<NewDelivery>, RecordError> {
+        let (only, subjects) = if let Some(AccountChanged { account }) = event.of().copied() {
+            (None, vec![Subject::User(account)])
+        } else if let Some(AccountDisabled { account, .. }) = event.of() {
+            (None, vec![Subject::User(*account)])
+        } else if let Some(GroupChanged { group }) = event.of().copied() {
+            (None, vec![Subject::Group(group)])
+        } else if let Some(AccountPurged { account, groups }) = event.of() {
+            let groups = groups.iter().copied().map(Subject::Group);
+            (None, [Subject::User(*account)].into_iter().chain(groups).collect())
+        } else if let Some(SynchronisationRequested { destination, subjects }) = event.of() {
+            (Some(*destination), subjects.clone())
+        } else {
+            return Ok(Vec::new());
+        };
+        let mut destinations = destinations(&mut *connection).await?;
+        destinations.retain(|destination| only.is_none_or(|only| only == destination.id));
+        new_deliveries(connection, &destinations, &subjects).await
+    }
+
+    fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
+        let (directory, sending) = (Arc::clone(&self.directory), self.sending.clone());
+        Arc::new(ScimTransport { directory, sending, reads: reads.clone() })
+    }
+}
+
+struct ScimTransport {
+    directory: Arc<dyn ProvisioningDirectory>,
+    sending: Option<Arc<Sending>>,
+    reads: Reads,
+}
+
+#[async_trait]
+impl Transport<Effect> for ScimTransport {
+    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        let payload = serde_json::from_str::<ScimPayload>(&lease.delivery.payload);
+        let (Some(sending), Ok(ScimPayload { subject })) = (&self.sending, payload) else {
+            return left_for_newer().into();
+        };
+        sending.attempt(&*self.directory, &self.reads, lease, subject).await
+    }
+}

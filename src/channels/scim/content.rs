@@ -1,0 +1,229 @@
+//! The wanted state of a resource, and the request bodies that lead to it (RFC 7643 4.1 and 4.2, RFC 7644 3.3 and 3.5).
+
+use std::collections::BTreeMap;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use serde_json::{Map, Value, json};
+use uuid::Uuid;
+
+use super::links::Link;
+use super::remote_ids::RemoteIds;
+use super::subject::Subject;
+use crate::identity::directory::{ProvisionedEmail, ProvisionedUser};
+
+/// A digest of each attribute's value, by the attribute's name.
+pub(crate) type Digests = BTreeMap<String, String>;
+
+/// The attributes that a host cannot set, because Postrider or the destination does.
+const RESERVED: [&str; 5] = ["schemas", "id", "externalId", "meta", "groups"];
+/// Sent only when a user is created. Nothing about it is stored.
+const PASSWORD: &str = "password";
+
+/// The wanted state of a subject's resource at a destination.
+#[derive(Clone)]
+pub(super) struct Content {
+    pub(super) subject: Subject,
+    /// All attributes except a group's members and a user's password.
+    attributes: Map<String, Value>,
+    password: Option<Value>,
+    /// Whether requests name only the primary e-mail address, because the destination takes no more.
+    one_email: bool,
+    /// The remote ids of the group's members that the destination has.
+    pub(super) members: RemoteIds,
+    /// The group's members that the destination lacks.
+    pub(super) missing: Vec<Uuid>,
+}
+
+impl Content {
+    /// The content for a user. `others` are the host's own attributes, which replace the usual ones.
+    pub(super) fn of_user(subject: Subject, user: ProvisionedUser, others: Map<String, Value>) -> Self {
+        let ProvisionedUser { user_name, is_active, display_name, emails } = user;
+        let display_name = display_name.filter(|name| !name.trim().is_empty()).unwrap_or_else(|| user_name.clone());
+        let mut attributes = Map::from_iter([
+            ("userName".to_owned(), user_name.into()),
+            ("name".to_owned(), name_of(&display_name)),
+            ("displayName".to_owned(), display_name.into()),
+            ("active".to_owned(), is_active.into()),
+            ("emails".to_owned(), emails_of(emails)),
+        ]);
+        attributes.extend(others.into_iter().filter(|(name, _)| !RESERVED.contains(&name.as_str())));
+        let password = attributes.remove(PASSWORD);
+        Self { password, ..Self::new(subject, attributes) }
+    }
+
+    /// The content for a group, with the members that the destination has and those that it lacks.
+    pub(super) fn of_group(subject: Subject, name: String, members: RemoteIds, missing: Vec<Uuid>) -> Self {
+        let attributes = Map::from_iter([("displayName".to_owned(), name.into())]);
+        Self { members, missing, ..Self::new(subject, attributes) }
+    }
+
+    fn new(subject: Subject, mut attributes: Map<String, Value>) -> Self {
+        attributes.insert("externalId".to_owned(), subject.id().to_string().into());
+        Self {
+            subject,
+            attributes,
+            password: None,
+            one_email: false,
+            members: RemoteIds::default(),
+            missing: Vec::new(),
+        }
+    }
+
+    /// Whether the destination lacks some of a group's members, so that more of the group may be sent later.
+    pub(super) const fn is_partial(&self) -> bool {
+        !self.missing.is_empty()
+    }
+
+    /// The name that users see: `userName` or `displayName`.
+    pub(super) fn name(&self) -> &str {
+        self.attributes.get(self.subject.name_attribute()).and_then(Value::as_str).unwrap_or_default()
+    }
+
+    /// Replaces the name that users see.
+    pub(super) fn named(mut self, name: String) -> Self {
+        self.attributes.insert(self.subject.name_attribute().to_owned(), name.into());
+        self
+    }
+
+    /// Whether requests name other e-mail addresses than the primary one.
+    pub(super) fn has_more_emails(&self) -> bool {
+        let emails = self.attributes.get("emails").and_then(Value::as_array);
+        !self.one_email && emails.is_some_and(|emails| emails.len() > 1)
+    }
+
+    /// Leaves all e-mail addresses but the primary one out of requests.
+    pub(super) fn with_one_email(self) -> Self {
+        Self { one_email: true, ..self }
+    }
+
+    /// Whether the destination already has exactly this content.
+    pub(super) fn is_as_sent(&self, link: &Link) -> bool {
+        link.content.0 == self.digests() && link.members == self.members
+    }
+
+    /// Whether a group differs from the last request only by members who joined.
+    pub(super) fn only_adds(&self, link: &Link) -> bool {
+        link.content.0 == self.digests() && link.members.iter().all(|id| self.members.contains(id))
+    }
+
+    /// Whether the last request gave the resource this name.
+    pub(super) fn was_named(link: &Link, subject: Subject, name: &str) -> bool {
+        link.content.get(subject.name_attribute()).is_some_and(|digest| *digest == digest_of(&name.into()))
+    }
+
+    /// The link to store once the attributes have been sent. `members` are the ones that the destination has now.
+    pub(super) fn sent(&self, remote_id: String, etag: Option<String>, members: RemoteIds) -> Link {
+        Link { remote_id, etag, content: self.digests().into(), members, missing: self.missing.clone() }
+    }
+
+    fn digests(&self) -> Digests {
+        self.attributes.iter().map(|(name, value)| (name.clone(), digest_of(value))).collect()
+    }
+
+    /// The attributes as requests contain them.
+    fn shown(&self) -> impl Iterator<Item = (&String, Value)> {
+        self.attributes.iter().map(|(name, value)| match value.as_array() {
+            Some(emails) if self.one_email && name == "emails" => {
+                let primary = emails.iter().find(|email| email["primary"] == true).or(emails.first());
+                (name, primary.cloned().into_iter().collect())
+            }
+            _ => (name, value.clone()),
+        })
+    }
+
+    /// The resource to create. A group's members are sent afterwards, because destinations limit how many one request
+    /// may have.
+    pub(super) fn new_resource(&self) -> Value {
+        let mut resource = self.resource();
+        resource.extend(self.password.clone().map(|password| (PASSWORD.to_owned(), password)));
+        resource.retain(|_, value| !is_empty(value));
+        resource.into()
+    }
+
+    /// The whole resource, to replace the one with this `id`. An empty list is part of it, because some destinations
+    /// keep what a request leaves out.
+    pub(super) fn whole(&self, id: &str) -> String {
+        let mut resource = self.resource();
+        resource.insert("id".to_owned(), id.into());
+        resource.retain(|_, value| !value.is_null());
+        let mut text = Value::from(resource).to_string();
+        if let Subject::Group(_) = self.subject {
+            // As a part of the `Value`, many members would need much memory.
+            text.truncate(text.len() - 1);
+            text.push_str(",\"members\":");
+            self.members.write_json(&mut text);
+            text.push('}');
+        }
+        text
+    }
+
+    fn resource(&self) -> Map<String, Value> {
+        let extensions = self.attributes.keys().filter(|name| name.starts_with("urn:")).map(String::as_str);
+        let schemas: Vec<&str> = std::iter::once(self.subject.schema()).chain(extensions).collect();
+        let mut resource: Map<String, Value> = self.shown().map(|(name, value)| (name.clone(), value)).collect();
+        resource.insert("schemas".to_owned(), json!(schemas));
+        resource
+    }
+
+    /// The PATCH that leads to these attributes (RFC 7644 3.5.2): the difference to the last request, or all attributes
+    /// that Postrider manages if the last request is not known. `None` if there is no difference. A group's members are
+    /// changed by requests of their own.
+    pub(super) fn patch(&self, link: &Link) -> Option<Value> {
+        let (sent, digests) = (&link.content.0, self.digests());
+        let changed = self.shown().filter(|(name, _)| sent.get(*name) != digests.get(*name));
+        let mut operations: Vec<Value> = changed.map(|(name, value)| set(name, value)).collect();
+        operations.extend(sent.keys().filter(|name| !digests.contains_key(*name)).map(|name| remove(name)));
+        (!operations.is_empty()).then(|| patch_of(operations))
+    }
+}
+
+/// The parts of a name. Many destinations require both, so a single word serves as both.
+fn name_of(display_name: &str) -> Value {
+    let name = display_name.trim();
+    let (given, family) = name.rsplit_once(char::is_whitespace).unwrap_or((name, name));
+    json!({ "givenName": given.trim_end(), "familyName": family })
+}
+
+/// The addresses. Exactly one is primary (RFC 7643 2.4): the first that the host marks, or else the first.
+fn emails_of(emails: Vec<ProvisionedEmail>) -> Value {
+    let primary = emails.iter().position(|email| email.is_primary).unwrap_or(0);
+    let value = |(nth, email): (usize, ProvisionedEmail)| {
+        let kind = if nth == primary { "work" } else { "other" };
+        json!({ "value": email.address, "type": kind, "primary": nth == primary })
+    };
+    emails.into_iter().enumerate().map(value).collect()
+}
+
+/// A PATCH request with these operations.
+pub(super) fn patch_of(operations: Vec<Value>) -> Value {
+    json!({ "schemas": ["urn:ietf:params:scim:api:messages:2.0:PatchOp"], "Operations": operations })
+}
+
+/// Sets an attribute, or removes it if it has no value.
+pub(super) fn set(name: &str, value: Value) -> Value {
+    if is_empty(&value) { remove(name) } else { json!({ "op": "replace", "path": name, "value": value }) }
+}
+
+pub(super) fn remove(path: &str) -> Value {
+    json!({ "op": "remove", "path": path })
+}
+
+pub(super) fn values(ids: impl IntoIterator<Item = impl AsRef<str>>) -> Value {
+    ids.into_iter().map(|id| json!({ "value": id.as_ref() })).collect()
+}
+
+/// Whether an attribute has no value. An empty list counts as none (RFC 7643 2.5).
+fn is_empty(value: &Value) -> bool {
+    value.is_null() || value.as_array().is_some_and(Vec::is_empty)
+}
+
+fn digest_of(value: &Value) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, value.to_string().as_bytes()))
+}
+
+/// A string in a filter (RFC 7644 3.4.2.2), written as in JSON.
+pub(super) fn filter_string(text: &str) -> String {
+    Value::from(text).to_string()
+}

@@ -1,0 +1,237 @@
+//! Stores the destinations: the systems that receive the host's accounts and groups.
+
+use postrider_actors::Reason;
+use sqlx::PgConnection;
+
+use crate::identity::directory::ids::DestinationId;
+use crate::keys::secrets::SecretRef;
+use crate::model::names;
+use crate::outbound::{AddressPolicy, Destination, DestinationError};
+use crate::queue::{InFlight, cancel_listed, unfinished_of_owner};
+
+/// A SCIM service provider that receives the host's accounts and groups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ScimDestination {
+    /// The destination's id. It is the owner of its deliveries.
+    pub id: DestinationId,
+    /// The name that operators see.
+    pub name: String,
+    /// The URL that its resources are below, for example `https://app.example/scim/v2`.
+    pub base_url: String,
+    /// The name of the secret with the value of the Authorization header.
+    pub secret: SecretRef,
+    /// Whether its deliveries wait until it is resumed.
+    pub is_paused: bool,
+    /// Whether it supports PATCH. If `None`, the next change asks it first.
+    pub patches: Option<bool>,
+}
+
+/// A destination to add.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewDestination<'a> {
+    /// The name that operators see. No other destination may have it.
+    pub name: &'a str,
+    /// The URL that its resources are below.
+    pub base_url: &'a str,
+    /// The name of the secret with the whole value of the Authorization header, for example `Bearer …`.
+    pub secret: &'a SecretRef,
+}
+
+/// The method that changes accounts and groups at a destination.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ChangeMethod {
+    /// The one that the destination declares, or else PUT. If it refuses that one, the other is tried.
+    #[default]
+    Automatic,
+    /// Always PATCH.
+    Patch,
+    /// Always PUT.
+    Put,
+}
+
+impl ChangeMethod {
+    fn of(stored: Option<&str>) -> Self {
+        match stored {
+            None => Self::Automatic,
+            Some("patch") => Self::Patch,
+            Some(_) => Self::Put,
+        }
+    }
+
+    const fn stored(self) -> Option<&'static str> {
+        match self {
+            Self::Automatic => None,
+            Self::Patch => Some("patch"),
+            Self::Put => Some("put"),
+        }
+    }
+}
+
+/// The reason that a destination was not added.
+#[derive(Debug, thiserror::Error)]
+pub enum DestinationRefused {
+    /// No request could ever be sent to the base URL.
+    #[error("base URL: {0}")]
+    Url(
+        /// The fault of the URL. It never shows the URL itself.
+        #[from]
+        DestinationError,
+    ),
+    /// The base URL has a query, so no resource can be below it.
+    #[error("base URL: remove the query")]
+    Query,
+    /// The database failed, or another destination has the name.
+    #[error("database error")]
+    Database(#[from] sqlx::Error),
+}
+
+type Row = (DestinationId, String, String, String, bool, Option<bool>, Option<String>);
+
+impl ScimDestination {
+    fn read(
+        (id, name, base_url, secret, is_paused, patches, method): Row,
+    ) -> Result<(Self, ChangeMethod), sqlx::Error> {
+        let secret = secret.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+        let method = ChangeMethod::of(method.as_deref());
+        let patches = if method == ChangeMethod::Automatic { patches } else { Some(method == ChangeMethod::Patch) };
+        Ok((Self { id, name, base_url, secret, is_paused, patches }, method))
+    }
+}
+
+/// Adds a destination, enabled. Changes from now on are sent to it. Accounts and groups that exist already are sent
+/// once you [synchronise](super::synchronise()) it. `policy` judges an address in the URL here. Each send judges it
+/// again, with all addresses that the URL's host name then has.
+///
+/// # Errors
+/// See [`DestinationRefused`]. It also fails if a transaction that changes accounts stays open for more than 5 s.
+pub async fn add_destination(
+    connection: &mut PgConnection,
+    destination: &NewDestination<'_>,
+    policy: &AddressPolicy,
+) -> Result<DestinationId, DestinationRefused> {
+    let base = Destination::parse_with(destination.base_url, policy)?;
+    if base.as_str().contains('?') {
+        return Err(DestinationRefused::Query);
+    }
+    let id = DestinationId::generate();
+    let mut transaction = sqlx::Connection::begin(connection).await?;
+    // Wait for transactions that recorded changes without this destination. A later synchronisation then finds those
+    // changes.
+    sqlx::raw_sql(
+        "set local lock_timeout = '5s'; lock table postrider_identity.scim_destinations in access exclusive mode",
+    )
+    .execute(&mut *transaction)
+    .await?;
+    sqlx::query(
+        "insert into postrider_identity.scim_destinations (id, name, base_url, secret) values ($1, $2, $3, $4)",
+    )
+    .bind(id)
+    .bind(destination.name)
+    .bind(base.as_str())
+    .bind(destination.secret.as_str())
+    .execute(&mut *transaction)
+    .await?;
+    transaction.commit().await?;
+    Ok(id)
+}
+
+/// All destinations, the oldest first.
+///
+/// # Errors
+/// The database.
+pub async fn destinations(connection: &mut PgConnection) -> Result<Vec<ScimDestination>, sqlx::Error> {
+    let rows: Vec<Row> = sqlx::query_as(
+        "select d.id, d.name, d.base_url, d.secret, d.status = 'paused', d.patches, d.method
+           from postrider_identity.scim_destinations d order by d.id",
+    )
+    .fetch_all(connection)
+    .await?;
+    rows.into_iter().map(|row| Ok(ScimDestination::read(row)?.0)).collect()
+}
+
+/// The destination with this id, if there is one.
+///
+/// # Errors
+/// The database.
+pub async fn destination(
+    connection: &mut PgConnection,
+    id: DestinationId,
+) -> Result<Option<ScimDestination>, sqlx::Error> {
+    Ok(with_method(connection, id).await?.map(|(destination, _)| destination))
+}
+
+/// The destination with this id and the method that is set for it.
+pub(super) async fn with_method(
+    connection: &mut PgConnection,
+    id: DestinationId,
+) -> Result<Option<(ScimDestination, ChangeMethod)>, sqlx::Error> {
+    let row: Option<Row> = sqlx::query_as(
+        "select d.id, d.name, d.base_url, d.secret, d.status = 'paused', d.patches, d.method
+           from postrider_identity.scim_destinations d where d.id = $1",
+    )
+    .bind(id)
+    .fetch_optional(connection)
+    .await?;
+    row.map(ScimDestination::read).transpose()
+}
+
+/// The method that is set for a destination, or [`ChangeMethod::Automatic`] if there is no such destination.
+///
+/// # Errors
+/// The database.
+pub async fn change_method(connection: &mut PgConnection, id: DestinationId) -> Result<ChangeMethod, sqlx::Error> {
+    Ok(with_method(connection, id).await?.map_or(ChangeMethod::Automatic, |(_, method)| method))
+}
+
+/// Sets the method that changes accounts and groups at a destination, from the next attempt on. False if there is no
+/// such destination.
+///
+/// # Errors
+/// The database.
+pub async fn set_change_method(
+    connection: &mut PgConnection,
+    id: DestinationId,
+    method: ChangeMethod,
+) -> Result<bool, sqlx::Error> {
+    let update = "update postrider_identity.scim_destinations set method = $2 where id = $1";
+    let updated = sqlx::query(update).bind(id).bind(method.stored()).execute(connection).await?;
+    Ok(updated.rows_affected() == 1)
+}
+
+/// Pauses or resumes a destination. Returns whether that changed its state, or `None` if there is no such destination.
+///
+/// Deliveries to a paused destination wait, but no longer than the channel's `MAX_AGE`: after a longer pause,
+/// [synchronise](super::synchronise()) it. The next change asks it again whether it supports PATCH.
+///
+/// # Errors
+/// The database.
+pub async fn pause_destination(
+    connection: &mut PgConnection,
+    id: DestinationId,
+    pause: bool,
+) -> Result<Option<bool>, sqlx::Error> {
+    sqlx::query_scalar(
+        "with before as (select d.id, d.status from postrider_identity.scim_destinations d where d.id = $1 for update)
+         update postrider_identity.scim_destinations d set status = $2, patches = null
+           from before b where d.id = b.id
+      returning b.status <> d.status",
+    )
+    .bind(id)
+    .bind(if pause { "paused" } else { "enabled" })
+    .fetch_optional(connection)
+    .await
+}
+
+/// Removes a destination and cancels its unfinished deliveries. False if there is no such destination. Accounts and
+/// groups that it has already stay there.
+///
+/// # Errors
+/// The database.
+pub async fn remove_destination(connection: &mut PgConnection, id: DestinationId) -> Result<bool, sqlx::Error> {
+    let delete = "delete from postrider_identity.scim_destinations where id = $1";
+    let removed = sqlx::query(delete).bind(id).execute(&mut *connection).await?.rows_affected() == 1;
+    let channel = names::named(names::SCIM);
+    let unfinished = unfinished_of_owner(&mut *connection, &channel, &id.to_string()).await?;
+    cancel_listed(connection, &channel, &unfinished, InFlight::Cancel, Reason::ReceiverRemoved).await?;
+    Ok(removed)
+}

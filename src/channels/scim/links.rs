@@ -1,0 +1,258 @@
+//! Stores links: the state of a subject's resource at a destination, as of the last answer.
+
+use postrider_actors::Lease;
+use sqlx::PgConnection;
+use sqlx::types::Json;
+use uuid::Uuid;
+
+use super::content::Digests;
+use super::remote_ids::RemoteIds;
+use super::subject::Subject;
+use crate::identity::directory::ids::{AccountId, DestinationId};
+
+/// A subject's resource at a destination.
+#[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
+pub(super) struct Link {
+    pub(super) remote_id: String,
+    /// The resource's version at the destination (RFC 7644 3.14), exactly as it was received.
+    pub(super) etag: Option<String>,
+    /// The digests of the last content sent. Empty if it is not known or no longer valid.
+    pub(super) content: Json<Digests>,
+    /// The remote ids of a group's members.
+    #[sqlx(try_from = "String")]
+    pub(super) members: RemoteIds,
+    /// The members that the group had to be sent without.
+    pub(super) missing: Vec<Uuid>,
+}
+
+impl Link {
+    /// A link to a resource whose content is not known.
+    pub(super) fn unknown(remote_id: String, etag: Option<String>) -> Self {
+        Self { remote_id, etag, content: Json::default(), members: RemoteIds::default(), missing: Vec::new() }
+    }
+
+    /// The link to a resource that another client has changed. A group's members may still be there.
+    pub(super) fn changed_there(self, etag: Option<String>) -> Self {
+        Self { etag, content: Json::default(), ..self }
+    }
+
+    /// The link to a resource that an unnoted request may have changed.
+    pub(super) fn distrusted(self) -> Self {
+        let etag = self.etag.clone();
+        self.changed_there(etag)
+    }
+
+    /// Whether the last content sent is known.
+    pub(super) fn is_known(&self) -> bool {
+        !self.content.is_empty()
+    }
+}
+
+pub(super) async fn link(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    subject: Subject,
+) -> Result<Option<Link>, sqlx::Error> {
+    sqlx::query_as(
+        "select l.remote_id, l.etag, l.content, array_to_string(l.members || ''::text, E'\\n') as members, l.missing
+           from postrider_identity.scim_links l
+          where l.destination_id = $1 and l.subject = $2",
+    )
+    .bind(destination)
+    .bind(subject.id())
+    .fetch_optional(connection)
+    .await
+}
+
+/// The subject that a resource is linked to, if any.
+pub(super) async fn owner_of(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    kind: &str,
+    remote_id: &str,
+) -> Result<Option<Subject>, sqlx::Error> {
+    let subject: Option<Uuid> = sqlx::query_scalar(
+        "select l.subject from postrider_identity.scim_links l
+          where l.destination_id = $1 and l.remote_id = $2 and l.kind = $3
+          limit 1",
+    )
+    .bind(destination)
+    .bind(remote_id)
+    .bind(kind)
+    .fetch_optional(connection)
+    .await?;
+    Ok(subject.map(|id| Subject::of(kind, id)))
+}
+
+/// The remote ids of those of `accounts` that the destination has, and the accounts that it lacks.
+pub(super) async fn remote_ids(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    accounts: &[AccountId],
+) -> Result<(RemoteIds, Vec<Uuid>), sqlx::Error> {
+    let (there, missing): (String, Vec<Uuid>) = sqlx::query_as(
+        "select coalesce(string_agg(l.remote_id || E'\\n', '' order by l.remote_id collate \"C\"), ''),
+                coalesce(array_agg(account.id) filter (where l.subject is null), '{}')
+           from unnest($2::uuid[]) account (id)
+           left join postrider_identity.scim_links l on l.destination_id = $1 and l.subject = account.id",
+    )
+    .bind(destination)
+    .bind(accounts)
+    .persistent(false)
+    .fetch_one(connection)
+    .await?;
+    Ok((there.into(), missing))
+}
+
+/// Up to `limit` subjects that a destination has, ordered by id, starting after `after`.
+pub(super) async fn linked(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    after: Uuid,
+    limit: u32,
+) -> Result<Vec<Subject>, sqlx::Error> {
+    let rows: Vec<(String, Uuid)> = sqlx::query_as(
+        "select l.kind, l.subject from postrider_identity.scim_links l
+          where l.destination_id = $1 and l.subject > $2
+          order by l.subject
+          limit $3",
+    )
+    .bind(destination)
+    .bind(after)
+    .bind(i64::from(limit))
+    .persistent(false)
+    .fetch_all(connection)
+    .await?;
+    Ok(rows.into_iter().map(|(kind, id)| Subject::of(&kind, id)).collect())
+}
+
+/// The last one of `deliveries` about each subject that has no link, with the subject.
+pub(super) async fn last_without_link(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    deliveries: &[Uuid],
+) -> Result<Vec<(Uuid, Uuid)>, sqlx::Error> {
+    sqlx::query_as(
+        "select distinct on (d.subject) d.id, d.subject::uuid
+           from postrider.deliveries d
+          where d.id = any ($2) and d.subject is not null
+            and not exists (select from postrider_identity.scim_links l
+                             where l.destination_id = $1 and l.subject = d.subject::uuid)
+          order by d.subject, d.ordinal desc",
+    )
+    .bind(destination)
+    .bind(deliveries)
+    .persistent(false)
+    .fetch_all(connection)
+    .await
+}
+
+/// A fact about a destination that an attempt found out. It holds whatever the attempt's outcome is.
+#[derive(Debug, Clone)]
+pub(super) enum Learnt {
+    /// The subject has this resource now.
+    Has(Subject, Link),
+    /// The subject has no resource any longer.
+    Gone(Subject),
+    /// Whether the destination supports PATCH.
+    Patches(bool),
+}
+
+/// Writes all facts, unless another claim has taken the delivery since. A newer attempt knows better.
+///
+/// This happens before the outcome is recorded and not with it, because outcomes without an effect are recorded many at
+/// once. If the process ends in between, another attempt finds that there is nothing left to do. No write waits for the
+/// disk: the outcome does, and follows in the log.
+pub(super) async fn write_all(
+    connection: &mut PgConnection,
+    lease: &Lease,
+    destination: DestinationId,
+    learnt: &[Learnt],
+) -> Result<(), sqlx::Error> {
+    for one in learnt {
+        write(&mut *connection, lease, destination, one).await?;
+    }
+    Ok(())
+}
+
+/// True if the lease still holds the delivery, whose id is `$1` and token `$2`. Turns off the wait for the disk, for
+/// this statement alone.
+macro_rules! is_held {
+    () => {
+        " exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
+          and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'"
+    };
+}
+
+async fn write(
+    connection: &mut PgConnection,
+    lease: &Lease,
+    destination: DestinationId,
+    learnt: &Learnt,
+) -> Result<(), sqlx::Error> {
+    let query = match learnt {
+        // The select adds no link if the destination has been removed in the meantime.
+        Learnt::Has(..) => sqlx::query(concat!(
+            "insert into postrider_identity.scim_links as l
+                    (destination_id, subject, kind, remote_id, etag, content, members, missing)
+             select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10
+               from postrider_identity.scim_destinations d where d.id = $3 and",
+            is_held!(),
+            "    on conflict (destination_id, subject) do update
+                set remote_id = excluded.remote_id, etag = excluded.etag, content = excluded.content,
+                    members = excluded.members, missing = excluded.missing"
+        )),
+        Learnt::Gone(_) => sqlx::query(concat!(
+            "delete from postrider_identity.scim_links where destination_id = $3 and subject = $4 and",
+            is_held!()
+        )),
+        Learnt::Patches(_) => sqlx::query(concat!(
+            "update postrider_identity.scim_destinations set patches = $4 where id = $3 and patches is distinct from $4 and",
+            is_held!()
+        )),
+    };
+    let query = query.bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(destination);
+    let query = match learnt {
+        Learnt::Has(subject, Link { remote_id, etag, content, members, missing }) => query
+            .bind(subject.id())
+            .bind(subject.kind())
+            .bind(remote_id)
+            .bind(etag)
+            .bind(content)
+            .bind(members.parts().next())
+            .bind(missing),
+        Learnt::Gone(subject) => query.bind(subject.id()),
+        Learnt::Patches(patches) => query.bind(patches),
+    };
+    query.execute(&mut *connection).await?;
+    if let Learnt::Has(subject, link) = learnt {
+        add_members(connection, lease, destination, *subject, &link.members).await?;
+    }
+    Ok(())
+}
+
+/// Writes the members behind the first part. Each statement has some of them, because all would need much memory. If the
+/// process ends in between, the group differs and is sent again.
+async fn add_members(
+    connection: &mut PgConnection,
+    lease: &Lease,
+    destination: DestinationId,
+    subject: Subject,
+    members: &RemoteIds,
+) -> Result<(), sqlx::Error> {
+    for part in members.parts().skip(1) {
+        sqlx::query(concat!(
+            "update postrider_identity.scim_links l set members = l.members || string_to_array($5, E'\\n')
+              where l.destination_id = $3 and l.subject = $4 and",
+            is_held!()
+        ))
+        .bind(lease.delivery.id.as_uuid())
+        .bind(lease.token.as_uuid())
+        .bind(destination)
+        .bind(subject.id())
+        .bind(part)
+        .execute(&mut *connection)
+        .await?;
+    }
+    Ok(())
+}

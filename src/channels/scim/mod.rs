@@ -1,0 +1,45 @@
+//! Provisioning: keeps copies of the host's accounts and groups in other systems up to date by SCIM 2.0 (RFC 7643, RFC
+//! 7644).
+//!
+//! A *destination* is a SCIM service provider. Each change of an account or a group is recorded as one delivery to each
+//! destination, in the channel [`Scim`](crate::channels::Scim), and is in order with the others about the same subject.
+//! The delivery names only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the
+//! state of a subject at a destination. So a request contains only the differences, and there is no request if nothing
+//! differs.
+//!
+//! Accounts and groups belong to the host: see [`ProvisioningDirectory`](crate::identity::directory::ProvisioningDirectory).
+
+/// The example of docs/scim.md is compiled with the documentation's tests.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/scim.md")]
+struct Guide;
+
+mod answer;
+mod arrival;
+mod attempt;
+mod body;
+mod channel;
+mod content;
+mod destinations;
+pub(crate) mod errors;
+mod links;
+mod members;
+mod names;
+pub(crate) mod order;
+mod peer;
+mod provision;
+mod quirks;
+mod remote_ids;
+mod subject;
+mod synchronise;
+
+pub use self::channel::{Scim, ScimPayload};
+pub use self::destinations::{
+    ChangeMethod, DestinationRefused, NewDestination, ScimDestination, add_destination, change_method, destination,
+    destinations, pause_destination, remove_destination, set_change_method,
+};
+pub use self::subject::Subject;
+pub use self::synchronise::{SynchroniseError, Synchronised, synchronise};
+
+pub(crate) use self::attempt::Sending;
+pub(crate) use self::synchronise::SynchronisationRequested;

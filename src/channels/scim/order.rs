@@ -1,0 +1,83 @@
+//! The order of deliveries: one ordering key for each account and group at each destination.
+
+use std::collections::HashSet;
+
+use serde::{Deserialize, Serialize};
+use sqlx::PgConnection;
+
+use super::destinations::ScimDestination;
+use super::subject::Subject;
+use crate::model::delivery::NewDelivery;
+use crate::model::event::RecordError;
+use crate::model::names;
+
+/// Names the account or group that a destination receives. The attempt reads its current state. If it no longer exists,
+/// the destination's resource is deleted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ScimPayload {
+    /// The account or group.
+    pub subject: Subject,
+}
+
+/// Creates the deliveries about `subjects` to `destinations`.
+pub(crate) async fn new_deliveries(
+    connection: &mut PgConnection,
+    destinations: &[ScimDestination],
+    subjects: &[Subject],
+) -> Result<Vec<NewDelivery>, RecordError> {
+    let shared = in_shared_keys(connection, destinations, subjects).await?;
+    let mut deliveries = Vec::with_capacity(destinations.len() * subjects.len());
+    for ScimDestination { id, base_url, .. } in destinations {
+        let owner = id.to_string();
+        for subject in subjects {
+            let about = subject.id().to_string();
+            let is_shared = !shared.is_empty() && shared.contains(&(owner.clone(), about.clone()));
+            let key = if is_shared { owner.clone() } else { format!("{owner}/{about}") };
+            let delivery = NewDelivery::new(&owner, base_url, &ScimPayload { subject: *subject })?;
+            deliveries.push(delivery.about(about)?.ordered_by(key)?);
+        }
+    }
+    Ok(deliveries)
+}
+
+/// Finds the destinations and subjects whose next delivery must share the destination's key, as pairs of ids.
+///
+/// Earlier releases recorded all deliveries of a destination under one key. While one about a subject is unfinished
+/// there, later ones about it must wait behind it. The key's row is locked first, so that no other transaction adds to
+/// the key or finds it empty meanwhile. Once the key is empty, nothing is locked. Identity migration 7 does the same for
+/// deliveries that an earlier release records.
+async fn in_shared_keys(
+    connection: &mut PgConnection,
+    destinations: &[ScimDestination],
+    subjects: &[Subject],
+) -> Result<HashSet<(String, String)>, sqlx::Error> {
+    let ids: Vec<String> = destinations.iter().map(|destination| destination.id.to_string()).collect();
+    let keys: Vec<String> = sqlx::query_scalar(
+        "select o.ordering_key
+           from postrider.delivery_orderings o
+          where o.channel = $1 and o.ordering_key = any ($2) and o.unfinished > 0
+          order by o.ordering_key
+            for update",
+    )
+    .bind(names::SCIM)
+    .bind(ids)
+    .fetch_all(&mut *connection)
+    .await?;
+    if keys.is_empty() {
+        return Ok(HashSet::new());
+    }
+    let subjects: Vec<String> = subjects.iter().map(|subject| subject.id().to_string()).collect();
+    let shared: Vec<(String, String)> = sqlx::query_as(
+        "select distinct d.owner, d.subject
+           from postrider.deliveries d
+          where d.channel = 'scim' and d.ordering_key = any ($1) and d.owner = any ($1) and d.subject = any ($2)
+            and d.status in ('pending', 'failed')",
+    )
+    .bind(keys)
+    .bind(subjects)
+    .persistent(false)
+    .fetch_all(connection)
+    .await?;
+    Ok(shared.into_iter().collect())
+}

@@ -1,0 +1,155 @@
+//! Brings a destination up to date with all accounts and groups, and sends only the differences.
+
+use std::collections::HashSet;
+
+use postrider_actors::Reason;
+use serde::Serialize;
+use sqlx::{Connection, PgConnection};
+use uuid::Uuid;
+
+use super::links::{last_without_link, linked};
+use super::provision::compare;
+use super::subject::Subject;
+use crate::host::recorder::{RecordError, Recorder};
+use crate::identity::directory::ProvisioningDirectory;
+use crate::identity::directory::ids::DestinationId;
+use crate::model::event::Event;
+use crate::model::names;
+use crate::queue::{InFlight, cancel_listed, unfinished_of_owner};
+
+/// The number of subjects that are read and recorded at a time.
+const PAGE: u32 = 500;
+
+/// Asks to bring these subjects up to date at one destination.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct SynchronisationRequested {
+    pub(crate) destination: DestinationId,
+    pub(crate) subjects: Vec<Subject>,
+}
+
+impl Event for SynchronisationRequested {
+    const KIND: &'static str = "synchronisation_requested";
+}
+
+/// The result of a synchronisation, or its progress so far.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Synchronised {
+    /// The number of accounts and groups compared, including those to be removed there.
+    pub compared: u64,
+    /// The number of deliveries recorded, one for each subject that differs.
+    pub recorded: u64,
+    /// The number of older deliveries that were cancelled because the new ones replace them, including failed ones.
+    pub superseded: u64,
+}
+
+/// A synchronisation that stopped early. The deliveries recorded so far are sent, and it can be run again.
+#[derive(Debug, thiserror::Error)]
+pub enum SynchroniseError {
+    /// The database failed.
+    #[error("database error")]
+    Database(#[from] sqlx::Error),
+    /// The differences could not be recorded.
+    #[error(transparent)]
+    Record(#[from] RecordError),
+}
+
+/// Compares all accounts and groups with the links of `destination` and records a delivery for each that differs. Then
+/// it cancels the destination's deliveries from before that wait or have failed, because the new ones replace them. It
+/// keeps the last one about a subject that is gone here and was never known to be there.
+/// `recorder` must know the channel [`Scim`](crate::channels::Scim). `progress` is called after each page.
+///
+/// Each page is a transaction of its own. If the synchronisation is interrupted, nothing is lost; run it again.
+///
+/// # Errors
+/// See [`SynchroniseError`].
+pub async fn synchronise(
+    connection: &mut PgConnection,
+    recorder: &Recorder,
+    directory: &dyn ProvisioningDirectory,
+    destination: DestinationId,
+    progress: &mut (dyn FnMut(Synchronised) + Send),
+) -> Result<Synchronised, SynchroniseError> {
+    let channel = names::named(names::SCIM);
+    let mut before = unfinished_of_owner(&mut *connection, &channel, &destination.to_string()).await?;
+    let (mut done, mut replaced) = (Synchronised::default(), HashSet::new());
+    // Begin with subjects that no longer exist here, because they must lose their access.
+    for source in [Source::Gone, Source::Accounts, Source::Groups] {
+        let mut after = Uuid::nil();
+        loop {
+            let page = source.page(&mut *connection, directory, destination, after).await?;
+            let Some(last) = page.last() else { break };
+            after = last.id();
+            let mut subjects = Vec::new();
+            for subject in page {
+                let differs = differs(&mut *connection, directory, destination, subject, source).await?;
+                subjects.extend(differs.then_some(subject));
+                done.compared += u64::from(differs || source != Source::Gone);
+            }
+            if !subjects.is_empty() {
+                done.recorded += subjects.len() as u64;
+                replaced.extend(subjects.iter().map(|subject| subject.id()));
+                let mut transaction = Connection::begin(&mut *connection).await?;
+                let event = SynchronisationRequested { destination, subjects };
+                let recorded = recorder.record(&mut transaction, &event).await?;
+                transaction.commit().await?;
+                recorded.committed();
+            }
+            progress(done);
+        }
+    }
+    // Nothing replaces the deletion of a resource whose id was never noted.
+    let unlinked = last_without_link(&mut *connection, destination, &before).await?;
+    let kept: HashSet<Uuid> =
+        unlinked.into_iter().filter(|(_, subject)| !replaced.contains(subject)).map(|(id, _)| id).collect();
+    before.retain(|id| !kept.contains(id));
+    done.superseded = cancel_listed(connection, &channel, &before, InFlight::Leave, Reason::Superseded).await?;
+    Ok(done)
+}
+
+/// The source of a page of subjects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Source {
+    /// Subjects that the destination has but should not have.
+    Gone,
+    Accounts,
+    Groups,
+}
+
+impl Source {
+    async fn page(
+        self,
+        connection: &mut PgConnection,
+        directory: &dyn ProvisioningDirectory,
+        destination: DestinationId,
+        after: Uuid,
+    ) -> Result<Vec<Subject>, sqlx::Error> {
+        use crate::identity::directory::ids::{AccountId, GroupId};
+        Ok(match self {
+            Self::Gone => linked(connection, destination, after, PAGE).await?,
+            Self::Accounts => {
+                let accounts = directory.accounts(connection, Some(AccountId(after)), PAGE).await?;
+                accounts.into_iter().map(Subject::User).collect()
+            }
+            Self::Groups => {
+                let groups = directory.groups(connection, Some(GroupId(after)), PAGE).await?;
+                groups.into_iter().map(Subject::Group).collect()
+            }
+        })
+    }
+}
+
+async fn differs(
+    connection: &mut PgConnection,
+    directory: &dyn ProvisioningDirectory,
+    destination: DestinationId,
+    subject: Subject,
+    source: Source,
+) -> Result<bool, sqlx::Error> {
+    let (content, link) = compare(connection, directory, destination, subject).await?;
+    Ok(match (content, link) {
+        (None, link) => link.is_some(),
+        (Some(_), _) if source == Source::Gone => false,
+        (Some(content), Some(link)) => content.is_partial() || !content.is_as_sent(&link),
+        (Some(_), None) => true,
+    })
+}

@@ -1,0 +1,168 @@
+//! Finds the streams that an event goes to, and makes a token for each. Both SSF channels call it when an event is
+//! recorded.
+
+use sqlx::PgConnection;
+
+use super::payload::{StoredEvent, StoredSet};
+use super::subject::{Subject, User};
+use crate::identity::directory::events::{
+    AccountDisabled, AccountEnabled, AccountPurged, CredentialChangeRequired, CredentialChanged,
+    RecoveryInformationChanged, RecoveryRequested, RevokedBy, SessionRevoked, StreamUpdated,
+    StreamVerificationRequested,
+};
+use crate::identity::directory::ids::{AccountId, SessionId, StreamId};
+use crate::identity::directory::signals::{
+    EventType, Initiator, RiscEvent, SecurityEvent, SubjectClaim, SubjectFormat,
+};
+use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
+use crate::model::delivery::NewDelivery;
+use crate::model::event::Occurred;
+use crate::model::event::RecordError;
+
+/// The content of a token, and the stream that it goes to.
+pub(crate) struct StreamMessage {
+    pub(crate) stream: StreamId,
+    /// The account that the event is about; `None` if it is about the stream.
+    pub(crate) account: Option<AccountId>,
+    destination: String,
+    payload: StoredSet,
+}
+
+impl StreamMessage {
+    /// The delivery. The stream is the owner, and the subject is the account or the stream.
+    pub(crate) fn delivery(&self) -> Result<NewDelivery, RecordError> {
+        let owner = self.stream.to_string();
+        let subject = self.account.map_or_else(|| owner.clone(), |account| account.to_string());
+        Ok(NewDelivery::new(owner, self.destination.as_str(), &self.payload)?.about(subject)?)
+    }
+}
+
+/// An event about an account.
+struct OfAccount {
+    account: AccountId,
+    session: Option<SessionId>,
+    event: StoredEvent,
+    asked: Asked,
+}
+
+/// How a receiver names the event when it asks for it.
+enum Asked {
+    Type(EventType),
+    Risc(RiscEvent),
+}
+
+impl OfAccount {
+    fn new(account: AccountId, asked: EventType, event: SecurityEvent) -> Self {
+        Self { account, session: None, event: StoredEvent::WithClaims(event), asked: Asked::Type(asked) }
+    }
+
+    fn risc(account: AccountId, event: RiscEvent) -> Self {
+        Self { account, session: None, event: StoredEvent::Risc(event), asked: Asked::Risc(event) }
+    }
+
+    /// `None` if the event is not about an account, or not for receivers.
+    fn of(event: &Occurred<'_>) -> Option<Self> {
+        if let Some(revoked) = event.of::<SessionRevoked>() {
+            let (by, reason) = ended(revoked.by);
+            let said = SecurityEvent::SessionRevoked { by, reason: reason.to_owned() };
+            let told = Self::new(revoked.account, EventType::SessionRevoked, said);
+            Some(Self { session: Some(revoked.session), ..told })
+        } else if let Some(changed) = event.of::<CredentialChanged>() {
+            let CredentialChanged { account, credential, change, by } = *changed;
+            let reason = "a credential of the account was changed".to_owned();
+            let said = SecurityEvent::CredentialChange { credential, change, by, reason };
+            Some(Self::new(account, EventType::CredentialChange, said))
+        } else if let Some(disabled) = event.of::<AccountDisabled>() {
+            let said = SecurityEvent::AccountDisabled { reason: disabled.reason };
+            Some(Self::new(disabled.account, EventType::AccountDisabled, said))
+        } else if let Some(AccountEnabled { account }) = event.of() {
+            Some(Self::risc(*account, RiscEvent::AccountEnabled))
+        } else if let Some(AccountPurged { account, .. }) = event.of() {
+            Some(Self::risc(*account, RiscEvent::AccountPurged))
+        } else if let Some(RecoveryRequested { account, .. }) = event.of() {
+            Some(Self::risc(*account, RiscEvent::RecoveryActivated))
+        } else if let Some(RecoveryInformationChanged { account }) = event.of() {
+            Some(Self::risc(*account, RiscEvent::RecoveryInformationChanged))
+        } else if let Some(CredentialChangeRequired { account }) = event.of() {
+            Some(Self::risc(*account, RiscEvent::AccountCredentialChangeRequired))
+        } else {
+            None
+        }
+    }
+
+    async fn recipients(
+        &self,
+        directory: &dyn StreamDirectory,
+        connection: &mut PgConnection,
+    ) -> Result<Vec<StreamRecipient>, sqlx::Error> {
+        match self.asked {
+            Asked::Type(asked) => directory.streams_for(connection, asked, self.account).await,
+            Asked::Risc(asked) => directory.streams_for_risc(connection, asked, self.account).await,
+        }
+    }
+}
+
+/// The tokens for an event, one for each stream whose receiver asked for it. `destination` chooses the streams: it returns
+/// `None` for those of another channel. Events that are not for receivers have no tokens.
+pub(crate) async fn told(
+    directory: &dyn StreamDirectory,
+    connection: &mut PgConnection,
+    event: &Occurred<'_>,
+    destination: fn(&StreamDelivery) -> Option<&str>,
+) -> Result<Vec<StreamMessage>, RecordError> {
+    let tell = |stream: &EventStream, subject, said| {
+        let payload = StoredSet {
+            audience: stream.audience.clone(),
+            issued_at: event.at(),
+            transaction: event.id(),
+            subject,
+            event: said,
+            algorithm: stream.algorithm,
+            subject_claim: SubjectClaim::default(),
+        };
+        let destination = destination(&stream.delivery)?.to_owned();
+        Some(StreamMessage { stream: stream.id, account: None, destination, payload })
+    };
+    if let Some(happened) = OfAccount::of(event) {
+        let mut told = Vec::new();
+        for StreamRecipient { stream, sub, email } in happened.recipients(directory, connection).await? {
+            let subject = subject(stream.subject_format, sub, email, happened.session);
+            if let Some(mut one) = tell(&stream, subject, happened.event.clone()) {
+                one.account = Some(happened.account);
+                one.payload.subject_claim = directory.subject_claim(connection, stream.id).await?;
+                told.push(one);
+            }
+        }
+        return Ok(told);
+    }
+    let (stream, said) = if let Some(asked) = event.of::<StreamVerificationRequested>() {
+        (asked.stream, SecurityEvent::Verification { state: asked.state.clone() })
+    } else if let Some(updated) = event.of::<StreamUpdated>() {
+        (updated.stream, SecurityEvent::StreamUpdated { status: updated.status, reason: updated.reason.clone() })
+    } else {
+        return Ok(Vec::new());
+    };
+    let found = directory.stream(connection, stream).await?;
+    let told = found.and_then(|found| tell(&found, Subject::Stream(stream), StoredEvent::WithClaims(said)));
+    Ok(told.into_iter().collect())
+}
+
+fn subject(format: SubjectFormat, sub: String, email: Option<String>, session: Option<SessionId>) -> Subject {
+    match (format, email, session) {
+        (SubjectFormat::Email, Some(email), _) => Subject::User(User::Email(email)),
+        (SubjectFormat::Complex, _, Some(session)) => {
+            Subject::Session { user: User::IssSub(sub), session: session.to_string() }
+        }
+        _ => Subject::User(User::IssSub(sub)),
+    }
+}
+
+/// The initiator and the reason for the end of a session, to be read by a receiver's administrators.
+const fn ended(by: RevokedBy) -> (Initiator, &'static str) {
+    match by {
+        RevokedBy::SignOut => (Initiator::User, "the person signed out"),
+        RevokedBy::Administrator => (Initiator::Admin, "an administrator ended the session"),
+        RevokedBy::Security => (Initiator::System, "the security of the account changed"),
+        RevokedBy::AccountDeleted => (Initiator::System, "the account was deleted"),
+    }
+}

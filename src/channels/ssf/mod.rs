@@ -1,0 +1,42 @@
+//! Shared signals: tells other services about security events of an account (OpenID Shared Signals Framework 1.0, CAEP
+//! 1.0, RISC 1.0).
+//!
+//! A *stream* leads to one receiver. Each event that its receiver asked for becomes a security event token (RFC 8417).
+//! The channel [`SsfPush`](crate::channels::SsfPush) pushes it to the receiver (RFC 8935), or the channel
+//! [`SsfPoll`](crate::channels::SsfPoll) keeps it until the receiver fetches it from the [`router`](fn@router) (RFC
+//! 8936). A token is signed again each time it is handed out. All its claims come from the delivery's row, so they
+//! never change.
+//!
+//! Streams belong to the host: see [`StreamDirectory`](crate::identity::directory::StreamDirectory), and
+//! [`add_stream`](crate::identity::add_stream) of the reference domain.
+
+mod answer;
+mod fan_out;
+mod order;
+mod payload;
+#[cfg(feature = "http")]
+mod poll;
+mod poll_channel;
+mod push_channel;
+mod subject;
+
+/// The example of docs/ssf.md is compiled with the documentation's tests.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/ssf.md")]
+struct Guide;
+
+pub use self::payload::SetPayload;
+#[cfg(feature = "http")]
+pub use self::poll::{Poll, router};
+pub use self::poll_channel::SsfPoll;
+pub use self::push_channel::SsfPush;
+pub use self::subject::{Subject, User};
+pub use crate::identity::directory::signals::{
+    AccountDisabledReason, Credential, CredentialChange, EventType, Initiator, RiscEvent, SecurityEvent, StreamStatus,
+    SubjectClaim, SubjectFormat, UnknownEventType, UnknownFormat, UnknownRiscEvent, UnknownStatus, UnknownSubjectClaim,
+};
+
+pub(crate) use self::answer::judge_push;
+pub(crate) use self::fan_out::told;
+pub(crate) use self::order::{EARLIER_EVENT, in_order, sent, unsent};
+pub(crate) use self::payload::StoredSet;

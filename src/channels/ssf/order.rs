@@ -1,0 +1,102 @@
+//! The order of pushed tokens: that of commits for each account of a stream, with events about the stream itself in their
+//! place among all others.
+
+use std::time::Duration;
+
+use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, Reason};
+use sqlx::PgConnection;
+
+use super::fan_out::StreamMessage;
+use super::payload::StoredSet;
+use crate::identity::directory::signals::StreamStatus;
+use crate::model::delivery::NewDelivery;
+use crate::model::event::RecordError;
+use crate::queue::Effect;
+use crate::queue::stream_events::{Earlier, HoldsUp, follows_stream_event, in_stream_order, is_preceded, waking};
+
+/// A delivery whose turn has not come waits with this error.
+pub(crate) const EARLIER_EVENT: ErrorKind =
+    ErrorKind::new("earlier_event", "an event that was recorded earlier must reach the receiver first");
+
+/// How long a stream event holds up later events if the receiver does not take it. It waits for earlier ones for half of
+/// that. News of the stream's status should be in its place even if the receiver was away for some minutes. A verification
+/// only shows that the stream works.
+const HOLDS_UP: HoldsUp = HoldsUp { status: Duration::from_secs(600), others: Duration::from_secs(10) };
+
+/// No attempt that began before a stream was paused is under way after this time.
+const LONGEST_ATTEMPT: Duration = Duration::from_secs(15);
+
+const PAUSED: &[Reason] = &[Reason::ReceiverPaused];
+const PAUSED_OR_EARLY: &[Reason] = &[Reason::ReceiverPaused, Reason::declared(&EARLIER_EVENT)];
+
+/// The deliveries of an event's tokens. Those about an account share an ordering key with earlier ones about it.
+pub(crate) async fn in_order(
+    connection: &mut PgConnection,
+    told: &[StreamMessage],
+) -> Result<Vec<NewDelivery>, RecordError> {
+    let Some(account) = told.iter().find_map(|told| told.account) else {
+        return told.iter().map(StreamMessage::delivery).collect();
+    };
+    let streams: Vec<String> = told.iter().map(|told| told.stream.to_string()).collect();
+    let in_stream_order = in_stream_order(connection, &streams, &account.to_string()).await?;
+    let ordered = |(told, stream): (&StreamMessage, String)| {
+        let key = if in_stream_order.contains(&stream) { stream } else { format!("{stream}/{account}") };
+        Ok(told.delivery()?.ordered_by(key)?)
+    };
+    told.iter().zip(streams).map(ordered).collect()
+}
+
+/// Decides whether a delivery must wait or end, because of its stream's status or of earlier events. Returns `None` if it
+/// can be sent now.
+pub(crate) async fn unsent(
+    connection: &mut PgConnection,
+    lease: &Lease,
+    set: &StoredSet,
+    status: StreamStatus,
+) -> Result<Option<Attempted<Effect>>, sqlx::Error> {
+    let tells_of_status = set.event.tells_of_status();
+    match status {
+        StreamStatus::Paused if !tells_of_status => {
+            let wait = look_again(lease, Duration::from_secs(30), Duration::from_secs(600));
+            return Ok(Some(Outcome::Deferred { reason: Reason::ReceiverPaused, wait }.into()));
+        }
+        StreamStatus::Disabled if !tells_of_status => {
+            return Ok(Some(Outcome::Cancelled { reason: Reason::ReceiverDisabled }.into()));
+        }
+        _ => {}
+    }
+    let (owner, id) = (&lease.delivery.owner, lease.delivery.id);
+    let is_early = if set.is_about_stream() {
+        let waits_for = if tells_of_status { HOLDS_UP.status } else { HOLDS_UP.others } / 2;
+        let earlier = match status {
+            StreamStatus::Enabled if lease.age < waits_for => Earlier::Sendable,
+            // A pause holds all others back, so the news of it would come too late if it waited for them.
+            StreamStatus::Paused | StreamStatus::Disabled if lease.age < LONGEST_ATTEMPT => Earlier::UnderWay,
+            _ => Earlier::Status,
+        };
+        is_preceded(connection, owner, id, earlier).await?
+    } else {
+        follows_stream_event(connection, owner, id, HOLDS_UP).await?
+    };
+    if !is_early {
+        return Ok(None);
+    }
+    let wait = look_again(lease, Duration::from_millis(250), Duration::from_secs(30));
+    let outcome = Outcome::Deferred { reason: Reason::declared(&EARLIER_EVENT), wait };
+    // After a pause, the deliveries that it held back go before the news of its end.
+    let effect = set.is_about_stream().then(|| waking(owner, PAUSED));
+    Ok(Some(Attempted { outcome, effect }))
+}
+
+/// Adds to the outcome of a sent stream event that it wakes the deliveries that waited for it.
+pub(crate) fn sent(lease: &Lease, set: &StoredSet, outcome: Outcome) -> Attempted<Effect> {
+    let has_ended = !matches!(outcome, Outcome::Retry { .. } | Outcome::Deferred { .. });
+    let effect = (has_ended && set.is_about_stream()).then(|| waking(&lease.delivery.owner, PAUSED_OR_EARLY));
+    Attempted { outcome, effect }
+}
+
+/// The wait before a deferred delivery looks at its stream again. It grows with the delivery's age, so that many deliveries
+/// can wait for long at little cost.
+fn look_again(lease: &Lease, least: Duration, most: Duration) -> Duration {
+    (lease.age / 4).clamp(least, most)
+}

@@ -1,0 +1,293 @@
+//! The endpoint from which receivers fetch their tokens (RFC 8936). The host mounts it in its own HTTP server.
+//!
+//! Each stream has its own path, and its receiver must send the stream's authorization. A token is handed out on every
+//! request until the receiver acknowledges it or reports an error for it.
+//!
+//! ```no_run
+//! use std::sync::Arc;
+//! use postrider::identity::ReferenceDirectory;
+//! use postrider::keys::secrets::LocalSecrets;
+//! use postrider::keys::signing::SigningKeys;
+//! use postrider::channels::ssf::{Poll, router};
+//!
+//! # fn host(pool: sqlx::PgPool, keys: SigningKeys) {
+//! let secrets = Arc::new(LocalSecrets::new(Some("/etc/idp/secrets".into())));
+//! let poll = Poll::new(Arc::new(ReferenceDirectory), "https://idp.example".into(), keys, secrets, pool);
+//! let site: axum::Router = axum::Router::new().nest("/ssf/poll", router(poll));
+//! # }
+//! ```
+
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use axum::extract::{DefaultBodyLimit, Path, State};
+use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, WWW_AUTHENTICATE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::post;
+use axum::{Json, Router};
+use hyper::body::Bytes;
+use postrider_actors::{DeliveryId, Reason};
+use serde::{Deserialize, Serialize};
+use sqlx::PgPool;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::answer::refusal;
+use super::payload::StoredSet;
+use crate::identity::directory::ids::StreamId;
+use crate::identity::directory::signals::StreamStatus;
+use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
+use crate::keys::secrets::Secrets;
+use crate::keys::signing::SigningKeys;
+use crate::model::names;
+use crate::queue::fetch::{self, Which};
+
+/// The most tokens in one answer, even if `maxEvents` asks for more.
+const MOST: u32 = 100;
+/// The most bytes of a request's body: enough to acknowledge several thousand tokens.
+const LARGEST_BODY: usize = 256 * 1024;
+/// The time limit for each query of the database.
+const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a long-polling request waits for a first token. Proxies allow more.
+const LONG_POLL: Duration = Duration::from_secs(25);
+/// How often a waiting request looks for a first token.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The most requests of one stream that wait at a time. Further ones are answered at once.
+const WAITING: usize = 4;
+
+/// The settings and state of the endpoint.
+#[derive(Clone)]
+pub struct Poll(Arc<Parts>);
+
+struct Parts {
+    directory: Arc<dyn StreamDirectory>,
+    issuer: String,
+    keys: SigningKeys,
+    secrets: Arc<dyn Secrets>,
+    pool: PgPool,
+    /// The number of waiting requests of each stream.
+    kept_waiting: Mutex<HashMap<StreamId, usize>>,
+}
+
+impl Poll {
+    /// Hands out the tokens that the channel [`SsfPoll`](crate::channels::SsfPoll) recorded, as `issuer`, signed with
+    /// `keys`. A waiting request holds no connection of `pool`.
+    pub fn new(
+        directory: Arc<dyn StreamDirectory>,
+        issuer: String,
+        keys: SigningKeys,
+        secrets: Arc<dyn Secrets>,
+        pool: PgPool,
+    ) -> Self {
+        Self(Arc::new(Parts { directory, issuer, keys, secrets, pool, kept_waiting: Mutex::default() }))
+    }
+}
+
+impl std::fmt::Debug for Poll {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Poll")
+    }
+}
+
+/// Routes `/{stream}` below the path at which the host mounts it. Give each receiver the URL of its stream as its
+/// endpoint.
+pub fn router(poll: Poll) -> Router {
+    Router::new().route("/{stream}", post(answer)).layer(DefaultBodyLimit::max(LARGEST_BODY)).with_state(poll)
+}
+
+/// The request (RFC 8936 2.2). Unknown members are ignored.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Asked {
+    max_events: Option<u64>,
+    #[serde(default)]
+    return_immediately: bool,
+    #[serde(default)]
+    ack: Vec<String>,
+    #[serde(default)]
+    set_errs: BTreeMap<String, SetError>,
+}
+
+/// An error that the receiver reports for a token. The description is ignored.
+#[derive(Deserialize)]
+struct SetError {
+    #[serde(default)]
+    err: String,
+}
+
+/// The answer (RFC 8936 2.3).
+#[derive(Serialize, Default)]
+#[serde(rename_all = "camelCase")]
+struct Handed {
+    sets: BTreeMap<String, String>,
+    more_available: bool,
+}
+
+/// An answer without tokens.
+enum Refused {
+    /// The stream does not exist or the authorization is wrong. One answer for both, so that no caller learns which
+    /// streams exist.
+    Unauthorized,
+    Malformed,
+    TryAgain,
+}
+
+impl IntoResponse for Refused {
+    fn into_response(self) -> Response {
+        match self {
+            Self::Unauthorized => (StatusCode::UNAUTHORIZED, [(WWW_AUTHENTICATE, "Bearer")]).into_response(),
+            Self::Malformed => StatusCode::BAD_REQUEST.into_response(),
+            Self::TryAgain => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+        }
+    }
+}
+
+async fn answer(State(poll): State<Poll>, Path(stream): Path<String>, headers: HeaderMap, body: Bytes) -> Response {
+    match poll.0.answer(&stream, &headers, &body).await {
+        Ok(handed) => ([(CACHE_CONTROL, "no-store")], Json(handed)).into_response(),
+        Err(refused) => refused.into_response(),
+    }
+}
+
+impl Parts {
+    async fn answer(&self, stream: &str, headers: &HeaderMap, body: &[u8]) -> Result<Handed, Refused> {
+        let id = Uuid::try_parse(stream).map(StreamId).map_err(|_| Refused::Unauthorized)?;
+        let stream = self.stream(id).await?.ok_or(Refused::Unauthorized)?;
+        self.admit(&stream, headers)?;
+        let asked: Asked = serde_json::from_slice(body).map_err(|_| Refused::Malformed)?;
+        self.settle(id, &asked).await?;
+        let most = asked.max_events.map_or(MOST, |most| u32::try_from(most).unwrap_or(MOST).min(MOST));
+        let handed = self.hand_out(&stream, most).await?;
+        if !handed.sets.is_empty() || most == 0 || asked.return_immediately {
+            return Ok(handed);
+        }
+        match KeptWaiting::begin(&self.kept_waiting, id) {
+            Some(_waiting) => self.wait(id, most).await,
+            None => Ok(handed),
+        }
+    }
+
+    /// Checks that the request has the stream's authorization.
+    fn admit(&self, stream: &EventStream, headers: &HeaderMap) -> Result<(), Refused> {
+        let reference = stream.authorization.as_ref().filter(|_| stream.delivery == StreamDelivery::Poll);
+        let reference = reference.ok_or(Refused::Unauthorized)?;
+        let secret = self.secrets.resolve(reference).map_err(|error| {
+            tracing::warn!(stream = %stream.id, secret = %reference, error = %error, "the stream's secret is not available; its receiver is told to try again");
+            Refused::TryAgain
+        })?;
+        let shown = headers.get(AUTHORIZATION).ok_or(Refused::Unauthorized)?;
+        if secret.is(shown.as_bytes()) { Ok(()) } else { Err(Refused::Unauthorized) }
+    }
+
+    /// Ends the deliveries that the receiver acknowledged or refused. An unknown error code is recorded as 400, as for
+    /// a push.
+    async fn settle(&self, stream: StreamId, asked: &Asked) -> Result<(), Refused> {
+        const OTHER: Reason = Reason::Code(const { postrider_actors::ReplyCode::new(400).unwrap() });
+        let refused = asked.set_errs.iter().map(|(jti, error)| (jti, Some(refusal(&error.err).unwrap_or(OTHER))));
+        let taken = asked.ack.iter().filter(|jti| !asked.set_errs.contains_key(*jti)).map(|jti| (jti, None));
+        let said: Vec<(DeliveryId, Option<Reason>)> =
+            refused.chain(taken).filter_map(|(jti, reason)| Some((jti.parse().ok()?, reason))).collect();
+        if said.is_empty() {
+            return Ok(());
+        }
+        let owner = stream.to_string();
+        let settling = async {
+            let mut connection = self.pool.acquire().await?;
+            fetch::settle(&mut connection, &names::named(names::SSF_POLL), &owner, &said).await
+        };
+        in_time(settling).await
+    }
+
+    /// Looks for a first token until the time is up or the stream is removed.
+    async fn wait(&self, id: StreamId, most: u32) -> Result<Handed, Refused> {
+        let until = Instant::now() + LONG_POLL;
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            let Some(stream) = self.stream(id).await? else { return Ok(Handed::default()) };
+            let handed = self.hand_out(&stream, most).await?;
+            if !handed.sets.is_empty() || Instant::now() >= until {
+                return Ok(handed);
+            }
+        }
+    }
+
+    async fn stream(&self, id: StreamId) -> Result<Option<EventStream>, Refused> {
+        in_time(async { self.directory.stream(&mut *self.pool.acquire().await?, id).await }).await
+    }
+
+    /// The oldest pending tokens. A stream that is not enabled gets only those that tell of its status.
+    async fn hand_out(&self, stream: &EventStream, most: u32) -> Result<Handed, Refused> {
+        let enabled = stream.status == StreamStatus::Enabled;
+        let which = if enabled { Which::All } else { Which::AboutOwner };
+        let owner = stream.id.to_string();
+        let reading = async {
+            let mut connection = self.pool.acquire().await?;
+            fetch::waiting(&mut connection, &names::named(names::SSF_POLL), &owner, which, most + 1).await
+        };
+        let mut waiting = in_time(reading).await?;
+        let mut handed = Handed { more_available: waiting.len() > most as usize, ..Handed::default() };
+        waiting.truncate(most as usize);
+        for one in waiting {
+            let Ok(payload) = serde_json::from_str::<StoredSet>(&one.payload) else {
+                tracing::warn!(delivery = %one.id, "a newer release wrote this event, so this one does not send it; finish the upgrade");
+                continue;
+            };
+            if !enabled && !payload.event.tells_of_status() {
+                continue;
+            }
+            let token = payload.sign(&self.issuer, one.id, &self.keys).map_err(|reason| {
+                tracing::warn!(stream = %stream.id, %reason, "cannot sign a security event token; the receiver is told to try again");
+                Refused::TryAgain
+            })?;
+            handed.sets.insert(one.id.to_string(), token);
+            // Let other tasks run, because each signature keeps the thread for up to a millisecond.
+            tokio::task::yield_now().await;
+        }
+        // If no token could be handed out, asking again at once would not help either.
+        handed.more_available &= most == 0 || !handed.sets.is_empty();
+        Ok(handed)
+    }
+}
+
+async fn in_time<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, Refused> {
+    match tokio::time::timeout(DATABASE_TIMEOUT, work).await {
+        Ok(Ok(done)) => return Ok(done),
+        Ok(Err(error)) => {
+            tracing::warn!(error = %error, "cannot read a stream's events; the receiver is told to try again")
+        }
+        Err(_) => tracing::warn!("the database did not answer in time; the receiver is told to try again"),
+    }
+    Err(Refused::TryAgain)
+}
+
+/// Counts a waiting request until this is dropped.
+struct KeptWaiting<'a>(&'a Mutex<HashMap<StreamId, usize>>, StreamId);
+
+impl<'a> KeptWaiting<'a> {
+    /// Adds a waiting request. `None` if the stream already has [`WAITING`] of them.
+    fn begin(waiting: &'a Mutex<HashMap<StreamId, usize>>, stream: StreamId) -> Option<Self> {
+        let mut streams = waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let requests = streams.entry(stream).or_default();
+        if *requests >= WAITING {
+            return None;
+        }
+        *requests += 1;
+        Some(Self(waiting, stream))
+    }
+}
+
+impl Drop for KeptWaiting<'_> {
+    fn drop(&mut self) {
+        let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Entry::Occupied(mut requests) = streams.entry(self.1) {
+            *requests.get_mut() -= 1;
+            if *requests.get() == 0 {
+                requests.remove();
+            }
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! ssf_push: pushes security event tokens to the receivers of streams (RFC 8417, RFC 8935, OpenID SSF 1.0).
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, Transport};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::channels::left_for_newer;
+use crate::channels::ssf::{EARLIER_EVENT, StoredSet, in_order, judge_push, sent, told, unsent};
+use crate::host::channel::{Channel, ChannelPolicy};
+use crate::identity::directory::ids::StreamId;
+use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
+use crate::keys::secrets::Secrets;
+use crate::keys::secrets::refused::RefusedSecrets;
+use crate::keys::signing::SigningKeys;
+use crate::model::delivery::NewDelivery;
+use crate::model::event::Occurred;
+use crate::model::event::RecordError;
+use crate::model::limits::Limits;
+use crate::model::names;
+use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
+use crate::outbound::{Destination, HeaderMap, HttpsClient, pass_on_trace};
+use crate::queue::{Effect, Reads, UNTIL_READABLE};
+
+/// Each attempt reads the database first, so more would only wait for a connection.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(64).unwrap();
+
+/// The channel. Its tokens are in order for each account of a stream, and fail after 24 h.
+///
+/// A token that the receiver refuses holds back later ones about the same account until an operator retries or cancels it.
+/// It holds back nothing else. An event about the stream itself follows all earlier events, and later ones follow it.
+pub struct SsfPush {
+    directory: Arc<dyn StreamDirectory>,
+    sending: Option<Arc<Sending>>,
+    limits: Limits,
+}
+
+struct Sending {
+    client: HttpsClient,
+    issuer: String,
+    keys: SigningKeys,
+    secrets: Arc<dyn Secrets>,
+    refused: RefusedSecrets,
+}
+
+impl SsfPush {
+    /// Past this age a delivery fails unsent.
+    pub const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
+
+    /// Sends with `client`, as `issuer`, signed with `keys`; `secrets` has what streams show for authorization.
+    pub fn new(
+        directory: Arc<dyn StreamDirectory>,
+        client: HttpsClient,
+        issuer: String,
+        keys: SigningKeys,
+        secrets: Arc<dyn Secrets>,
+    ) -> Self {
+        Self {
+            sending: Some(Arc::new(Sending { client, issuer, keys, secrets, refused: RefusedSecrets::default() })),
+            ..Self::recording(directory)
+        }
+    }
+
+    /// For a process that records events and sends none. If it claims a delivery anyway, it defers it for another replica.
+    pub fn recording(directory: Arc<dyn StreamDirectory>) -> Self {
+        Self { directory, sending: None, limits: Limits::default() }
+    }
+
+    /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Its name.
+    pub fn channel_name() -> ChannelName {
+        names::named(names::SSF_PUSH)
+    }
+}
+
+#[async_trait]
+impl Channel for SsfPush {
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_adaptive_limits(true)
+            .with_max_age(Self::MAX_AGE)
+            .with_limits(self.limits)
+            .with_errors(&[EARLIER_EVENT])
+    }
+
+    /// One for each stream whose receiver asked for the event and has its tokens pushed.
+    async fn deliveries(
+        &self,
+        connection: &mut PgConnection,
+        event: &Occurred<'_>,
+    ) -> Result<Vec<NewDelivery>, RecordError> {
+        let told = told(&*self.directory, connection, event, pushed).await?;
+        in_order(connection, &told).await
+    }
+
+    fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
+        let (directory, sending) = (Arc::clone(&self.directory), self.sending.clone());
+        Arc::new(PushTransport { directory, sending, reads: reads.clone() })
+    }
+}
+
+fn pushed(delivery: &StreamDelivery) -> Option<&str> {
+    match delivery {
+        StreamDelivery::Push { endpoint } => Some(endpoint),
+        StreamDelivery::Poll => None,
+    }
+}
+
+struct PushTransport {
+    directory: Arc<dyn StreamDirectory>,
+    sending: Option<Arc<Sending>>,
+    reads: Reads,
+}
+
+#[async_trait]
+impl Transport<Effect> for PushTransport {
+    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        let (Some(sending), Ok(payload)) = (&self.sending, serde_json::from_str::<StoredSet>(&lease.delivery.payload))
+        else {
+            return left_for_newer().into();
+        };
+        match self.turn(lease, &payload).await {
+            Ok(Turn::Now(stream)) => sent(lease, &payload, sending.push(lease, &payload, &stream).await),
+            Ok(Turn::Not(attempted)) => attempted,
+            Err(error) => {
+                tracing::warn!(delivery = %lease.delivery.id, error = %error, "cannot read the event stream; the delivery waits and is tried again");
+                Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }.into()
+            }
+        }
+    }
+}
+
+/// Tells whether a delivery is sent now.
+enum Turn {
+    Now(EventStream),
+    Not(Attempted<Effect>),
+}
+
+impl PushTransport {
+    /// Reads the stream and the delivery's place in it, and gives the connection back before anything is sent. An owner that
+    /// is not an id has no stream.
+    async fn turn(&self, lease: &Lease, payload: &StoredSet) -> Result<Turn, QueueError> {
+        let removed = || Turn::Not(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
+        let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };
+        let mut reading = self.reads.connection().await?;
+        let connection = reading.get()?;
+        let turn = async {
+            let Some(stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
+                return Ok(removed());
+            };
+            let unsent = unsent(connection, lease, payload, stream.status).await?;
+            Ok(unsent.map_or(Turn::Now(stream), Turn::Not))
+        };
+        let turn = turn.await;
+        reading.end(turn)
+    }
+}
+
+impl Sending {
+    async fn push(&self, lease: &Lease, payload: &StoredSet, stream: &EventStream) -> Outcome {
+        let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
+            return Outcome::failed(Reason::RefusedDestination);
+        };
+        let mut headers = HeaderMap::from_iter([
+            (CONTENT_TYPE, HeaderValue::from_static("application/secevent+jwt")),
+            (ACCEPT, HeaderValue::from_static("application/json")),
+        ]);
+        pass_on_trace(&mut headers, &lease.delivery);
+        // An operator can fix keys and secrets, so the delivery waits for them.
+        if let Some(reference) = &stream.authorization {
+            match self.secrets.resolve(reference) {
+                Ok(secret) => headers.insert(AUTHORIZATION, secret.header_value()),
+                Err(error) => {
+                    tracing::warn!(stream = %stream.id, secret = %reference, error = %error, "the stream's secret is not available; its deliveries are retried");
+                    return Outcome::retry(Reason::Secret);
+                }
+            };
+        }
+        let token = match payload.sign(&self.issuer, lease.delivery.id, &self.keys) {
+            Ok(token) => token,
+            Err(reason) => return Outcome::retry(reason),
+        };
+        let outcome = judge_push(self.client.post(&destination, headers, token.into()).await, lease).await;
+        if let Some(secret) = &stream.authorization {
+            self.refused.note(stream.id.0, secret, &outcome);
+        }
+        outcome
+    }
+}

@@ -1,0 +1,155 @@
+//! webhook: posts events to the endpoints of the host's customers, signed as Standard Webhooks asks.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::channels::webhook::{EndpointId, Failures, Target, Targets, WebhookKey};
+use crate::host::channel::{Channel, ChannelPolicy};
+use crate::model::delivery::NewDelivery;
+use crate::model::event::{Occurred, RecordError};
+use crate::model::limits::Limits;
+use crate::model::names;
+use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
+use crate::queue::{Effect, Reads, UNTIL_READABLE};
+
+/// Enough for 5,000 messages a second to endpoints that take 100 ms.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
+const ID: HeaderName = HeaderName::from_static("webhook-id");
+const TIMESTAMP: HeaderName = HeaderName::from_static("webhook-timestamp");
+const SIGNATURE: HeaderName = HeaderName::from_static("webhook-signature");
+
+/// The status of an endpoint that wants no more messages.
+const GONE: u16 = 410;
+
+/// The channel. Hosts record its deliveries with [`webhooks::send`](crate::channels::webhook::send) or in SQL. They fail after
+/// a day.
+pub struct Webhook {
+    sending: Sending,
+    limits: Limits,
+}
+
+#[derive(Clone)]
+struct Sending {
+    client: Arc<HttpsClient>,
+    key: WebhookKey,
+    hold_after: Option<Duration>,
+}
+
+impl Webhook {
+    /// The maximum age of its deliveries. Older ones fail unsent.
+    pub const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
+
+    /// An endpoint that has accepted nothing for this long is held.
+    pub const HOLD_AFTER: Duration = Duration::from_secs(3 * 24 * 3600);
+
+    /// Sends with `client`. The secrets of endpoints come from `key`.
+    pub fn new(client: HttpsClient, key: WebhookKey) -> Self {
+        let sending = Sending { client: Arc::new(client), key, hold_after: Some(Self::HOLD_AFTER) };
+        Self { sending, limits: Limits::default() }
+    }
+
+    /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Holds an endpoint that has accepted nothing for this long, or none at all. The endpoints of the owner `postrider` get
+    /// an event `endpoint.held`.
+    pub fn with_hold_after(mut self, hold_after: Option<Duration>) -> Self {
+        self.sending.hold_after = hold_after;
+        self
+    }
+
+    /// The name of the channel.
+    pub fn channel_name() -> ChannelName {
+        names::named(names::WEBHOOK)
+    }
+}
+
+#[async_trait]
+impl Channel for Webhook {
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::new(Self::channel_name())
+            .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_adaptive_limits(true)
+            .with_max_age(Self::MAX_AGE)
+            .with_limits(self.limits)
+    }
+
+    /// None: an event of another channel is no webhook.
+    async fn deliveries(&self, _: &mut PgConnection, _: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
+        Ok(Vec::new())
+    }
+
+    fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
+        Arc::new(WebhookTransport {
+            sending: self.sending.clone(),
+            targets: Targets::new(reads.clone()),
+            failures: Failures::default(),
+        })
+    }
+}
+
+struct WebhookTransport {
+    sending: Sending,
+    targets: Targets,
+    failures: Failures,
+}
+
+#[async_trait]
+impl Transport<Effect> for WebhookTransport {
+    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        // An owner that is not a UUID gives the nil id, which no endpoint has.
+        let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
+        match self.targets.get(id, lease.age).await {
+            Ok(Some(target)) => {
+                let outcome = self.sending.post(lease, &target).await;
+                let effect = self.failures.change(&self.targets, &target, lease, &outcome, self.sending.hold_after);
+                Attempted { outcome, effect }
+            }
+            Ok(None) => Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
+            Err(error) => {
+                tracing::warn!(delivery = %lease.delivery.id, error = %error, "cannot read the endpoint; the delivery waits and is tried again");
+                Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }.into()
+            }
+        }
+    }
+}
+
+impl Sending {
+    async fn post(&self, lease: &Lease, target: &Target) -> Outcome {
+        let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
+            return Outcome::failed(Reason::RefusedDestination);
+        };
+        let (id, now, body) = (lease.delivery.id.to_string(), target.now, &lease.delivery.payload);
+        let generations = [Some(target.generation), target.is_rotating.then_some(target.generation - 1)];
+        let signatures: Vec<String> = generations
+            .into_iter()
+            .flatten()
+            .map(|generation| self.key.secret(target.id, generation).sign(&id, now, body))
+            .collect();
+        let texts = [(ID, id), (TIMESTAMP, now.to_string()), (SIGNATURE, signatures.join(" "))];
+        let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        // All of them are printable ASCII.
+        headers.extend(texts.into_iter().filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
+        pass_on_trace(&mut headers, &lease.delivery);
+        judge_webhook(&self.client.post(&destination, headers, body.clone().into()).await)
+    }
+}
+
+/// Standard Webhooks: everything but 2xx is tried again, because endpoints answer 404 or 401 during a deployment. 410
+/// means that the endpoint wants no more.
+fn judge_webhook(answer: &Result<Reply, Reason>) -> Outcome {
+    match judge(answer) {
+        Outcome::Failed { reason: reason @ Reason::Code(status) } if status.get() != GONE => Outcome::retry(reason),
+        outcome => outcome,
+    }
+}

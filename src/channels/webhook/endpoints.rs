@@ -1,0 +1,200 @@
+//! Stores the endpoints that receive webhooks.
+
+use std::num::NonZeroU32;
+
+use chrono::{DateTime, Utc};
+use postrider_actors::Reason;
+use serde::Serialize;
+use sqlx::PgConnection;
+
+use super::EndpointId;
+use crate::model::names;
+use crate::outbound::{AddressPolicy, Destination, DestinationError};
+use crate::queue::{InFlight, cancel_listed, unfinished_of_owner};
+
+/// An endpoint, as operators see it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
+pub struct Endpoint {
+    /// The endpoint's id. It is the owner of its deliveries.
+    pub id: EndpointId,
+    /// The customer or tenant, by the host's own name.
+    pub owner: String,
+    /// The URL that messages are posted to.
+    pub url: String,
+    /// The types of events that it wants.
+    pub event_types: Vec<String>,
+    /// A text for people.
+    pub description: String,
+    /// Whether it gets its messages one at a time, in commit order.
+    pub is_ordered: bool,
+    /// The most messages that it gets in a second, if it has a rate of its own.
+    pub per_second: Option<i32>,
+    /// The generation of its secret.
+    pub generation: i32,
+    /// When it was added.
+    pub created_at: DateTime<Utc>,
+    /// The first attempt that failed since the last one that succeeded.
+    pub failing_since: Option<DateTime<Utc>>,
+    /// Since when nothing is sent to it.
+    pub held_since: Option<DateTime<Utc>>,
+    /// Who holds it: an operator, or `postrider` because it failed for days.
+    pub held_by: Option<String>,
+}
+
+/// An endpoint to add.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewEndpoint<'a> {
+    /// The customer or tenant, by the host's own name.
+    pub owner: &'a str,
+    /// The https URL that messages are posted to.
+    pub url: &'a str,
+    /// The types of events that it wants: `invoice.paid`, `invoice.*` for all that begin so, or `*` for all.
+    pub event_types: &'a [String],
+    /// A text for people.
+    pub description: &'a str,
+    /// Whether it gets its messages one at a time, in commit order. One that fails then holds back all later ones.
+    pub is_ordered: bool,
+    /// The most messages that it gets in a second. `None` uses the channel's limits.
+    pub per_second: Option<NonZeroU32>,
+}
+
+/// The reason that an endpoint was not added.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum EndpointRefused {
+    /// No request could ever be sent to the URL.
+    #[error("URL: {0}")]
+    Url(
+        /// The fault of the URL. It never shows the URL itself.
+        #[from]
+        DestinationError,
+    ),
+    /// An event type is not a name such as `invoice.paid` or `invoice.*`.
+    #[error("event type {0:?}: expected a name such as invoice.paid, invoice.* or *")]
+    EventType(
+        /// The type.
+        String,
+    ),
+    /// The owner is empty or too long, or there are no or too many event types.
+    #[error("an endpoint needs an owner of up to 500 bytes and 1 to 100 event types")]
+    Unfit,
+    /// The database failed.
+    #[error("database error")]
+    Database(#[from] sqlx::Error),
+}
+
+/// Adds an endpoint. It gets the events from now on. `policy` judges an address in the URL here. Each send judges it
+/// again, with all addresses that the URL's host name then has.
+///
+/// # Errors
+/// See [`EndpointRefused`].
+pub async fn add_endpoint(
+    connection: &mut PgConnection,
+    endpoint: &NewEndpoint<'_>,
+    policy: &AddressPolicy,
+) -> Result<EndpointId, EndpointRefused> {
+    let url = Destination::parse_with(endpoint.url, policy)?;
+    if !(1..=500).contains(&endpoint.owner.len()) || !(1..=100).contains(&endpoint.event_types.len()) {
+        return Err(EndpointRefused::Unfit);
+    }
+    if let Some(malformed) = endpoint.event_types.iter().find(|wanted| !is_event_type(wanted)) {
+        return Err(EndpointRefused::EventType(malformed.clone()));
+    }
+    let id = EndpointId::generate();
+    sqlx::query(
+        "with added as (
+             insert into postrider.webhook_endpoints (id, owner, url, event_types, description, is_ordered)
+             values ($1, $2, $3, $4, $5, $6))
+         insert into postrider.owner_rates (channel, owner, per_second)
+         select 'webhook', $1::text, $7 where $7 is not null",
+    )
+    .bind(id)
+    .bind(endpoint.owner)
+    .bind(url.as_str())
+    .bind(endpoint.event_types)
+    .bind(endpoint.description)
+    .bind(endpoint.is_ordered)
+    .bind(endpoint.per_second.map(|most| i32::try_from(most.get()).unwrap_or(i32::MAX)))
+    .execute(connection)
+    .await?;
+    Ok(id)
+}
+
+/// Names separated by dots. The last one may be `*`.
+fn is_event_type(wanted: &str) -> bool {
+    let named = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
+    wanted == "*" || wanted.strip_suffix(".*").unwrap_or(wanted).split('.').all(named)
+}
+
+/// Selects endpoints as an [`Endpoint`] reads them.
+macro_rules! endpoints_with_state {
+    () => {
+        "select e.id, e.owner, e.url, e.event_types, e.description, e.is_ordered, r.per_second, e.generation, e.created_at,
+                e.failing_since, h.held_since, h.held_by
+           from postrider.webhook_endpoints e
+           left join postrider.owner_rates r on r.channel = 'webhook' and r.owner = e.id::text
+           left join postrider.delivery_holds h on h.channel = 'webhook' and h.owner = e.id::text"
+    };
+}
+
+/// The endpoints of `owner`, or all if it is `None`, the oldest first.
+///
+/// # Errors
+/// The database failed.
+pub async fn endpoints(connection: &mut PgConnection, owner: Option<&str>) -> Result<Vec<Endpoint>, sqlx::Error> {
+    let of_owner = concat!(endpoints_with_state!(), " where $1::text is null or e.owner = $1 order by e.id");
+    sqlx::query_as(of_owner).bind(owner).fetch_all(connection).await
+}
+
+/// The endpoint with this id, if there is one.
+///
+/// # Errors
+/// The database failed.
+pub async fn endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Endpoint>, sqlx::Error> {
+    sqlx::query_as(concat!(endpoints_with_state!(), " where e.id = $1")).bind(id).fetch_optional(connection).await
+}
+
+/// Gives an endpoint a new secret. For a day, messages have a signature with the old one too, so the receiver can change
+/// over without losing any. Returns the new generation, or `None` if there is no such endpoint.
+///
+/// # Errors
+/// The database failed.
+pub async fn rotate_secret(connection: &mut PgConnection, id: EndpointId) -> Result<Option<i32>, sqlx::Error> {
+    sqlx::query_scalar(
+        "update postrider.webhook_endpoints set generation = generation + 1, rotated_at = pg_catalog.statement_timestamp()
+          where id = $1
+      returning generation",
+    )
+    .bind(id)
+    .fetch_optional(connection)
+    .await
+}
+
+/// Removes an endpoint and cancels its unfinished deliveries. False if there is no such endpoint.
+///
+/// # Errors
+/// The database failed.
+pub async fn remove_endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<bool, sqlx::Error> {
+    let delete = "with rate as (delete from postrider.owner_rates where channel = 'webhook' and owner = $1::text)
+                  delete from postrider.webhook_endpoints where id = $1";
+    let removed = sqlx::query(delete).bind(id).execute(&mut *connection).await?.rows_affected() == 1;
+    let channel = names::named(names::WEBHOOK);
+    let unfinished = unfinished_of_owner(&mut *connection, &channel, &id.to_string()).await?;
+    cancel_listed(connection, &channel, &unfinished, InFlight::Cancel, Reason::ReceiverRemoved).await?;
+    Ok(removed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_event_type_has_names_and_a_star_only_at_its_end() {
+        for good in ["invoice.paid", "invoice.*", "*", "a", "user_2.sign-in.*"] {
+            assert!(is_event_type(good), "{good}");
+        }
+        for bad in ["", ".", "invoice.", "invoice*", "*.paid", "a b", "invoice.*.paid", ".*"] {
+            assert!(!is_event_type(bad), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Notes since when an endpoint has been failing, and holds one that has failed for days.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use postrider_actors::{Lease, Outcome};
+use sqlx::PgConnection;
+
+use super::{EndpointId, Target, Targets};
+use crate::model::names;
+use crate::queue::{Effect, Operator, hold};
+
+/// An endpoint is held only when a message has been tried for this long. One failure after a quiet week is not enough.
+const TRIED_FOR: Duration = Duration::from_secs(3600);
+/// The name that a hold shows, and the owner of the endpoints that are told of it.
+const POSTRIDER: &str = "postrider";
+
+/// The endpoints that the next effect marks. An outcome with an effect takes a transaction of its own, so one effect
+/// writes for all endpoints that begin to fail together. If it is lost, later attempts note the same again.
+#[derive(Default)]
+pub(crate) struct Failures(Mutex<Weak<Mutex<Changes>>>);
+
+struct Changes {
+    failing: Vec<uuid::Uuid>,
+    /// The effect has run, so it takes no more.
+    is_closed: bool,
+}
+
+impl Failures {
+    /// The change that an outcome makes to the endpoint. There is none as long as its state stays the same.
+    pub(crate) fn change(
+        &self,
+        targets: &Targets,
+        &Target { id, failing_for, .. }: &Target,
+        lease: &Lease,
+        outcome: &Outcome,
+        hold_after: Option<Duration>,
+    ) -> Option<Effect> {
+        let failing_for = failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
+        match (outcome, failing_for, hold_after) {
+            // A recovery must not be lost, or a later failure would seem to have lasted since this one.
+            (Outcome::Succeeded, Some(_), _) => {
+                targets.forget(id);
+                Some(Effect::new(move |connection| Box::pin(async move { Ok(note_recovery(connection, id).await?) })))
+            }
+            (Outcome::Retry { .. } | Outcome::Failed { .. }, None, _) => {
+                targets.forget(id);
+                self.note(id)
+            }
+            (Outcome::Retry { .. } | Outcome::Failed { .. }, Some(since), Some(longest))
+                if since >= longest && lease.age >= TRIED_FOR.min(longest / 2) =>
+            {
+                Some(Effect::new(move |connection| Box::pin(async move { Ok(hold_failing(connection, id).await?) })))
+            }
+            _ => None,
+        }
+    }
+
+    fn note(&self, id: EndpointId) -> Option<Effect> {
+        let mut next = lock(&self.0);
+        if let Some(changes) = next.upgrade()
+            && let Changes { failing: open, is_closed: false } = &mut *lock(&changes)
+        {
+            open.push(id.0);
+            return None;
+        }
+        let changes = Arc::new(Mutex::new(Changes { failing: vec![id.0], is_closed: false }));
+        *next = Arc::downgrade(&changes);
+        Some(Effect::new(move |connection| {
+            let mut changes = lock(&changes);
+            changes.is_closed = true;
+            let ids = changes.failing.clone();
+            Box::pin(async move { Ok(note_failures(connection, ids).await?) })
+        }))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+async fn note_recovery(connection: &mut PgConnection, id: EndpointId) -> Result<(), sqlx::Error> {
+    let note = "update postrider.webhook_endpoints set failing_since = null where id = $1";
+    sqlx::query(note).bind(id).execute(connection).await.map(drop)
+}
+
+/// Skips locked endpoints, so that two replicas cannot deadlock.
+async fn note_failures(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> Result<(), sqlx::Error> {
+    sqlx::query(
+        "update postrider.webhook_endpoints e
+            set failing_since = coalesce(e.failing_since, pg_catalog.statement_timestamp())
+          where e.id = any (array(
+                select f.id from postrider.webhook_endpoints f where f.id = any ($1) for no key update skip locked))",
+    )
+    .bind(ids)
+    .execute(connection)
+    .await
+    .map(drop)
+}
+
+/// Holds the endpoint, and tells the host's own endpoints.
+async fn hold_failing(connection: &mut PgConnection, id: EndpointId) -> Result<(), sqlx::Error> {
+    let Some(by) = Operator::new(POSTRIDER) else { return Ok(()) };
+    if !hold(&mut *connection, &names::named(names::WEBHOOK), &id.to_string(), &by).await? {
+        return Ok(());
+    }
+    tracing::warn!(endpoint = %id, "the endpoint has failed for days and is held; `postrider webhooks resume` sends again");
+    sqlx::query(
+        "select postrider.send_webhook($2, 'endpoint.held', pg_catalog.jsonb_build_object(
+                    'endpoint', e.id, 'owner', e.owner, 'url', e.url, 'failing_since', e.failing_since))
+           from postrider.webhook_endpoints e where e.id = $1",
+    )
+    .bind(id)
+    .bind(POSTRIDER)
+    .execute(connection)
+    .await
+    .map(drop)
+}

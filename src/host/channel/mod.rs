@@ -1,0 +1,168 @@
+//! Channels: the trait that a host implements for each kind of delivery, and the list of channels that it registers.
+
+mod either;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use postrider_actors::{ChannelName, ChannelTiming, ConfigError, ErrorKind, Transport};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::model::delivery::NewDelivery;
+use crate::model::event::Occurred;
+use crate::model::event::RecordError;
+use crate::model::limits::Limits;
+pub use crate::model::policy::ChannelPolicy;
+use crate::queue::{Effect, Reads};
+
+/// A kind of delivery with its own policy, its own workers and its own transport.
+///
+/// Implement [`policy`](Channel::policy). Channels that were written before it implement [`name`](Channel::name),
+/// [`max_age`](Channel::max_age) and perhaps [`limits`](Channel::limits) instead. Either way all four answer.
+#[async_trait]
+pub trait Channel: Send + Sync + 'static {
+    /// The channel's name and the rules that its deliveries follow. Read once, when the channel is registered.
+    fn policy(&self) -> ChannelPolicy {
+        either::policy(self)
+    }
+
+    /// The channel's name in rows, metrics and the command line.
+    fn name(&self) -> ChannelName {
+        either::name(self)
+    }
+
+    /// The maximum age, counted from creation or the last operator retry. An older delivery fails without a send.
+    fn max_age(&self) -> Duration {
+        either::max_age(self)
+    }
+
+    /// The limits on the attempts of the channel and of one owner in it.
+    fn limits(&self) -> Limits {
+        either::limits(self)
+    }
+
+    /// The deliveries that `event` causes in this channel; none if the event does not concern the channel. Called in
+    /// the transaction that records the event.
+    async fn deliveries(
+        &self,
+        connection: &mut PgConnection,
+        event: &Occurred<'_>,
+    ) -> Result<Vec<NewDelivery>, RecordError>;
+
+    /// A page of deliveries, for an event that causes too many to hold in memory at once. The channel chooses the
+    /// page's size. `after` is the last page's [`Page::last`], and this page begins after it. The recorder inserts each
+    /// page before it asks for the next one, until the channel returns `None`. These deliveries are unordered.
+    async fn page(
+        &self,
+        connection: &mut PgConnection,
+        event: &Occurred<'_>,
+        after: Option<Uuid>,
+    ) -> Result<Option<Page>, RecordError> {
+        let _ = (connection, event, after);
+        Ok(None)
+    }
+
+    /// Creates the transport that performs attempts. It reads the host's tables through `reads`, before it sends.
+    fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>>;
+}
+
+/// One page of an event's deliveries, see [`Channel::page`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Page {
+    /// The page's deliveries.
+    pub deliveries: Vec<NewDelivery>,
+    /// The position that the next page begins after.
+    pub last: Uuid,
+}
+
+/// The channels that a host registers. Each name is unique.
+#[derive(Clone)]
+pub struct Channels(Arc<[Registered]>);
+
+#[derive(Clone)]
+struct Registered {
+    channel: Arc<dyn Channel>,
+    policy: ChannelPolicy,
+}
+
+impl Channels {
+    /// Registers `channels` and reads the policy of each.
+    ///
+    /// # Errors
+    /// If two channels have the same name.
+    pub fn new(channels: Vec<Arc<dyn Channel>>) -> Result<Self, ConfigError> {
+        let mut registered: Vec<Registered> = Vec::with_capacity(channels.len());
+        for channel in channels {
+            let policy = channel.policy();
+            if registered.iter().any(|earlier| earlier.policy.name() == policy.name()) {
+                return Err(ConfigError::DuplicateChannel { channel: policy.name().to_string() });
+            }
+            registered.push(Registered { channel, policy });
+        }
+        Ok(Self(registered.into()))
+    }
+
+    /// Replaces the policy of each channel by the result of `change`, for example to apply an operator's settings. A
+    /// channel keeps its name.
+    pub fn with_policies(&self, change: impl Fn(ChannelPolicy) -> ChannelPolicy) -> Self {
+        let changed = self.0.iter().map(|Registered { channel, policy }| Registered {
+            channel: Arc::clone(channel),
+            policy: change(policy.clone()).renamed(policy.name()),
+        });
+        Self(changed.collect())
+    }
+
+    /// Iterates over the channels in the order of registration.
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<dyn Channel>> {
+        self.0.iter().map(|registered| &registered.channel)
+    }
+
+    /// The number of channels.
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether no channel is registered.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The channels' names and maximum ages.
+    pub fn policies(&self) -> Vec<postrider_actors::ChannelPolicy> {
+        self.timed_policies().into_iter().map(|(policy, _)| policy).collect()
+    }
+}
+
+impl Channels {
+    /// Each channel with its policy.
+    pub(crate) fn registered(&self) -> impl Iterator<Item = (&Arc<dyn Channel>, &ChannelPolicy)> {
+        self.0.iter().map(|Registered { channel, policy }| (channel, policy))
+    }
+
+    pub(crate) fn timed_policies(&self) -> Vec<(postrider_actors::ChannelPolicy, ChannelTiming)> {
+        self.0.iter().map(|registered| registered.policy.for_engine()).collect()
+    }
+
+    /// Each channel with its own error kinds.
+    pub(crate) fn declared(&self) -> Vec<(postrider_actors::ChannelPolicy, &'static [ErrorKind])> {
+        self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.errors())).collect()
+    }
+
+    /// The channels in which this process sends nothing.
+    pub(crate) fn without_sending(&self) -> impl Iterator<Item = &ChannelName> {
+        self.0.iter().map(|registered| &registered.policy).filter(|policy| !policy.sends()).map(ChannelPolicy::name)
+    }
+
+    /// Each channel's limits.
+    pub(crate) fn limits(&self) -> Vec<(postrider_actors::ChannelPolicy, Limits)> {
+        self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.limits())).collect()
+    }
+}
+
+impl std::fmt::Debug for Channels {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.0.iter().map(|registered| registered.policy.name())).finish()
+    }
+}

@@ -1,0 +1,148 @@
+//! Records an event and all deliveries that it causes, in the caller's transaction.
+
+use std::collections::BTreeSet;
+
+use postrider_actors::{ChannelName, DeliveryId, TraceParent};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::host::channel::{ChannelPolicy, Channels};
+use crate::host::wake::Waker;
+use crate::model::delivery::{InvalidDelivery, NewDelivery, json_text};
+use crate::model::event::{Event, Occurred};
+use crate::queue::record::insert::{NewEvent, insert_event, insert_more};
+
+pub use crate::model::event::RecordError;
+
+/// Records events and makes deliveries for a set of channels. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Recorder {
+    channels: Channels,
+    waker: Waker,
+    traceparent: Option<TraceParent>,
+}
+
+impl Recorder {
+    /// Creates a recorder for a process that runs no actors. Polling by other processes finds its deliveries within a
+    /// second. A process with actors uses [`Subsystem::recorder`](crate::Subsystem::recorder), which wakes them at
+    /// once.
+    pub fn new(channels: Channels) -> Self {
+        Self::waking(channels, Waker::silent())
+    }
+
+    pub(crate) fn waking(channels: Channels, waker: Waker) -> Self {
+        Self { channels, waker, traceparent: None }
+    }
+
+    /// Returns a recorder for events within a trace of the host.
+    ///
+    /// Each delivery keeps the `traceparent` (W3C Trace Context) of the request that caused it. Channels that send by
+    /// HTTPS pass it on to their receivers, which can be third parties. `None`, the default, means no trace.
+    ///
+    /// ```
+    /// # fn request(recorder: &postrider::Recorder, header: Option<&str>) {
+    /// let recorder = recorder.within(header.and_then(|traceparent| traceparent.parse().ok()));
+    /// # }
+    /// ```
+    pub fn within(&self, traceparent: Option<TraceParent>) -> Self {
+        Self { traceparent, ..self.clone() }
+    }
+
+    /// Writes `event` and all its deliveries on `connection`, which is inside the caller's transaction. A commit keeps
+    /// all of them, a rollback none. Call [`Recorded::committed`] after the commit.
+    ///
+    /// The ordering keys of the deliveries stay locked until the transaction ends, so commit soon.
+    ///
+    /// # Errors
+    /// See [`RecordError`].
+    pub async fn record<E: Event>(&self, connection: &mut PgConnection, event: &E) -> Result<Recorded, RecordError> {
+        self.record_reporting(connection, event, &mut |_| ()).await
+    }
+
+    /// Records like [`Recorder::record`], for an event that causes very many deliveries. Calls `progress` after each
+    /// page with the number of deliveries written so far.
+    ///
+    /// # Errors
+    /// See [`Recorder::record`].
+    pub async fn record_reporting<E: Event>(
+        &self,
+        connection: &mut PgConnection,
+        event: &E,
+        progress: &mut (dyn FnMut(u64) + Send),
+    ) -> Result<Recorded, RecordError> {
+        let payload =
+            json_text("event", event).map_err(|source| RecordError::InvalidEvent { kind: E::KIND, source })?;
+        let id = Uuid::now_v7();
+        let occurred = Occurred::new(id, event);
+        let mut deliveries: Vec<(ChannelName, NewDelivery)> = Vec::new();
+        for (channel, policy) in self.channels.registered() {
+            let made = channel.deliveries(&mut *connection, &occurred).await?;
+            deliveries
+                .extend(made.into_iter().map(|delivery| (policy.name().clone(), self.completed(delivery, policy))));
+        }
+        let new = NewEvent { id, kind: E::KIND, payload: &payload };
+        let ids = insert_event(&mut *connection, &new, &deliveries).await?;
+        for (delivery, (channel, _)) in ids.iter().zip(&deliveries) {
+            tracing::debug!(target: "postrider::delivery", %delivery, %channel, event = %id, kind = E::KIND, "recorded");
+        }
+        // Wake claimers only for deliveries that are due now.
+        let due = deliveries.into_iter().filter(|(_, delivery)| delivery.delay.is_zero());
+        let mut channels: BTreeSet<ChannelName> = due.map(|(channel, _)| channel).collect();
+        let mut paged = 0;
+        for (channel, policy) in self.channels.registered() {
+            let before = paged;
+            let mut after = None;
+            while let Some(page) = channel.page(&mut *connection, &occurred, after).await? {
+                let deliveries = page.deliveries.into_iter().map(|delivery| self.completed(delivery, policy)).collect();
+                paged += insert_page(&mut *connection, id, policy.name().clone(), deliveries).await?;
+                progress(paged);
+                after = Some(page.last);
+            }
+            if paged > before {
+                channels.insert(policy.name().clone());
+            }
+        }
+        Ok(Recorded { event: id, deliveries: ids, paged, channels, waker: self.waker.clone() })
+    }
+
+    /// Due at its maximum age at the latest: it then fails, and nobody waits for it any longer.
+    fn completed(&self, mut delivery: NewDelivery, policy: &ChannelPolicy) -> NewDelivery {
+        delivery.delay = delivery.delay.min(policy.max_age());
+        delivery.traceparent = self.traceparent;
+        delivery
+    }
+}
+
+async fn insert_page(
+    connection: &mut PgConnection,
+    event: Uuid,
+    channel: ChannelName,
+    deliveries: Vec<NewDelivery>,
+) -> Result<u64, RecordError> {
+    if deliveries.iter().any(|delivery| delivery.ordering_key.is_some()) {
+        return Err(InvalidDelivery::OrderedInPage.into());
+    }
+    let deliveries: Vec<_> = deliveries.into_iter().map(|delivery| (channel.clone(), delivery)).collect();
+    Ok(insert_more(connection, event, &deliveries).await?)
+}
+
+/// A recorded event. It takes effect when the transaction commits.
+#[derive(Debug)]
+pub struct Recorded {
+    /// The event's id.
+    pub event: Uuid,
+    /// The ids of the deliveries that the event causes.
+    pub deliveries: Vec<DeliveryId>,
+    /// The number of further deliveries, which were made in pages. No ids are kept for them.
+    pub paged: u64,
+    channels: BTreeSet<ChannelName>,
+    waker: Waker,
+}
+
+impl Recorded {
+    /// Call this after the commit. It wakes this process's claimers at once and other processes' claimers through a
+    /// notification. Without it, polling finds the deliveries within a second.
+    pub fn committed(self) {
+        self.waker.wake(&self.channels);
+    }
+}

@@ -1,0 +1,91 @@
+//! Starts everything that a host needs: migrations, channels and actors.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{Connection, PgConnection, PgPool};
+
+use super::{SetupError, Subsystem, SubsystemConfig};
+use crate::host::channel::{Channel, Channels};
+use crate::queue::{MigrateError, migrate};
+
+/// The reason that [`SubsystemBuilder::start`] failed. Nothing is left running.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum BuildError {
+    /// The database cannot be reached.
+    #[error("cannot reach the database: {0}")]
+    Unreachable(#[from] sqlx::Error),
+    /// The database could not be migrated.
+    #[error(transparent)]
+    Migrate(#[from] MigrateError),
+    /// The settings, the schema or the connection do not allow a start.
+    #[error(transparent)]
+    Setup(#[from] SetupError),
+}
+
+/// Collects channels and settings, and starts the subsystem. [`Subsystem::builder`] creates one.
+#[derive(Clone)]
+pub struct SubsystemBuilder {
+    database: PgConnectOptions,
+    channels: Vec<Arc<dyn Channel>>,
+    config: SubsystemConfig,
+    keep_events: Option<Duration>,
+}
+
+impl Subsystem {
+    /// Begins with the database of the host's pool. The actors get connections of their own, so neither can use up those
+    /// of the other.
+    ///
+    /// ```no_run
+    /// # use postrider::Subsystem;
+    /// # async fn host(pool: sqlx::PgPool, channel: postrider::channels::Webhook) -> Result<(), Box<dyn std::error::Error>> {
+    /// let postrider = Subsystem::builder(&pool).channel(channel).start().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn builder(pool: &PgPool) -> SubsystemBuilder {
+        let database = pool.connect_options().as_ref().clone();
+        SubsystemBuilder { database, channels: Vec::new(), config: SubsystemConfig::default(), keep_events: None }
+    }
+}
+
+impl SubsystemBuilder {
+    /// Adds a channel.
+    pub fn channel(mut self, channel: impl Channel) -> Self {
+        self.channels.push(Arc::new(channel));
+        self
+    }
+
+    /// Replaces the default settings.
+    pub fn config(self, config: SubsystemConfig) -> Self {
+        Self { config, ..self }
+    }
+
+    /// Deletes events at this age: see [`Subsystem::spawn_with_event_retention`]. By default they are kept.
+    pub fn keep_events(self, age: Duration) -> Self {
+        Self { keep_events: Some(age), ..self }
+    }
+
+    /// Migrates the database and starts the actors. Any number of replicas may do so at once. If your service must not
+    /// migrate, use [`Subsystem::spawn`].
+    ///
+    /// # Errors
+    /// See [`BuildError`].
+    pub async fn start(self) -> Result<Subsystem, BuildError> {
+        let channels = Channels::new(self.channels).map_err(SetupError::from)?;
+        self.config.prove(&channels)?;
+        let mut connection = PgConnection::connect_with(&self.database).await?;
+        migrate(&mut connection).await?;
+        connection.close().await?;
+        Ok(Subsystem::spawn_with_event_retention(self.database, channels, self.config, self.keep_events).await?)
+    }
+}
+
+impl std::fmt::Debug for SubsystemBuilder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let channels: Vec<_> = self.channels.iter().map(|channel| channel.policy().name().clone()).collect();
+        f.debug_struct("SubsystemBuilder").field("channels", &channels).field("config", &self.config).finish()
+    }
+}

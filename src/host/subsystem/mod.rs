@@ -1,0 +1,343 @@
+//! The running subsystem of a host: it starts the actor tree on a connection pool of its own, wakes the claimers, and
+//! shuts both down. A host calls [`Subsystem::spawn`] once at start.
+
+mod builder;
+mod gauges;
+mod slots;
+
+use std::time::Duration;
+
+use postrider_actors::{
+    ChannelName, ChildId, ConfigError, DatabaseFault, Engine, EngineChannel, EngineConfig, PendingCount,
+    ShutdownReport, StartError, TreeHealth,
+};
+use ractor::ActorCell;
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{Connection, PgConnection, PgPool};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+pub use self::builder::{BuildError, SubsystemBuilder};
+use self::gauges::GaugePublisher;
+use crate::host::channel::Channels;
+use crate::host::recorder::Recorder;
+use crate::host::wake::Waker;
+use crate::queue::pooler::{PoolerError, SessionError};
+use crate::queue::{self, Connections, PgQueue, Reads, SchemaError, check_schema};
+use crate::telemetry::observers::{ObserverQueues, Observers};
+
+/// Connections beyond those that channels keep: one each for cleanup, the gauge, listening and notifying, and two for
+/// the reads of transports.
+const SHARED_CONNECTIONS: u32 = 4 + queue::READING_CONNECTIONS;
+
+/// The time limit of the checks at start, which read a few small tables.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time limit of closing connections, because one to a server that is gone may never close.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Why the subsystem did not start. No part of it is left running.
+#[derive(Debug, thiserror::Error)]
+pub enum SetupError {
+    /// The settings cannot keep the guarantees.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// The pool has too few connections, so actors would wait for each other's.
+    #[error("actors' pool size ({size}) is too small for {channels} channels: use at least {needed}")]
+    PoolTooSmall {
+        /// The configured size.
+        size: u32,
+        /// The number of registered channels.
+        channels: usize,
+        /// The smallest size that is enough.
+        needed: u32,
+    },
+    /// The database does not fit this release.
+    #[error(transparent)]
+    Schema(#[from] SchemaError),
+    /// The database cannot be reached.
+    #[error("cannot reach the database: {0}")]
+    Unreachable(#[source] sqlx::Error),
+    /// The database is behind a pooler in transaction or statement mode.
+    #[error(transparent)]
+    Pooler(PoolerError),
+    /// The database accepts one connection but not a second.
+    #[error("the actors need more than one database connection")]
+    NoSecondConnection(#[source] SessionError),
+    /// The actors did not start, or must not: the timing of one channel cannot keep the guarantees.
+    #[error("cannot start the actors: {0}")]
+    Start(#[source] StartError),
+}
+
+impl From<StartError> for SetupError {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::Config(error) => Self::Config(error),
+            error @ StartError::Spawn(_) => Self::Start(error),
+        }
+    }
+}
+
+impl From<SessionError> for SetupError {
+    fn from(error: SessionError) -> Self {
+        match error {
+            SessionError::Pooler(pooler) => Self::Pooler(pooler),
+            SessionError::Unreachable(source) => Self::Unreachable(source),
+            error @ SessionError::NoSecondConnection(_) => Self::NoSecondConnection(error),
+        }
+    }
+}
+
+/// Settings of the subsystem.
+#[derive(Debug, Clone)]
+pub struct SubsystemConfig {
+    /// Timing and sizes of the actor tree.
+    pub engine: EngineConfig,
+    /// The size of the actors' own pool. `None` means two connections for each channel and six shared ones.
+    pub pool_size: Option<u32>,
+    /// Whether commits wake claimers. If not, claimers find new deliveries only by polling.
+    pub wake_ups: bool,
+    /// How often the listening connection checks that it still receives notifications; 30 s by default.
+    pub listening_check_interval: Duration,
+    /// Observers that are told the outcome of each attempt; none by default.
+    pub observers: Observers,
+}
+
+impl Default for SubsystemConfig {
+    fn default() -> Self {
+        Self {
+            engine: EngineConfig::default(),
+            pool_size: None,
+            wake_ups: true,
+            listening_check_interval: Duration::from_secs(30),
+            observers: Observers::default(),
+        }
+    }
+}
+
+impl SubsystemConfig {
+    /// Checks that these settings can keep the guarantees for `channels`. It has no side effects. [`Subsystem::spawn`]
+    /// checks this first; call it yourself if the host creates other things before the subsystem.
+    ///
+    /// # Errors
+    /// [`SetupError::Config`] or [`SetupError::PoolTooSmall`], naming the settings that disagree.
+    pub fn prove(&self, channels: &Channels) -> Result<(), SetupError> {
+        self.engine.prove_timed(&channels.timed_policies())?;
+        self.pool_size_for(channels.len()).map(|_| ())
+    }
+
+    fn pool_size_for(&self, channels: usize) -> Result<u32, SetupError> {
+        let needed = kept_by(channels).saturating_add(SHARED_CONNECTIONS);
+        let size = self.pool_size.unwrap_or(needed);
+        if size < needed { Err(SetupError::PoolTooSmall { size, channels, needed }) } else { Ok(size) }
+    }
+}
+
+/// A running subsystem. End it with [`Subsystem::shut_down`]. If it is only dropped, the actors run until the process
+/// ends.
+#[derive(Debug, Clone)]
+pub struct Subsystem {
+    engine: Engine,
+    channels: Channels,
+    waker: Waker,
+    queue: Arc<PgQueue>,
+    tasks: TaskTracker,
+    end: CancellationToken,
+}
+
+impl Subsystem {
+    /// Starts the subsystem on the database of `options`, with a pool of its own. The database must be migrated.
+    /// Install a metrics recorder before this call, because a later one misses metrics.
+    ///
+    /// # Errors
+    /// If settings cannot keep a guarantee, the pool is too small, or the database is unreachable or does not fit this
+    /// release.
+    pub async fn spawn(
+        options: PgConnectOptions,
+        channels: Channels,
+        config: SubsystemConfig,
+    ) -> Result<Self, SetupError> {
+        Self::start(options, channels, config, None, None).await
+    }
+
+    /// Like [`Subsystem::spawn`], but linked to `parent`, an actor of the host. The parent's supervision is told when
+    /// the subsystem ends.
+    ///
+    /// # Errors
+    /// Those of [`Subsystem::spawn`], and an error if `parent` is stopping.
+    pub async fn spawn_linked(
+        options: PgConnectOptions,
+        channels: Channels,
+        config: SubsystemConfig,
+        parent: ActorCell,
+    ) -> Result<Self, SetupError> {
+        Self::start(options, channels, config, Some(parent), None).await
+    }
+
+    /// Like [`Subsystem::spawn`], and cleanup also deletes rows of `postrider.events` at the age `keep_events`. That
+    /// includes the acts of operators. No delivery depends on its event. `None` keeps them for ever.
+    ///
+    /// # Errors
+    /// Those of [`Subsystem::spawn`], and an error if the role may not delete events.
+    pub async fn spawn_with_event_retention(
+        options: PgConnectOptions,
+        channels: Channels,
+        config: SubsystemConfig,
+        keep_events: Option<Duration>,
+    ) -> Result<Self, SetupError> {
+        Self::start(options, channels, config, None, keep_events).await
+    }
+
+    async fn start(
+        options: PgConnectOptions,
+        channels: Channels,
+        config: SubsystemConfig,
+        parent: Option<ActorCell>,
+        keep_events: Option<Duration>,
+    ) -> Result<Self, SetupError> {
+        config.prove(&channels)?;
+        let channels =
+            slots::decide(&channels, config.engine.slots_per_sender, crate::outbound::open_files::most_slots());
+        let names: Vec<ChannelName> = channels.policies().into_iter().map(|policy| policy.name).collect();
+        let pool = pool(options, names.len(), &config, keep_events.is_some()).await?;
+        crate::telemetry::metrics::describe(&channels.policies());
+
+        let queue = PgQueue::new(pool.clone()).keeping_events(keep_events);
+        // Only operators' tools read it, so a failure delays no delivery.
+        if let Err(error) = queue.declare(&channels.declared()).await {
+            tracing::warn!(%error, "could not store the channels' settings; `explain` may show older ones");
+        }
+        let reads = Reads::of(&queue);
+        let engine_channels = channels
+            .registered()
+            .map(|(channel, policy)| {
+                let (policy, timing) = policy.for_engine();
+                (EngineChannel { policy, transport: channel.transport(&reads) }, timing)
+            })
+            .collect();
+        let (observer_queues, observer_tasks) = ObserverQueues::of(&config.observers);
+        let queue = queue.with_limits(channels.limits()).silent_in(channels.without_sending().cloned().collect());
+        for (_, policy) in channels.registered().filter(|(_, policy)| policy.has_adaptive_limits()) {
+            let each = policy.least_slots_per_sender().unwrap_or(config.engine.slots_per_sender);
+            queue.adapt(
+                policy.name(),
+                each.get().saturating_mul(slots::SENDERS),
+                config.engine.slots_per_sender.get() > 1,
+            );
+        }
+        let queue = Arc::new(queue.observed_by(observer_queues));
+        let engine = Engine::start_timed(Arc::clone(&queue), engine_channels, config.engine, parent).await?;
+
+        tracing::info!(replica = queue.replica(), "delivering");
+
+        let (waker, tasks, end) = (Waker::silent(), TaskTracker::new(), CancellationToken::new());
+        tasks.spawn(GaugePublisher::new(engine.clone(), Arc::clone(&queue)).publish_gauges(end.clone()));
+        if config.wake_ups {
+            waker.attach(engine.clone());
+            tasks.spawn(waker.clone().notify_others(pool.clone(), end.clone()));
+            tasks.spawn(waker.clone().listen(pool.clone(), names, config.listening_check_interval, end.clone()));
+        }
+        observer_tasks.into_iter().for_each(|task| drop(tasks.spawn(task.listen(end.clone()))));
+        // When the tree ends, in order or not, the tasks that serve it must end too.
+        let (watched, cancel) = (engine.clone(), end.clone());
+        tasks.spawn(async move {
+            watched.ended().await;
+            cancel.cancel();
+        });
+        tasks.close();
+        Ok(Self { engine, channels, waker, queue, tasks, end })
+    }
+
+    /// A recorder for the host's transactions. It wakes the claimers once the host reports a commit.
+    pub fn recorder(&self) -> Recorder {
+        Recorder::waking(self.channels.clone(), self.waker.clone())
+    }
+
+    /// The name of this process in the attempt history. Each start makes a new one.
+    pub fn replica(&self) -> &str {
+        self.queue.replica()
+    }
+
+    /// The current health of every actor. Reads shared state and asks no actor.
+    pub fn health(&self) -> Health {
+        Health {
+            tree: self.engine.health(),
+            hears_other_processes: self.waker.is_listening(),
+            not_registered: self.queue.pending_elsewhere(),
+            connections: self.queue.connections(),
+        }
+    }
+
+    /// The database fault of each actor in state `DatabaseUnreachable`, claimers first.
+    pub fn database_faults(&self) -> Vec<(ChildId, DatabaseFault)> {
+        self.engine.database_faults()
+    }
+
+    /// The channels' names and maximum ages.
+    #[cfg(feature = "http")]
+    pub(crate) fn policies(&self) -> Vec<postrider_actors::ChannelPolicy> {
+        self.channels.policies()
+    }
+
+    /// Waits until all actors have ended, by a shutdown or by a failure.
+    pub async fn ended(&self) {
+        self.engine.ended().await;
+    }
+
+    /// Stops claiming, lets attempts finish until the shutdown deadline, records their outcomes, gives unstarted leases
+    /// back, ends every actor and closes the pool. Takes a bounded time and may be called more than once.
+    pub async fn shut_down(&self) -> ShutdownReport {
+        let report = self.engine.shut_down().await;
+        self.end.cancel();
+        self.tasks.wait().await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.queue.close()).await;
+        report
+    }
+
+    /// Ends one actor as a crash would, for tests of supervision and for chaos runs.
+    pub fn kill(&self, child: &ChildId) {
+        self.engine.kill(child);
+    }
+}
+
+/// The subsystem's health at one moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Health {
+    /// The state of every actor and channel.
+    pub tree: TreeHealth,
+    /// Whether commits of other processes wake the claimers here at once. If not, the poll finds them within a second.
+    pub hears_other_processes: bool,
+    /// Pending deliveries in channels that this process does not register. They may belong to another program, or to a
+    /// channel that no longer exists. They are kept until an operator moves ([`queue::relocate`]) or cancels them.
+    pub not_registered: Vec<PendingCount>,
+    /// The actors' connections to the database.
+    pub connections: Connections,
+}
+
+fn kept_by(channels: usize) -> u32 {
+    u32::try_from(channels).unwrap_or(u32::MAX).saturating_mul(PgQueue::KEPT_BY_A_CHANNEL)
+}
+
+async fn pool(
+    options: PgConnectOptions,
+    channels: usize,
+    config: &SubsystemConfig,
+    deletes_events: bool,
+) -> Result<PgPool, SetupError> {
+    let size = config.pool_size_for(channels)? - kept_by(channels);
+    let timeout = config.engine.queue_timeout;
+    // Check first that the session lasts. Prepared statements would fail behind a pooler that switches sessions.
+    let mut connection = queue::connect(&options, timeout).await?;
+    let checked = tokio::time::timeout(CHECK_TIMEOUT, check(&mut connection, deletes_events)).await;
+    // The session ends with the connection, even if closing it fails or takes too long.
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, connection.close()).await;
+    checked.map_err(|_| SetupError::Unreachable(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))??;
+    Ok(queue::pool_options(timeout).max_connections(size).connect_lazy_with(queue::connect_options(options)))
+}
+
+/// Checks rights on the queue's schema alone, because a host may use the queue without the reference domain and grant
+/// no rights on that.
+async fn check(connection: &mut PgConnection, deletes_events: bool) -> Result<(), SchemaError> {
+    queue::check_privileges(connection, &["postrider"], deletes_events).await?;
+    check_schema(connection).await
+}

@@ -1,0 +1,152 @@
+//! Runs deliveries to their end without sending anything.
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use postrider_actors::{
+    Backoff, ChannelPolicy, Delivery, Ended, Jitter, Lease, Outcome, Queue, QueueError, Reason, ReplyCode, Search,
+};
+use sqlx::PgPool;
+
+use super::let_pass;
+use crate::host::channel::Channels;
+use crate::outbound::classify;
+use crate::queue::{self, Effect, PgQueue};
+
+const LEASE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The most deliveries of a channel that are claimed together.
+const SLOTS: NonZeroUsize = NonZeroUsize::MIN.saturating_add(99);
+/// Connections for one call of the queue and those that it keeps for channels.
+const CONNECTIONS: u32 = 4;
+
+/// An attempt that was made in a test.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TestAttempt {
+    /// The delivery, with its owner, destination and payload.
+    pub delivery: Delivery,
+    /// The number of the attempt, from 1.
+    pub number: u32,
+    /// The answer of the test.
+    pub outcome: Outcome,
+}
+
+/// The reason that deliveries did not run to their end.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum DeliverError {
+    /// The database failed.
+    #[error("database error")]
+    Database(#[from] sqlx::Error),
+    /// The queue could not claim or record.
+    #[error(transparent)]
+    Queue(#[from] QueueError),
+}
+
+/// The outcome of an HTTP status as most channels judge it: 2xx succeeds, 408, 429 and 5xx are tried again, all others fail.
+pub fn answer(status: u16) -> Outcome {
+    ReplyCode::new(status).map_or(Outcome::failed(Reason::Protocol), |code| classify(code, None))
+}
+
+/// Lets the pending deliveries of `channels` run to their end. `receiver` answers each attempt, and nothing is sent. Backoff,
+/// order, limits and maximum ages are those of the real thing. If all that is left is due later, the clock moves there.
+/// Deliveries of owners that an operator holds stay pending.
+///
+/// Only for databases of tests, without another process that delivers. The deliveries must be committed. Returns the
+/// attempts in their order.
+///
+/// ```no_run
+/// # use postrider::{Channels, testing::{answer, deliver_all}};
+/// # async fn test(pool: sqlx::PgPool, channels: Channels) -> Result<(), Box<dyn std::error::Error>> {
+/// // The receiver is down at first.
+/// let attempts = deliver_all(&pool, &channels, |_, attempt| answer(if attempt < 3 { 503 } else { 200 })).await?;
+/// assert_eq!(attempts.len(), 3);
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Errors
+/// The database failed.
+pub async fn deliver_all(
+    pool: &PgPool,
+    channels: &Channels,
+    mut receiver: impl FnMut(&Delivery, u32) -> Outcome,
+) -> Result<Vec<TestAttempt>, DeliverError> {
+    let options = queue::connect_options(pool.connect_options().as_ref().clone());
+    let own_pool = queue::pool_options(TIMEOUT).max_connections(CONNECTIONS).connect_lazy_with(options);
+    let queue = PgQueue::new(own_pool.clone()).with_limits(channels.limits());
+    let done = run(pool, &queue, channels, &mut receiver).await;
+    queue.close().await;
+    done
+}
+
+async fn run(
+    pool: &PgPool,
+    queue: &PgQueue,
+    channels: &Channels,
+    receiver: &mut impl FnMut(&Delivery, u32) -> Outcome,
+) -> Result<Vec<TestAttempt>, DeliverError> {
+    let (mut attempts, mut moved) = (Vec::new(), false);
+    let policies = channels.timed_policies();
+    loop {
+        let before = attempts.len();
+        for (policy, timing) in &policies {
+            let backoff = timing.backoff.unwrap_or_default();
+            let mut leases = queue.claim(&policy.name, SLOTS, LEASE, Search::All).await?;
+            // One claim looks at a bounded number of owners.
+            while leases.is_empty() && queue.next_look(&policy.name) == Some(Duration::ZERO) {
+                leases = queue.claim(&policy.name, SLOTS, LEASE, Search::Ahead).await?;
+            }
+            let ended: Vec<Ended<Effect>> =
+                leases.iter().map(|lease| attempt(lease, policy, backoff, receiver, &mut attempts)).collect();
+            if !ended.is_empty() {
+                queue.record(policy, &ended).await?;
+            }
+        }
+        if attempts.len() > before {
+            moved = false;
+            continue;
+        }
+        // If the clock was moved to the next delivery and nothing was claimed, an operator holds the rest.
+        let names: Vec<&str> = policies.iter().map(|(policy, _)| policy.name.as_str()).collect();
+        match next_due(pool, &names).await?.filter(|_| !moved) {
+            Some(wait) => let_pass(&mut *pool.acquire().await?, wait).await?,
+            None => return Ok(attempts),
+        }
+        moved = true;
+    }
+}
+
+/// Asks the test for its answer, and judges it as a sender does.
+fn attempt(
+    lease: &Lease,
+    policy: &ChannelPolicy,
+    backoff: Backoff,
+    receiver: &mut impl FnMut(&Delivery, u32) -> Outcome,
+    attempts: &mut Vec<TestAttempt>,
+) -> Ended<Effect> {
+    let outcome = if lease.age > policy.max_age {
+        Outcome::failed(Reason::Expired)
+    } else {
+        receiver(&lease.delivery, lease.attempt)
+    };
+    attempts.push(TestAttempt { delivery: lease.delivery.clone(), number: lease.attempt, outcome });
+    // Without chance, each wait is as long as it can be.
+    lease.ended(backoff.verdict(outcome, lease.attempt_since_retry, &Jitter::from_fn(|| 0.0)))
+}
+
+/// How long until the next delivery is due, or the next owner may go on. `None` if nothing is pending.
+async fn next_due(pool: &PgPool, channels: &[&str]) -> Result<Option<Duration>, sqlx::Error> {
+    let micros: Option<i64> = sqlx::query_scalar(
+        "select (extract(epoch from min(greatest(d.due_at, d.ready_at, l.turn_at)) - pg_catalog.statement_timestamp())
+                 * 1000000)::bigint
+           from postrider.deliveries d
+           left join postrider.delivery_lanes l on l.channel = d.channel and l.owner = d.owner
+           left join postrider.delivery_holds h on h.channel = d.channel and h.owner = d.owner
+          where d.channel = any ($1) and d.status = 'pending' and (d.claimable or d.parked) and h.held_by is null",
+    )
+    .bind(channels)
+    .fetch_one(pool)
+    .await?;
+    Ok(micros.map(|micros| Duration::from_micros(u64::try_from(micros).unwrap_or_default())))
+}

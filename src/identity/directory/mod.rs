@@ -1,0 +1,130 @@
+//! The interface between channels and the host's own tables: traits, ids and events. The reference domain in
+//! [`identity`](crate::identity) implements it.
+
+use async_trait::async_trait;
+use sqlx::PgConnection;
+
+pub mod events;
+pub mod ids;
+mod logout;
+mod mail;
+mod provisioning;
+pub(crate) mod signals;
+mod streams;
+mod token_digest;
+
+pub use self::logout::{LogoutOptions, SessionClient};
+pub use self::mail::{
+    Addressee, AnnouncementMail, LinkRecipient, Notice, NotificationMail, RecoveryRecipient, SecuringStep,
+};
+pub use self::provisioning::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
+pub use self::streams::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
+pub use self::token_digest::TokenDigest;
+use crate::identity::directory::ids::{AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId};
+
+/// The host's own tables, as channels read them.
+///
+/// Each channel's documentation names the methods that it calls. A host implements only the methods that its channels
+/// need. The default of each method returns an error. If a channel calls it while an event is recorded, the recording
+/// fails. If a channel calls it at send time, the delivery stays pending and is tried again. Either way the gap is seen
+/// and no message is lost.
+#[async_trait]
+pub trait Directory: Send + Sync + 'static {
+    /// Returns the clients to notify when `session` ends. Called in the transaction that records the end.
+    async fn session_clients(
+        &self,
+        connection: &mut PgConnection,
+        session: SessionId,
+    ) -> Result<Vec<SessionClient>, sqlx::Error> {
+        let _ = (connection, session);
+        Err(not_served("session_clients"))
+    }
+
+    /// Returns the same clients, each with its options. The channel calls only this method. Implement it in addition to
+    /// [`session_clients`](Self::session_clients) if a client needs options; the default gives none to all of them.
+    async fn session_clients_with_options(
+        &self,
+        connection: &mut PgConnection,
+        session: SessionId,
+    ) -> Result<Vec<(SessionClient, LogoutOptions)>, sqlx::Error> {
+        let clients = self.session_clients(connection, session).await?;
+        Ok(clients.into_iter().map(|client| (client, LogoutOptions::default())).collect())
+    }
+
+    /// Returns the recipient of the verification link for `address`. Called when the link is sent. Returns `None` if
+    /// there is nothing left to verify: the address was removed, replaced or verified, or the account is not active.
+    async fn verification(
+        &self,
+        connection: &mut PgConnection,
+        account: AccountId,
+        address: AddressId,
+    ) -> Result<Option<LinkRecipient>, sqlx::Error> {
+        let _ = (connection, account, address);
+        Err(not_served("verification"))
+    }
+
+    /// Returns the recipient of the link for `recovery`. `address` is the account's primary address at the time of the
+    /// request. Called when the link is sent.
+    ///
+    /// Returns `None` if the recovery was used or cancelled, if it expired by the database's clock, if the account is
+    /// disabled, or if the address was removed or is no longer the primary one. A person who can still read a former
+    /// address must not get back in. The code that redeems the link checks the same conditions again.
+    async fn recovery(
+        &self,
+        connection: &mut PgConnection,
+        recovery: RecoveryId,
+        address: AddressId,
+    ) -> Result<Option<RecoveryRecipient>, sqlx::Error> {
+        let _ = (connection, recovery, address);
+        Err(not_served("recovery"))
+    }
+
+    /// Returns the message of a notification and the addresses that it is mailed to. Called in the transaction that
+    /// records the notification; the deliveries copy the result. Returns `None` if the notification does not exist.
+    async fn notification(
+        &self,
+        connection: &mut PgConnection,
+        notification: NotificationId,
+    ) -> Result<Option<NotificationMail>, sqlx::Error> {
+        let _ = (connection, notification);
+        Err(not_served("notification"))
+    }
+
+    /// Returns the accounts that receive an announcement by e-mail. These have a primary verified address and did not
+    /// opt out; an essential announcement includes accounts that did. Called in the transaction that sends the
+    /// announcement, for up to `limit` accounts at a time, ordered by id and starting after `after`.
+    async fn announcement_recipients(
+        &self,
+        connection: &mut PgConnection,
+        announcement: AnnouncementId,
+        after: Option<AccountId>,
+        limit: u32,
+    ) -> Result<Vec<AccountId>, sqlx::Error> {
+        let _ = (connection, announcement, after, limit);
+        Err(not_served("announcement_recipients"))
+    }
+
+    /// Returns the announcement for one recipient. Called when the e-mail is sent. Returns `None` if there is nothing
+    /// to send: the account has no primary verified address, is no longer a recipient, or has opted out of an
+    /// announcement that is not essential.
+    async fn announcement(
+        &self,
+        connection: &mut PgConnection,
+        announcement: AnnouncementId,
+        account: AccountId,
+    ) -> Result<Option<AnnouncementMail>, sqlx::Error> {
+        let _ = (connection, announcement, account);
+        Err(not_served("announcement"))
+    }
+
+    /// Opts `account` out of announcements. Calling it again changes nothing, and an account that no longer exists is
+    /// not an error.
+    async fn unsubscribe(&self, connection: &mut PgConnection, account: AccountId) -> Result<(), sqlx::Error> {
+        let _ = (connection, account);
+        Err(not_served("unsubscribe"))
+    }
+}
+
+fn not_served(method: &str) -> sqlx::Error {
+    sqlx::Error::Configuration(format!("the host's Directory does not implement {method}").into())
+}

@@ -1,0 +1,44 @@
+//! A secret that the tokens of links or the secrets of webhooks are derived from.
+
+mod file;
+
+use std::fmt;
+
+pub use self::file::{LinkKeyError, LinkKeyProblem};
+use crate::keys::signing::CryptographyFailed;
+
+/// The shortest secret, in bytes.
+const MIN_BYTES: usize = 32;
+/// The longest secret, in bytes. A longer one adds no strength (RFC 2104 3).
+const MAX_BYTES: usize = 1024;
+
+/// A secret that link tokens are derived from. `Debug` does not show it.
+#[derive(Clone)]
+pub struct LinkKey(Vec<u8>);
+
+impl LinkKey {
+    /// Takes a secret of 32 to 1024 bytes. Returns `None` for any other length.
+    pub fn from_bytes(secret: &[u8]) -> Option<Self> {
+        (MIN_BYTES..=MAX_BYTES).contains(&secret.len()).then(|| Self(secret.to_vec()))
+    }
+
+    /// Generates a secret of 32 bytes from the operating system's randomness.
+    ///
+    /// # Errors
+    /// The operating system provides no randomness.
+    pub fn generate() -> Result<Self, CryptographyFailed> {
+        let mut secret = vec![0; MIN_BYTES];
+        aws_lc_rs::rand::fill(&mut secret).map_err(|_| CryptographyFailed)?;
+        Ok(Self(secret))
+    }
+
+    pub(crate) fn secret(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl fmt::Debug for LinkKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("LinkKey")
+    }
+}

@@ -1,0 +1,6 @@
+//! Signing keys, link keys and secrets, and the files that hold them.
+
+pub mod link_key;
+pub mod secrets;
+pub mod signing;
+pub mod text_file;

@@ -1,0 +1,45 @@
+//! Metadata that a host adds to a delivery for operators to read.
+
+use serde::Serialize;
+
+use crate::model::delivery::{InvalidDelivery, json_text};
+
+/// The largest metadata, as JSON text: 4 KiB.
+pub const MAX_METADATA_BYTES: usize = 4096;
+
+const FIELD: &str = "metadata";
+
+/// A small JSON object with data of the host, for example a ticket, a region or the receiver's id for the message.
+/// Operators see it, so it must not contain a secret. Postrider itself never uses it.
+///
+/// ```
+/// # fn main() -> Result<(), postrider::InvalidDelivery> {
+/// let metadata = postrider::metadata::Metadata::new(&serde_json::json!({ "ticket": 4711 }))?;
+/// assert_eq!(metadata.as_json(), r#"{"ticket":4711}"#);
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Metadata(String);
+
+impl Metadata {
+    /// Takes a value that serializes to a JSON object.
+    ///
+    /// # Errors
+    /// The value is not an object, is over 4 KiB or contains a NUL.
+    pub fn new(object: &impl Serialize) -> Result<Self, InvalidDelivery> {
+        let text = json_text(FIELD, object)?;
+        if !text.starts_with('{') {
+            return Err(InvalidDelivery::NotAnObject { field: FIELD });
+        }
+        if text.len() > MAX_METADATA_BYTES {
+            return Err(InvalidDelivery::TooLong { field: FIELD, got: text.len(), limit: MAX_METADATA_BYTES });
+        }
+        Ok(Self(text))
+    }
+
+    /// Returns the object as JSON text.
+    pub fn as_json(&self) -> &str {
+        &self.0
+    }
+}

@@ -1,0 +1,7 @@
+//! The values that all other modules share: events, deliveries, and the policy and limits of a channel.
+
+pub mod delivery;
+pub mod event;
+pub mod limits;
+pub(crate) mod names;
+pub mod policy;

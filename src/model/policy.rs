@@ -1,0 +1,178 @@
+//! The policy of a channel: name, maximum age, limits, backoff, send timeout, slots and error kinds. A channel returns
+//! it when it is registered.
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use postrider_actors::{Backoff, ChannelName, ChannelTiming, ErrorKind};
+
+use crate::model::limits::Limits;
+
+/// A channel's name and the rules that its deliveries follow.
+///
+/// ```
+/// use std::time::Duration;
+/// use postrider::ChannelPolicy;
+/// use postrider::actors::Backoff;
+///
+/// let backoff = Backoff { first: Duration::from_secs(1), cap: Duration::from_secs(60) };
+/// let policy = ChannelPolicy::named("sms").with_max_age(Duration::from_secs(600)).with_backoff(backoff);
+/// assert_eq!(policy.name().as_str(), "sms");
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChannelPolicy {
+    name: ChannelName,
+    max_age: Duration,
+    limits: Limits,
+    timing: ChannelTiming,
+    errors: &'static [ErrorKind],
+    sends: bool,
+    default_slots_per_sender: NonZeroUsize,
+    adapts: bool,
+}
+
+impl ChannelPolicy {
+    /// The default maximum age: a day.
+    pub const DEFAULT_MAX_AGE: Duration = Duration::from_secs(24 * 3600);
+
+    /// A policy with a maximum age of a day, no limits, and the backoff and send timeout of the
+    /// [`EngineConfig`](postrider_actors::EngineConfig).
+    pub fn new(name: ChannelName) -> Self {
+        let (limits, timing) = (Limits::default(), ChannelTiming::default());
+        Self {
+            name,
+            max_age: Self::DEFAULT_MAX_AGE,
+            limits,
+            timing,
+            errors: &[],
+            sends: true,
+            default_slots_per_sender: NonZeroUsize::MIN,
+            adapts: false,
+        }
+    }
+
+    /// Like [`ChannelPolicy::new`], for a name that is a constant in the source code.
+    ///
+    /// # Panics
+    /// If `name` is not a [`ChannelName`]. To use a name from elsewhere, parse it and call [`ChannelPolicy::new`].
+    #[track_caller]
+    pub fn named(name: &'static str) -> Self {
+        Self::new(super::names::named(name))
+    }
+
+    /// Sets the maximum age, counted from creation or the last operator retry. An older delivery fails without a send.
+    pub fn with_max_age(self, max_age: Duration) -> Self {
+        Self { max_age, ..self }
+    }
+
+    /// Sets the limits on the attempts of the channel and of one owner in it.
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Sets the waits between attempts. The cap must not be longer than the maximum age.
+    pub fn with_backoff(mut self, backoff: Backoff) -> Self {
+        self.timing.backoff = Some(backoff);
+        self
+    }
+
+    /// Sets the time limit of one attempt. Together with the engine's recording margin it must be shorter than the
+    /// lease.
+    pub fn with_send_timeout(mut self, send_timeout: Duration) -> Self {
+        self.timing.send_timeout = Some(send_timeout);
+        self
+    }
+
+    /// Makes this process send nothing in the channel: its deliveries wait. For a copy of production that must not reach
+    /// real people.
+    pub fn without_sending(self) -> Self {
+        Self { sends: false, ..self }
+    }
+
+    /// Declares the channel's own error kinds, so that operators read their meanings in `postrider deliveries explain`
+    /// and on the admin page. An attempt reports one with [`Reason::declared`](postrider_actors::Reason::declared).
+    pub fn with_errors(self, errors: &'static [ErrorKind]) -> Self {
+        Self { errors, ..self }
+    }
+
+    /// Gives each of the channel's two senders at least this many slots, for receivers that answer slowly. More in
+    /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) are used too.
+    pub fn with_least_slots_per_sender(mut self, slots: NonZeroUsize) -> Self {
+        self.timing.least_slots_per_sender = Some(slots);
+        self
+    }
+
+    /// Gives each of the channel's two senders this many slots if
+    /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) is left at 1. They get fewer
+    /// if the process may not open enough files.
+    pub fn with_default_slots_per_sender(self, slots: NonZeroUsize) -> Self {
+        Self { default_slots_per_sender: slots, ..self }
+    }
+
+    /// Sets whether each owner is a receiver whose attempts at once follow its answers. It starts with 4 in each process,
+    /// gets up to 64 while it answers well, and falls back when it is overloaded. [`Limits::owner_in_flight`] replaces
+    /// the 64, and so do all slots if the engine's number is set.
+    /// Owners take turns, and those that fail share at most half of the slots.
+    pub fn with_adaptive_limits(self, adapts: bool) -> Self {
+        Self { adapts, ..self }
+    }
+
+    /// See [`ChannelPolicy::with_default_slots_per_sender`].
+    pub fn default_slots_per_sender(&self) -> NonZeroUsize {
+        self.default_slots_per_sender
+    }
+
+    /// See [`ChannelPolicy::with_adaptive_limits`].
+    pub fn has_adaptive_limits(&self) -> bool {
+        self.adapts
+    }
+
+    /// See [`ChannelPolicy::without_sending`].
+    pub fn sends(&self) -> bool {
+        self.sends
+    }
+
+    /// The channel's name in rows, metrics and the command line.
+    pub fn name(&self) -> &ChannelName {
+        &self.name
+    }
+
+    /// See [`ChannelPolicy::with_max_age`].
+    pub fn max_age(&self) -> Duration {
+        self.max_age
+    }
+
+    /// See [`ChannelPolicy::with_limits`].
+    pub fn limits(&self) -> Limits {
+        self.limits
+    }
+
+    /// See [`ChannelPolicy::with_backoff`]. `None` means the engine's backoff.
+    pub fn backoff(&self) -> Option<Backoff> {
+        self.timing.backoff
+    }
+
+    /// See [`ChannelPolicy::with_send_timeout`]. `None` means the engine's send timeout.
+    pub fn send_timeout(&self) -> Option<Duration> {
+        self.timing.send_timeout
+    }
+
+    /// See [`ChannelPolicy::with_errors`].
+    pub fn errors(&self) -> &'static [ErrorKind] {
+        self.errors
+    }
+
+    /// See [`ChannelPolicy::with_least_slots_per_sender`]. `None` means the engine's number.
+    pub fn least_slots_per_sender(&self) -> Option<NonZeroUsize> {
+        self.timing.least_slots_per_sender
+    }
+
+    pub(crate) fn renamed(self, name: &ChannelName) -> Self {
+        Self { name: name.clone(), ..self }
+    }
+
+    /// The policy as [`Engine::start_timed`](postrider_actors::Engine::start_timed) takes it.
+    pub fn for_engine(&self) -> (postrider_actors::ChannelPolicy, ChannelTiming) {
+        (postrider_actors::ChannelPolicy { name: self.name.clone(), max_age: self.max_age }, self.timing)
+    }
+}

@@ -1,0 +1,231 @@
+//! The admin page. It shows the state of each channel and the reasons for the state of each delivery, and operators
+//! retry, cancel and hold deliveries there. The server renders complete pages that work without JavaScript and load
+//! nothing from other servers.
+//!
+//! The host mounts the page behind its own login and identifies each visitor:
+//!
+//! ```no_run
+//! use axum::http::request::Parts;
+//! use postrider::web::admin::{Admin, Role, Visitor, router};
+//! use postrider::queue::Operator;
+//!
+//! /// What the host's login has left in the request.
+//! #[derive(Clone)]
+//! struct Colleague { name: String, on_call: bool }
+//!
+//! # fn host(database: sqlx::postgres::PgConnectOptions, subsystem: postrider::Subsystem) -> Result<axum::Router, postrider::web::admin::BrokenTemplate> {
+//! let who = |request: &Parts| {
+//!     let colleague = request.extensions.get::<Colleague>()?;
+//!     let role = if colleague.on_call { Role::Operator } else { Role::Viewer };
+//!     Some(Visitor { operator: Operator::new(&colleague.name)?, role })
+//! };
+//! let admin = Admin::new(database, who)?.with_subsystem(subsystem);
+//! let site = axum::Router::new().nest("/deliveries-admin", router(admin)); // .layer(the host's login)
+//! # Ok(site) }
+//! ```
+
+mod act;
+mod channel;
+mod chart;
+mod delivery;
+mod fields;
+mod guard;
+mod history;
+mod holds;
+mod list;
+mod login;
+mod mask;
+mod operations;
+mod overview;
+mod problem;
+mod test_message;
+mod view;
+mod visit;
+mod wrong_now;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use axum::extract::DefaultBodyLimit;
+use axum::http::request::Parts;
+use axum::middleware::{from_fn, from_fn_with_state};
+use axum::routing::{get, post};
+use handlebars::Handlebars;
+use postrider_actors::ChannelPolicy;
+use sqlx::PgPool;
+use sqlx::postgres::PgConnectOptions;
+
+use self::login::Login;
+use self::operations::Operations;
+use crate::host::subsystem::Subsystem;
+use crate::queue::{Operator, connect_options, pool_options};
+
+/// The time limit for one statement of the page, so that the page cannot burden the queue.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most connections in the page's own pool.
+const CONNECTIONS: u32 = 4;
+/// The largest request body, in bytes. It has room for the largest selection.
+const LARGEST_BODY: usize = 64 * 1024;
+
+/// The rights of a visitor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Can look but not change anything. Addresses stay masked.
+    Viewer,
+    /// Can also retry, cancel and hold, and can see addresses.
+    Operator,
+}
+
+/// The person who makes a request, as the host's login identifies them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Visitor {
+    /// The name that is recorded with each of the visitor's actions.
+    pub operator: Operator,
+    /// The visitor's rights.
+    pub role: Role,
+}
+
+/// A template of the page cannot be parsed. This is a defect of the release.
+#[derive(Debug, thiserror::Error)]
+#[error("a template of the admin page is not valid")]
+pub struct BrokenTemplate(#[source] Box<handlebars::TemplateError>);
+
+type Who = dyn Fn(&Parts) -> Option<Visitor> + Send + Sync;
+/// Whether a session that began at this time still holds.
+type SessionCheck = dyn Fn(&Visitor, Instant) -> bool + Send + Sync;
+
+/// The state of the page. Cheap to clone. When the last clone is dropped, running bulk operations end after their
+/// current batch.
+#[derive(Clone)]
+pub struct Admin(Arc<Inner>);
+
+struct Inner {
+    pool: PgPool,
+    who: Box<Who>,
+    subsystem: Option<Subsystem>,
+    remark: Option<String>,
+    log_out: bool,
+    login: Option<Arc<Login>>,
+    session_check: Box<SessionCheck>,
+    templates: Handlebars<'static>,
+    operations: Operations,
+}
+
+impl std::fmt::Debug for Admin {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Admin")
+    }
+}
+
+impl Admin {
+    /// Creates the page over the database of `options`. The page has a small pool of its own, which connects at the
+    /// first request. `who` identifies the visitor of a request; `None` refuses the request. Call this within a Tokio
+    /// runtime.
+    ///
+    /// # Errors
+    /// A template cannot be parsed.
+    pub fn new(
+        options: PgConnectOptions,
+        who: impl Fn(&Parts) -> Option<Visitor> + Send + Sync + 'static,
+    ) -> Result<Self, BrokenTemplate> {
+        let pool = pool_options(STATEMENT_TIMEOUT).max_connections(CONNECTIONS);
+        Ok(Self(Arc::new(Inner {
+            pool: pool.connect_lazy_with(connect_options(options)),
+            who: Box::new(who),
+            subsystem: None,
+            remark: None,
+            log_out: false,
+            login: None,
+            session_check: Box::new(|_, _| true),
+            templates: view::templates().map_err(|error| BrokenTemplate(Box::new(error)))?,
+            operations: Operations::default(),
+        })))
+    }
+
+    fn with(mut self, change: impl FnOnce(&mut Inner)) -> Self {
+        // This succeeds during the set-up, before the page is cloned.
+        if let Some(inner) = Arc::get_mut(&mut self.0) {
+            change(inner);
+        }
+        self
+    }
+
+    /// Also shows the health of this process's actors. Call this before you clone or mount the page.
+    pub fn with_subsystem(self, subsystem: Subsystem) -> Self {
+        self.with(|inner| inner.subsystem = Some(subsystem))
+    }
+
+    /// Shows `remark` at the foot of every page. Call this before you clone or mount the page.
+    pub fn with_remark(self, remark: impl Into<String>) -> Self {
+        self.with(|inner| inner.remark = Some(remark.into()))
+    }
+
+    /// Adds a button to log out. It posts to `logout` below the path of the page, and the host must serve that path.
+    /// Call this before you clone or mount the page.
+    pub fn with_logout(self) -> Self {
+        self.with(|inner| inner.log_out = true)
+    }
+
+    /// Asks visitors whom the host does not know for a name and a password, instead of refusing them. For a host without a
+    /// login for its operators. Before the page is cloned or mounted. Nest the page below a path.
+    ///
+    /// `verify` returns the visitor of a name and a password, or `None`. It may take long, as a good password hash does: it
+    /// runs on a thread for blocking work, one call at a time. After five wrong passwords for a name the page refuses more for
+    /// a minute. Sessions last 12 hours and are kept in memory: they end with the process, and a load balancer has to send
+    /// each visitor to the same process every time.
+    pub fn with_login(self, verify: impl Fn(&str, &str) -> Option<Visitor> + Send + Sync + 'static) -> Self {
+        self.with(|inner| inner.login = Some(Arc::new(Login::new(Arc::new(verify))))).with_logout()
+    }
+
+    /// Ends a session of [`Admin::with_login`] early. `holds` gets its visitor and its beginning, and returns false if,
+    /// for example, the visitor was removed or has a new password since. The page asks at each request, so it must be
+    /// quick. Call this before you clone or mount the page.
+    pub fn with_session_check(self, holds: impl Fn(&Visitor, Instant) -> bool + Send + Sync + 'static) -> Self {
+        self.with(|inner| inner.session_check = Box::new(holds))
+    }
+}
+
+impl Inner {
+    /// The visitor who makes the request, as the host or the page's own login knows them.
+    fn visitor(&self, request: &Parts) -> Option<Visitor> {
+        let signed_in = || {
+            let (visitor, began) = self.login.as_ref()?.session(&request.headers)?;
+            (self.session_check)(&visitor, began).then_some(visitor)
+        };
+        (self.who)(request).or_else(signed_in)
+    }
+
+    fn policies(&self) -> Vec<ChannelPolicy> {
+        self.subsystem.as_ref().map_or_else(crate::channels::built_in, Subsystem::policies)
+    }
+}
+
+/// Returns the page's router for the host to nest. Every change is a POST with a token from the page itself.
+pub fn router(admin: Admin) -> Router {
+    let pages = pages(admin.clone());
+    match admin.0.login.clone() {
+        Some(login) => login::before(pages, admin, login),
+        None => pages,
+    }
+}
+
+fn pages(admin: Admin) -> Router {
+    Router::new()
+        .route("/", get(overview::show))
+        .route("/deliveries", get(list::show))
+        .route("/deliveries/{id}", get(delivery::show))
+        .route("/deliveries/{id}/{act}", post(delivery::act))
+        .route("/confirm", get(act::confirm))
+        .route("/operations", post(act::begin))
+        .route("/operations/{id}", get(act::progress).post(act::stop))
+        .route("/holds", get(holds::show).post(holds::change))
+        .route("/channels/{name}", get(channel::show).post(channel::act))
+        .route("/history", get(history::show))
+        .route("/assets/{name}", get(view::asset))
+        .fallback(problem::no_such_page)
+        .layer(from_fn_with_state(admin.clone(), guard::in_time))
+        .layer(from_fn(guard::headers))
+        .layer(DefaultBodyLimit::max(LARGEST_BODY))
+        .with_state(admin)
+}

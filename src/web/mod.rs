@@ -1,0 +1,3 @@
+//! Routers for operators, which `postrider serve` or a host mounts.
+
+pub mod admin;
