@@ -73,7 +73,9 @@ const STATEMENT: &str = concat!(
                    and n.ordinal > w.ordinal and n.status in ('pending', 'failed')
                  order by n.ordinal
                  limit 1) n on true
-          where w.ordering_key is not null and w.status in ('succeeded', 'cancelled')),
+          where w.ordering_key is not null and w.status in ('succeeded', 'cancelled')
+            -- Evaluated first. Otherwise a key could be locked while a later outcome still waits for its row.
+            and (select count(*) from written) > 0),
      next as (
          update postrider.deliveries d
             set claimable = not (e.claims and e.in_run),

@@ -18,7 +18,10 @@ pub(super) async fn note_late(
 ) {
     let lost = ended.iter().zip(settled).filter(|(_, settled)| **settled == Settled::LeaseLost);
     // A deferral was no attempt.
-    let late: Vec<_> = lost.map(|(one, _)| one).filter(|one| !matches!(one.verdict, Verdict::Defer { .. })).collect();
+    let mut late: Vec<_> =
+        lost.map(|(one, _)| one).filter(|one| !matches!(one.verdict, Verdict::Defer { .. })).collect();
+    // Rows are locked in the order of their ids, as outcomes lock them.
+    late.sort_unstable_by_key(|one| one.delivery);
     if !late.is_empty()
         && let Err(error) = write(queue, channel, over, &late).await
     {
@@ -35,7 +38,7 @@ async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended
             set history = (array_append(d.history, concat_ws(' ', o.attempt, (extract(epoch from statement_timestamp()) * 1000)::bigint,
                               o.took, o.outcome, $6::text, o.error)))[greatest(1, cardinality(d.history) - 18):]
            from unnest($1::uuid[], $2::integer[], $3::bigint[], $4::text[], $5::text[]) as o (id, attempt, took, outcome, error)
-          where d.id = o.id and d.status = 'cancelled' and d.attempt = o.attempt
+          where d.id = any (array[o.id]) and d.status = 'cancelled' and d.attempt = o.attempt
             -- The attempt has no entry yet. One that was deferred shares its number with the next.
             and (d.history is null
                  or split_part(d.history[cardinality(d.history)], ' ', 1)::integer < o.attempt
