@@ -9,7 +9,8 @@ from collections import defaultdict
 from pathlib import Path
 
 source = Path(sys.argv[1] if len(sys.argv) > 1 else "src")
-modules = {path.stem for path in source.iterdir() if path.name not in ("lib.rs", "bin")}
+# compat.rs holds only re-exports, which keep released paths compiling.
+modules = {path.stem for path in source.iterdir() if path.name not in ("lib.rs", "compat.rs", "bin")}
 # imports[a][b]: the files of module a that name module b.
 imports = defaultdict(lambda: defaultdict(set))
 for path in source.rglob("*.rs"):

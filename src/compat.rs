@@ -3,7 +3,7 @@
 #[cfg(feature = "http")]
 pub use crate::channels::mail::unsubscribe;
 pub use crate::channels::mail::{content, links};
-pub use crate::channels::{mail, scim, ssf, test_messages, webhook as webhooks};
+pub use crate::channels::{mail, scim, ssf, webhook as webhooks};
 pub use crate::host::{channel, recorder, subsystem, testing};
 pub use crate::identity::directory;
 pub use crate::keys::{secrets, text_file};
@@ -23,4 +23,17 @@ pub mod signing {
         LogoutSubject, LogoutToken, logout_token_form,
     };
     pub use crate::keys::signing::*;
+}
+
+/// Now in the folder of each channel, and in [`receivers`](crate::receivers).
+#[doc(hidden)]
+pub mod test_messages {
+    pub use crate::channels::logout::send_test as logout;
+    pub use crate::channels::mail::{TEST_PAGE as PAGE, send_test as email, send_test_announcement as announcement};
+    pub use crate::receivers::refusal;
+}
+
+/// Items that [`identity`](crate::identity) re-exports, although they now come from a module above it.
+pub(crate) mod in_identity {
+    pub use crate::channels::{name_receivers, receiver_names};
 }

@@ -15,6 +15,7 @@ pub mod local;
 pub mod model;
 pub mod outbound;
 pub mod queue;
+pub mod receivers;
 pub mod telemetry;
 #[cfg(feature = "http")]
 pub mod web;

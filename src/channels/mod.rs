@@ -2,9 +2,9 @@
 
 pub mod logout;
 pub mod mail;
+mod receivers;
 pub mod scim;
 pub mod ssf;
-pub mod test_messages;
 pub mod webhook;
 
 use std::time::Duration;
@@ -13,6 +13,7 @@ use postrider_actors::{ChannelPolicy, Outcome, Reason};
 
 pub use self::logout::{BackchannelLogout, LogoutPayload};
 pub use self::mail::{Announcement, AnnouncementPayload, Email, EmailMessage, EmailPayload};
+pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of};
 pub use self::scim::{Scim, ScimPayload};
 pub use self::ssf::{SsfPoll, SsfPush};
 pub use self::webhook::Webhook;

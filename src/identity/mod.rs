@@ -23,7 +23,6 @@ mod notify;
 mod preferences;
 mod provisioning;
 mod purge;
-mod receivers;
 mod recipient;
 mod recovery;
 mod reference_directory;
@@ -33,6 +32,8 @@ mod stream_directory;
 mod streams;
 mod verification;
 
+#[doc(hidden)]
+pub use crate::compat::in_identity::{name_receivers, receiver_names};
 pub use crate::identity::directory::events::{
     AccountChanged, AccountDisabled, AccountEnabled, AccountPurged, AnnouncementSent, CredentialChangeRequired,
     CredentialChanged, GroupChanged, Notified, RecoveryInformationChanged, RecoveryRequested, RevokedBy,
@@ -55,7 +56,6 @@ pub use self::notify::notify;
 pub use self::preferences::{set_announcements, wants_announcements};
 pub use self::provisioning::account_changed;
 pub use self::purge::delete_account;
-pub use self::receivers::{name_receivers, receiver_names};
 pub use self::recipient::owner_of_mail;
 pub use self::recovery::{Recovered, cancel_recovery, request_recovery, undo_recovery, use_recovery};
 pub use self::reference_directory::ReferenceDirectory;

@@ -16,10 +16,11 @@ use crate::keys::secrets::SecretRef;
 use crate::keys::signing::SigningAlgorithm;
 use crate::model::names;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
-use crate::queue::fetch::cancel_waiting;
-use crate::queue::stream_events::wake;
+use crate::receivers::{cancel_unfinished, retire};
 
-/// A stream to register. The destination and the audience never change afterwards; register another stream instead.
+const CHANNELS: [&str; 2] = [names::SSF_PUSH, names::SSF_POLL];
+
+/// A stream to register.
 #[derive(Debug, Clone)]
 pub struct NewStream<'a> {
     /// The receiver's name for display.
@@ -189,7 +190,9 @@ pub async fn set_stream_status(
     .execute(&mut *connection)
     .await?;
     if status == StreamStatus::Disabled {
-        cancel(&mut *connection, stream, Reason::ReceiverDisabled).await?;
+        for channel in CHANNELS.map(names::named) {
+            cancel_unfinished(connection, &channel, &stream.to_string(), Reason::ReceiverDisabled).await?;
+        }
     }
     let event = StreamUpdated { stream, status, reason: reason.map(str::to_owned) };
     Ok(Acted::new(true, vec![recorder.record(connection, &event).await?]))
@@ -223,15 +226,9 @@ pub async fn remove_stream(connection: &mut PgConnection, stream: StreamId) -> R
     if sqlx::query(delete).bind(stream).execute(&mut *connection).await?.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Stream));
     }
-    cancel(connection, stream, Reason::ReceiverRemoved).await
-}
-
-/// Cancels the events that wait to be fetched. Events that wait to be pushed end one by one, when each is due. Those of a
-/// paused stream are made due for that.
-async fn cancel(connection: &mut PgConnection, stream: StreamId, reason: Reason) -> Result<(), ActError> {
-    let owner = stream.to_string();
-    cancel_waiting(&mut *connection, &names::named(names::SSF_POLL), &owner, reason).await?;
-    wake(connection, &owner, &[Reason::ReceiverPaused]).await?;
+    for channel in CHANNELS.map(names::named) {
+        retire(connection, &channel, &stream.to_string()).await?;
+    }
     Ok(())
 }
 

@@ -8,6 +8,8 @@ use postrider_actors::{ChannelName, DeliveryId, Reason};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::queue::is_held;
+
 /// A pending delivery that its owner can fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Waiting {
@@ -27,7 +29,7 @@ pub enum Which {
 }
 
 /// Reads up to `limit` pending deliveries of a channel for `owner`, the oldest first. Reading changes nothing, so the
-/// next call returns the same ones until they are settled.
+/// next call returns the same ones until they are settled. There are none while the owner or the channel is held.
 ///
 /// # Errors
 /// The database failed.
@@ -38,6 +40,9 @@ pub async fn waiting(
     which: Which,
     limit: u32,
 ) -> Result<Vec<Waiting>, sqlx::Error> {
+    if is_held(connection, channel, Some(owner)).await? || is_held(connection, channel, None).await? {
+        return Ok(Vec::new());
+    }
     let select = match which {
         Which::All => {
             "select d.id, d.payload::text from postrider.deliveries d

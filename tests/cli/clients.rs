@@ -6,8 +6,17 @@ use crate::program::run;
 use crate::support;
 
 /// Every field of a client, as documented in docs/cli.md. Fields may be added; none goes and none changes.
-const FIELDS: [&str; 7] =
-    ["algorithm", "backchannel_logout_uri", "id", "jti_per_attempt", "name", "omit_typ", "retry_400"];
+const FIELDS: [&str; 9] = [
+    "algorithm",
+    "backchannel_logout_uri",
+    "held_by",
+    "held_since",
+    "id",
+    "jti_per_attempt",
+    "name",
+    "omit_typ",
+    "retry_400",
+];
 
 #[tokio::test]
 async fn a_clients_options_are_set_and_shown() {
@@ -33,15 +42,14 @@ async fn a_clients_options_are_set_and_shown() {
     assert_eq!(options().await, [true, false, true], "options that are not named stay");
     let table = clients(&["list"]).await.ok();
     assert!(table.contains("--jti attempt --on-400 retry"), "{table}");
-    // Added again, it changes; without a URI, it is not told.
+    // Added again, it keeps the settings that are not named.
     let uri = "https://shop.example/logout";
-    clients(&["add", "shop", "--name", "The shop", "--logout-uri", uri]).await.ok();
-    clients(&["add", "shop", "--algorithm", "RS256"]).await.ok();
+    clients(&["add", "shop", "--name", "The shop", "--algorithm", "RS256"]).await.ok();
+    clients(&["add", "shop", "--logout-uri", uri]).await.ok();
     let shop = clients(&["list", "--json"]).await.json();
     let shop = shop.as_array().unwrap().iter().find(|client| client["id"] == "shop").unwrap();
     let shown = ["name", "algorithm", "backchannel_logout_uri"].map(|field| shop[field].clone());
-    assert_eq!(shown, [json!("shop"), json!("RS256"), json!(null)]);
+    assert_eq!(shown, ["The shop", "RS256", uri]);
     clients(&["add", "shop", "--logout-uri", "https://127.0.0.1/out"]).await.failed(2, &["address is not public"]);
-    clients(&["set", id]).await.failed(2, &["--jti", "--typ", "--on-400"]);
     clients(&["set", "nobody", "--jti", "attempt"]).await.failed(3, &["no client \"nobody\"", "clients list"]);
 }

@@ -8,7 +8,7 @@ use crate::program::run;
 async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
     let docs = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/cli.md")).unwrap();
     let mut helps = String::new();
-    let commands: [&[&str]; 50] = [
+    let commands: &[&[&str]] = &[
         &["announce"],
         &["audit"],
         &["demo"],
@@ -61,7 +61,7 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
         &["webhooks", "secret"],
     ];
     for command in commands {
-        helps += &run(&[command, &["--help"]].concat()).await.ok();
+        helps += &run(&[*command, &["--help"]].concat()).await.ok();
     }
     let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     let names = |text: &str| -> BTreeSet<String> {

@@ -39,6 +39,7 @@ mod program;
 #[path = "../outbound/support/receiver.rs"]
 #[allow(dead_code)]
 mod receiver;
+mod receivers;
 mod reload;
 mod scim;
 mod serve;

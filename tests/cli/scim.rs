@@ -8,7 +8,9 @@ use crate::support::{self, eventually};
 use crate::world::Receiving;
 
 /// Every field of a destination, as documented in docs/cli.md. Fields may be added; none goes and none changes.
-const FIELDS: [&str; 13] = [
+const FIELDS: [&str; 15] = [
+    "held_by",
+    "held_since",
     "id",
     "name",
     "url",
@@ -39,13 +41,13 @@ async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
     let receiving = Receiving::answering(&scratch, steps).await;
     let base = receiving.uri();
     let add = ["destinations", "add", "--name", "App", "--url", &base, "--authorization", "file:app"];
-    scim(&add).await.failed(2, &["base URL", "the address is not public"]);
+    scim(&add).await.failed(2, &["URL", "the address is not public"]);
     let here = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
     let added = scim(&[&add[..], &here].concat()).await;
     assert!(added.stderr.contains("postrider scim sync"), "{added:?}");
     let id = added.ok().trim().to_owned();
     scim(&[&add[..7], &["Bearer s3cret"]].concat()).await.failed(2, &["file:NAME"]);
-    scim(&["sync", &uuid::Uuid::nil().to_string()]).await.failed(3, &["no destination", "destinations list"]);
+    scim(&["sync", &uuid::Uuid::nil().to_string()]).await.failed(3, &["no destination", "scim list"]);
     assert_eq!(
         scim(&["sync"]).await.ok(),
         "App: compared 1 accounts and groups; changes to send: 1; older deliveries cancelled: 0\n"
@@ -81,8 +83,14 @@ async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
     scim(&["destinations", "pause", &id]).await.ok();
     assert_eq!(listed().await[0]["status"], "paused");
     let resumed = scim(&["destinations", "resume", &id]).await;
-    assert!(resumed.stderr.contains("is now enabled"), "{resumed:?}");
+    assert!(resumed.stderr.contains("released destination"), "{resumed:?}");
     assert!(scim(&["destinations", "list"]).await.ok().contains("enabled"));
+    // Earlier releases pause a destination in its row.
+    let pause = "update postrider_identity.scim_destinations set status = 'paused'";
+    sqlx::query(pause).execute(database.pool()).await.unwrap();
+    assert_eq!(listed().await[0]["status"], "paused");
+    scim(&["release", &id]).await.ok();
+    assert_eq!(listed().await[0]["status"], "enabled");
     scim(&["destinations", "remove", &id]).await.ok();
     scim(&["destinations", "remove", &id]).await.failed(3, &["no destination"]);
 }

@@ -7,11 +7,13 @@ use crate::support::{self, eventually};
 use crate::world::Receiving;
 
 /// Every field of a stream, as documented in docs/cli.md. Fields may be added; none goes and none changes.
-const FIELDS: [&str; 13] = [
+const FIELDS: [&str; 15] = [
     "algorithm",
     "audience",
     "endpoint",
     "events",
+    "held_by",
+    "held_since",
     "id",
     "method",
     "receiver",
@@ -32,7 +34,7 @@ async fn a_stream_is_registered_verified_paused_and_removed() {
     let receiving = Receiving::content(&scratch).await;
     let endpoint = receiving.uri();
     let add = ["add", "--receiver", "Okta", "--audience", "okta", "--push", &endpoint, "--authorization", "file:okta"];
-    streams(&add).await.failed(2, &["endpoint", "the address is not public"]);
+    streams(&add).await.failed(2, &["URL", "the address is not public"]);
     let here = ["--allow-network-for-tests-and-demos", "127.0.0.0/8", "--algorithm", "ES256"];
     let id = streams(&[&add[..], &here].concat()).await.ok().trim().to_owned();
     let fetched = ["add", "--receiver", "B", "--audience", "b", "--poll"];
@@ -57,6 +59,8 @@ async fn a_stream_is_registered_verified_paused_and_removed() {
     streams(&["set", &id, "--subject-claim", "subject_user"]).await.ok();
     assert_eq!(streams(&["list", "--json"]).await.json()[0]["subject_claim"], "subject_user");
     streams(&["set", &id, "--subject-claim", "sub"]).await.failed(2, &["expected one of sub_id, subject, both"]);
+    streams(&["set", other.trim(), "--url", "https://b.example/"]).await.failed(2, &["between push and poll"]);
+    assert!(streams(&["test", other.trim()]).await.ok().contains("waits until the receiver fetches it"));
     let table = streams(&["list"]).await.ok();
     assert!(table.contains("Okta") && table.contains("fetched by the receiver"), "{table}");
 
@@ -76,5 +80,5 @@ async fn a_stream_is_registered_verified_paused_and_removed() {
     streams(&["resume", &id]).await.ok();
     streams(&["disable", &id]).await.ok();
     streams(&["remove", &id]).await.ok();
-    streams(&["remove", &id]).await.failed(3, &["there is no such stream", "postrider streams list"]);
+    streams(&["remove", &id]).await.failed(3, &["there is no stream", "postrider streams list"]);
 }

@@ -37,14 +37,14 @@ impl Site {
     }
 
     async fn serve(&self) -> Serve {
-        self.serve_with("webhook=100ms..1s").await
+        self.serve_with("webhook=100ms..1s", &[]).await
     }
 
-    async fn serve_with(&self, backoff: &str) -> Serve {
+    async fn serve_with(&self, backoff: &str, further: &[&str]) -> Serve {
         let (url, roots) = (self.database.url(), self.receiving.roots());
         let mut all = vec!["--webhook-key", &self.key, "--database-url", &url, "--extra-roots", roots];
         all.extend(["--name-server", "127.0.0.1:9", "--backoff", backoff]);
-        all.extend(LOOPBACK);
+        all.extend(LOOPBACK.iter().chain(further));
         Serve::start(&self.scratch, &all).await
     }
 
@@ -172,6 +172,7 @@ async fn an_endpoint_that_is_being_deployed_is_tried_again_and_one_that_is_gone_
         .map(|(_, body)| serde_json::from_str::<Value>(body).unwrap()["data"]["number"].clone())
         .collect();
     assert_eq!(numbers, [1, 1, 1, 2]);
+    site.webhooks(&["resume", &id]).await.ok();
     site.webhooks(&["test", &id])
         .await
         .failed(1, &["did not accept the message: the receiver answered 410", "deliveries show"]);
@@ -187,7 +188,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
         Receiving::scripted(&site.scratch, vec![answer("500 Oops"), answer("500 Oops"), answer("200 OK")]).await;
     let id = site.add("acme", &["--per-second", "50"]).await;
     // A quick retry of the first message would take the answer that is meant for the second.
-    let serve = site.serve_with("webhook=1h..1h").await;
+    let serve = site.serve_with("webhook=1h..1h", &[]).await;
     let mut connection = site.database.connect().await;
     let state =
         async |field: &str| site.webhooks(&["list", "--owner", "acme", "--json"]).await.json()[0][field].clone();
@@ -227,6 +228,33 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     let again = site.webhooks(&["replay", &id, "--since", "10d", "--accepted"]).await.ok();
     assert_eq!(again, "2 messages are sent again\n");
     serve.terminate().await;
+}
+
+/// Sends one message to an endpoint that always gives this answer, and waits until the host is told of its hold.
+async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str]) {
+    let site = Site::new(accepted()).await;
+    let dead = site.receiving.beside(vec![vec![Step::Send(http(status, &["content-length: 0"], ""))]]).await;
+    let url = format!("https://127.0.0.1:{}/in", dead.port());
+    let add = ["add", "--customer", "acme", "--url", &format!("{url}?token=s3cret")];
+    let id = site.webhooks(&[&add[..], &LOOPBACK, endpoint].concat()).await.ok().trim().to_owned();
+    site.add("postrider", &[]).await;
+    let _serve = site.serve_with("webhook=100ms..1s", serve).await;
+    site.send("acme", "invoice.paid", json!({})).await;
+    eventually(PATIENCE, "the host is told", async || !site.messages().is_empty()).await;
+    let told: Value = serde_json::from_str(&site.messages()[0].1).unwrap();
+    assert_eq!([&told["type"], &told["data"]["endpoint"], &told["data"]["url"]], ["endpoint.held", &id, &url]);
+    assert!(told["data"]["failing_since"].is_string(), "{told}");
+    assert_eq!(site.webhooks(&["list", "--owner", "acme", "--json"]).await.json()[0]["held_by"], "postrider");
+}
+
+#[tokio::test]
+async fn an_endpoint_that_is_gone_is_held_at_once_and_reported_without_its_query() {
+    held_and_reported("410 Gone", &[], &[]).await;
+}
+
+#[tokio::test]
+async fn a_dead_ordered_endpoint_is_held_and_reported_when_its_oldest_message_runs_out() {
+    held_and_reported("500 Oops", &["--ordered"], &["--max-age", "webhook=24s"]).await;
 }
 
 /// The trigger of the manual.
@@ -304,7 +332,7 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
 
 #[tokio::test]
 async fn all_endpoints_that_begin_to_fail_together_are_noted() {
-    let site = Site::new(vec![Step::Send(http("410 Gone", &["content-length: 0"], ""))]).await;
+    let site = Site::new(vec![Step::Send(http("500 Oops", &["content-length: 0"], ""))]).await;
     for _ in 0..12 {
         site.add("acme", &[]).await;
     }

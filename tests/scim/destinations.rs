@@ -18,6 +18,10 @@ async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
     let mut connection = world.database.connect().await;
     assert_eq!(pause_destination(&mut connection, paused, true).await.unwrap(), Some(true));
     assert_eq!(pause_destination(&mut connection, paused, true).await.unwrap(), Some(false));
+    assert!(destinations(&mut connection).await.unwrap()[0].is_paused);
+    assert_eq!(pause_destination(&mut connection, paused, false).await.unwrap(), Some(true));
+    // As an earlier release pauses it.
+    world.execute("update postrider_identity.scim_destinations set status = 'paused'").await;
     world.account("ada").await;
     let subsystem = world.start().await;
     let is_deferred = async || world.ends().await == ["pending receiver_paused"];

@@ -224,3 +224,24 @@ async fn check_27_a_receiver_that_fetches_is_told_of_its_streams_status_and_of_n
     remove_stream(&mut site.world.database.connect().await, site.other).await.unwrap();
     site.world.come_to(site.other, &[("cancelled", Some("receiver_removed")); 3]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_handed_out_while_the_stream_or_the_channel_is_held() {
+    let site = Site::open().await;
+    site.world.sign_out().await;
+    let subsystem = site.world.start().await;
+    let mut connection = site.world.database.connect().await;
+    let (channel, by) = (postrider::channels::SsfPoll::channel_name(), queue::Operator::new("kim").unwrap());
+    let handed = async || {
+        let (one, other) = (site.fetch(site.one, at_once()).await, site.fetch(site.other, at_once()).await);
+        [ids(&one).len(), ids(&other).len()]
+    };
+    assert!(queue::hold(&mut connection, &channel, &site.one.to_string(), &by).await.unwrap());
+    assert_eq!(handed().await, [0, 1]);
+    assert!(queue::release(&mut connection, &channel, &site.one.to_string(), &by).await.unwrap());
+    assert!(queue::hold_channel(&mut connection, &channel, &by).await.unwrap());
+    assert_eq!(handed().await, [0, 0]);
+    assert!(queue::release_channel(&mut connection, &channel, &by).await.unwrap());
+    assert_eq!(handed().await, [1, 1]);
+    subsystem.shut_down().await;
+}

@@ -18,12 +18,13 @@ use super::serve::ServeArguments;
 use super::top::TopArguments;
 use crate::commands::announce::AnnounceArguments;
 use crate::commands::audit::AuditArguments;
-use crate::commands::clients::ClientsCommand;
+use crate::commands::clients::ClientFlags;
 use crate::commands::deliveries::DeliveriesCommand;
 use crate::commands::health::HealthArguments;
 use crate::commands::keys::KeysCommand;
 use crate::commands::mail::MailCommand;
 use crate::commands::manuals::{CompletionsArguments, ManArguments};
+use crate::commands::receivers::Verb;
 use crate::commands::scim::ScimCommand;
 use crate::commands::streams::StreamsCommand;
 use crate::commands::test::TestCommand;
@@ -121,9 +122,9 @@ pub(super) enum Command {
     Announce(AnnounceArguments),
     /// Check the live queue for broken guarantees. Changes and locks nothing.
     Audit(AuditArguments),
-    /// List the clients that are told of logouts, and set their options.
+    /// Manage the clients that are told of logouts.
     #[command(subcommand)]
-    Clients(ClientsCommand),
+    Clients(Verb<ClientFlags>),
     /// Manage the receivers of security events.
     #[command(subcommand)]
     Streams(StreamsCommand),

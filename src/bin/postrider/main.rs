@@ -36,7 +36,7 @@ use clap::{CommandFactory, FromArgMatches};
 
 use self::arguments::{Arguments, Command, Global};
 use self::commands::{
-    announce, audit, clients, deliveries, health, keys, mail, manuals, migrate, scim, streams, test, webhooks,
+    announce, audit, deliveries, health, keys, mail, manuals, migrate, receivers, scim, streams, test, webhooks,
 };
 use self::failure::{Exit, Failure};
 use self::signals::Signals;
@@ -99,7 +99,7 @@ async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output
         Command::Demo => unless_interrupted(&mut signals, commands::demo::run(global)).await,
         Command::Migrate => unless_interrupted(&mut signals, migrate::run(global)).await,
         Command::Deliveries(command) => deliveries::run(global, command, &mut signals).await,
-        Command::Clients(command) => unless_interrupted(&mut signals, clients::run(global, command)).await,
+        Command::Clients(command) => unless_interrupted(&mut signals, receivers::run(global, command)).await,
         Command::Streams(command) => unless_interrupted(&mut signals, streams::run(global, command)).await,
         Command::Scim(command) => unless_interrupted(&mut signals, scim::run(global, command)).await,
         Command::Test(command) => unless_interrupted(&mut signals, test::run(global, command)).await,

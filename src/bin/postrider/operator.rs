@@ -10,7 +10,7 @@ use super::login::login_name;
 #[derive(Debug, Args)]
 pub(super) struct By {
     /// Your name, which is recorded with the change. Default: the login name.
-    #[arg(long = "by", env = "POSTRIDER_OPERATOR", value_name = "NAME")]
+    #[arg(id = "by", long = "by", env = "POSTRIDER_OPERATOR", value_name = "NAME")]
     name: Option<String>,
 }
 
@@ -24,6 +24,12 @@ impl By {
             Failure::new(Exit::Usage, "--by (POSTRIDER_OPERATOR) is not a valid name")
                 .advise("use 1 to 200 characters without control characters")
         })
+    }
+
+    /// Like [`operator`](Self::operator), but a user without a login name, as in a container, is recorded by number.
+    pub(super) fn or_user(&self) -> Result<Operator, Failure> {
+        let user = || login_name().unwrap_or_else(|| format!("uid {}", rustix::process::geteuid().as_raw()));
+        Self { name: Some(self.name.clone().unwrap_or_else(user)) }.operator()
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod form;
 mod payload;
+mod receivers;
 mod repeat;
 mod token;
 mod transport;
@@ -17,6 +18,7 @@ use sqlx::PgConnection;
 pub use self::form::{FORM_CONTENT_TYPE, logout_token_form};
 pub use self::payload::LogoutPayload;
 use self::payload::RecordedPayload;
+pub use self::receivers::{ClientSettings, Clients, send_test};
 use self::repeat::PROBABLY_LOGGED_OUT;
 pub use self::token::{
     BACKCHANNEL_LOGOUT_EVENT, InvalidSubject, LOGOUT_TOKEN_LIFETIME, LOGOUT_TOKEN_TYPE, LogoutSubject, LogoutToken,

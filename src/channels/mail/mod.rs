@@ -9,6 +9,7 @@ pub mod links;
 mod mailer;
 mod message;
 mod post;
+mod receivers;
 pub mod smtp;
 #[cfg(feature = "http")]
 pub mod unsubscribe;
@@ -18,6 +19,8 @@ pub use self::dkim::{DkimError, DkimSigner};
 pub use self::email::{Email, EmailMessage, EmailPayload};
 pub use self::mailer::{Letter, Mailer};
 pub use self::message::{ComposeError, Draft, Mailbox, Message, check_header_text, compose};
+pub(crate) use self::receivers::Recipients;
+pub use self::receivers::{TEST_PAGE, send_test, send_test_announcement};
 pub use crate::identity::email_address::{AddressError, EmailAddress};
 
 /// The example of docs/mail.md is compiled with the documentation's tests.

@@ -133,6 +133,18 @@ impl Sending {
         }
     }
 
+    /// Sends a test message, which shows whether the URL and the authorization work.
+    pub(crate) async fn test(&self, reads: &Reads, lease: &Lease) -> Result<Outcome, Outcome> {
+        let found = async {
+            let mut reading = reads.connection().await?;
+            let found = with_method(reading.get()?, owner(lease)).await;
+            reading.end(found)
+        };
+        let removed = Outcome::Cancelled { reason: Reason::ReceiverRemoved };
+        let (destination, _) = found.await.map_err(unreadable)?.ok_or(removed)?;
+        Ok(self.peer(&destination, &lease.delivery)?.read_any_user().await?.outcome())
+    }
+
     /// Prepares requests to the destination. An operator can fix a missing secret, so the delivery waits for that; a
     /// refused URL fails it.
     fn peer<'a>(&'a self, destination: &ScimDestination, delivery: &'a Delivery) -> Result<Peer<'a>, Outcome> {
@@ -148,6 +160,11 @@ impl Sending {
     }
 }
 
+/// An owner that is not a UUID gives the nil id, which no destination has.
+fn owner(lease: &Lease) -> DestinationId {
+    DestinationId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default())
+}
+
 enum Look {
     /// Send to this destination. Also has the wanted state and the link, so that they are read only once.
     Send(ScimDestination, ChangeMethod, Box<Compared>),
@@ -161,8 +178,7 @@ async fn look(
     lease: &Lease,
     subject: Subject,
 ) -> Result<Look, QueueError> {
-    // An owner that is not a UUID gives the nil id, which no destination has.
-    let id = DestinationId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
+    let id = owner(lease);
     let mut reading = reads.connection().await?;
     let connection = reading.get()?;
     let looked = async {

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use postrider_actors::{Attempted, ChannelName, Lease, Transport};
+use serde_json::{Value, json};
 use sqlx::PgConnection;
 
 use crate::channels::left_for_newer;
 use crate::channels::scim::errors::ERRORS;
 pub use crate::channels::scim::order::ScimPayload;
 use crate::channels::scim::order::new_deliveries;
-use crate::channels::scim::{Sending, Subject, SynchronisationRequested, destinations};
+use crate::channels::scim::receivers::TestRequested;
+use crate::channels::scim::{Sending, Subject, SynchronisationRequested, destination, destinations};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountPurged, GroupChanged};
@@ -23,7 +25,7 @@ use crate::model::event::RecordError;
 use crate::model::limits::Limits;
 use crate::model::names;
 use crate::outbound::HttpsClient;
-use crate::queue::{Effect, Reads};
+use crate::queue::{Effect, Reads, TEST_SUBJECT};
 
 /// Each attempt reads the database, and its outcome takes a transaction.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
@@ -95,6 +97,9 @@ impl Channel for Scim {
             (None, [Subject::User(*account)].into_iter().chain(groups).collect())
         } else if let Some(SynchronisationRequested { destination, subjects }) = event.of() {
             (Some(*destination), subjects.clone())
+        } else if let Some(TestRequested { destination: id }) = event.of() {
+            let Some(found) = destination(connection, *id).await? else { return Ok(Vec::new()) };
+            return Ok(vec![NewDelivery::new(id.to_string(), found.base_url, &test_payload())?.about(TEST_SUBJECT)?]);
         } else {
             return Ok(Vec::new());
         };
@@ -109,6 +114,10 @@ impl Channel for Scim {
     }
 }
 
+fn test_payload() -> Value {
+    json!({ "test": true })
+}
+
 struct ScimTransport {
     directory: Arc<dyn ProvisioningDirectory>,
     sending: Option<Arc<Sending>>,
@@ -118,10 +127,14 @@ struct ScimTransport {
 #[async_trait]
 impl Transport<Effect> for ScimTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        let payload = serde_json::from_str::<ScimPayload>(&lease.delivery.payload);
-        let (Some(sending), Ok(ScimPayload { subject })) = (&self.sending, payload) else {
-            return left_for_newer().into();
-        };
-        sending.attempt(&*self.directory, &self.reads, lease, subject).await
+        let Some(sending) = &self.sending else { return left_for_newer().into() };
+        let payload = &lease.delivery.payload;
+        match serde_json::from_str(payload) {
+            Ok(ScimPayload { subject }) => sending.attempt(&*self.directory, &self.reads, lease, subject).await,
+            Err(_) if serde_json::from_str(payload).ok() == Some(test_payload()) => {
+                sending.test(&self.reads, lease).await.unwrap_or_else(|outcome| outcome).into()
+            }
+            Err(_) => left_for_newer().into(),
+        }
     }
 }

@@ -1,13 +1,13 @@
 //! Stores the destinations: the systems that receive the host's accounts and groups.
 
-use postrider_actors::Reason;
 use sqlx::PgConnection;
 
+use super::Destinations;
 use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::SecretRef;
-use crate::model::names;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
-use crate::queue::{InFlight, cancel_listed, unfinished_of_owner};
+use crate::queue::Operator;
+use crate::receivers;
 
 /// A SCIM service provider that receives the host's accounts and groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct ScimDestination {
     pub base_url: String,
     /// The name of the secret with the value of the Authorization header.
     pub secret: SecretRef,
-    /// Whether its deliveries wait until it is resumed.
+    /// Whether an operator holds it.
     pub is_paused: bool,
     /// Whether it supports PATCH. If `None`, the next change asks it first.
     pub patches: Option<bool>,
@@ -58,7 +58,7 @@ impl ChangeMethod {
         }
     }
 
-    const fn stored(self) -> Option<&'static str> {
+    pub(super) const fn stored(self) -> Option<&'static str> {
         match self {
             Self::Automatic => None,
             Self::Patch => Some("patch"),
@@ -86,6 +86,17 @@ pub enum DestinationRefused {
 }
 
 type Row = (DestinationId, String, String, String, bool, Option<bool>, Option<String>);
+
+/// Selects destinations as a [`Row`]. Earlier releases pause a destination by its status instead of a hold.
+macro_rules! select_rows {
+    () => {
+        "select d.id, d.name, d.base_url, d.secret,
+                d.status = 'paused' or (select h.held_by from postrider.delivery_holds h
+                                         where h.channel = 'scim' and h.owner = d.id::text) is not null,
+                d.patches, d.method
+           from postrider_identity.scim_destinations d"
+    };
+}
 
 impl ScimDestination {
     fn read(
@@ -140,12 +151,7 @@ pub async fn add_destination(
 /// # Errors
 /// The database.
 pub async fn destinations(connection: &mut PgConnection) -> Result<Vec<ScimDestination>, sqlx::Error> {
-    let rows: Vec<Row> = sqlx::query_as(
-        "select d.id, d.name, d.base_url, d.secret, d.status = 'paused', d.patches, d.method
-           from postrider_identity.scim_destinations d order by d.id",
-    )
-    .fetch_all(connection)
-    .await?;
+    let rows: Vec<Row> = sqlx::query_as(concat!(select_rows!(), " order by d.id")).fetch_all(connection).await?;
     rows.into_iter().map(|row| Ok(ScimDestination::read(row)?.0)).collect()
 }
 
@@ -165,13 +171,8 @@ pub(super) async fn with_method(
     connection: &mut PgConnection,
     id: DestinationId,
 ) -> Result<Option<(ScimDestination, ChangeMethod)>, sqlx::Error> {
-    let row: Option<Row> = sqlx::query_as(
-        "select d.id, d.name, d.base_url, d.secret, d.status = 'paused', d.patches, d.method
-           from postrider_identity.scim_destinations d where d.id = $1",
-    )
-    .bind(id)
-    .fetch_optional(connection)
-    .await?;
+    let row: Option<Row> =
+        sqlx::query_as(concat!(select_rows!(), " where d.id = $1")).bind(id).fetch_optional(connection).await?;
     row.map(ScimDestination::read).transpose()
 }
 
@@ -198,10 +199,8 @@ pub async fn set_change_method(
     Ok(updated.rows_affected() == 1)
 }
 
-/// Pauses or resumes a destination. Returns whether that changed its state, or `None` if there is no such destination.
-///
-/// Deliveries to a paused destination wait, but no longer than the channel's `MAX_AGE`: after a longer pause,
-/// [synchronise](super::synchronise()) it. The next change asks it again whether it supports PATCH.
+/// [Holds](receivers::hold) or [releases](receivers::release) a destination in the name of `host`. Returns whether that
+/// changed its state, or `None` if there is no such destination.
 ///
 /// # Errors
 /// The database.
@@ -210,28 +209,20 @@ pub async fn pause_destination(
     id: DestinationId,
     pause: bool,
 ) -> Result<Option<bool>, sqlx::Error> {
-    sqlx::query_scalar(
-        "with before as (select d.id, d.status from postrider_identity.scim_destinations d where d.id = $1 for update)
-         update postrider_identity.scim_destinations d set status = $2, patches = null
-           from before b where d.id = b.id
-      returning b.status <> d.status",
-    )
-    .bind(id)
-    .bind(if pause { "paused" } else { "enabled" })
-    .fetch_optional(connection)
-    .await
+    let Some(found) = receivers::get(&Destinations, connection, &id.to_string()).await? else { return Ok(None) };
+    let by = Operator::named("host");
+    match pause {
+        true => receivers::hold(connection, &found, &by).await.map(Some),
+        false => receivers::release(&Destinations, connection, &found, &by).await.map(Some),
+    }
 }
 
-/// Removes a destination and cancels its unfinished deliveries. False if there is no such destination. Accounts and
+/// [Removes](receivers::remove) a destination in the name of `host`. False if there is no such destination. Accounts and
 /// groups that it has already stay there.
 ///
 /// # Errors
 /// The database.
 pub async fn remove_destination(connection: &mut PgConnection, id: DestinationId) -> Result<bool, sqlx::Error> {
-    let delete = "delete from postrider_identity.scim_destinations where id = $1";
-    let removed = sqlx::query(delete).bind(id).execute(&mut *connection).await?.rows_affected() == 1;
-    let channel = names::named(names::SCIM);
-    let unfinished = unfinished_of_owner(&mut *connection, &channel, &id.to_string()).await?;
-    cancel_listed(connection, &channel, &unfinished, InFlight::Cancel, Reason::ReceiverRemoved).await?;
-    Ok(removed)
+    let Some(found) = receivers::get(&Destinations, connection, &id.to_string()).await? else { return Ok(false) };
+    receivers::remove(&Destinations, connection, &found, &Operator::named("host")).await.map(|_| true)
 }

@@ -29,6 +29,7 @@ pub(crate) mod order;
 mod peer;
 mod provision;
 mod quirks;
+mod receivers;
 mod remote_ids;
 mod subject;
 mod synchronise;
@@ -38,6 +39,7 @@ pub use self::destinations::{
     ChangeMethod, DestinationRefused, NewDestination, ScimDestination, add_destination, change_method, destination,
     destinations, pause_destination, remove_destination, set_change_method,
 };
+pub use self::receivers::{DestinationDetails, DestinationSettings, Destinations};
 pub use self::subject::Subject;
 pub use self::synchronise::{SynchroniseError, Synchronised, synchronise};
 

@@ -96,6 +96,11 @@ impl Peer<'_> {
         self.send(Method::GET, &[subject.endpoint(), id], without_members(subject), None, None).await
     }
 
+    /// Unlike the service's configuration, a list of users needs authorization everywhere.
+    pub(super) async fn read_any_user(&self) -> Answered {
+        self.send(Method::GET, &["Users"], Some("count=1"), None, None).await
+    }
+
     /// Finds the resource whose `attribute` is `value`.
     pub(super) async fn find(
         &self,

@@ -18,6 +18,7 @@ mod payload;
 mod poll;
 mod poll_channel;
 mod push_channel;
+mod receivers;
 mod subject;
 
 /// The example of docs/ssf.md is compiled with the documentation's tests.
@@ -30,6 +31,7 @@ pub use self::payload::SetPayload;
 pub use self::poll::{Poll, router};
 pub use self::poll_channel::SsfPoll;
 pub use self::push_channel::SsfPush;
+pub use self::receivers::{StreamDetails, StreamSettings, Streams};
 pub use self::subject::{Subject, User};
 pub use crate::identity::directory::signals::{
     AccountDisabledReason, Credential, CredentialChange, EventType, Initiator, RiscEvent, SecurityEvent, StreamStatus,

@@ -3,14 +3,13 @@
 use std::num::NonZeroU32;
 
 use chrono::{DateTime, Utc};
-use postrider_actors::Reason;
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::EndpointId;
-use crate::model::names;
+use super::{EndpointId, Endpoints};
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
-use crate::queue::{InFlight, cancel_listed, unfinished_of_owner};
+use crate::queue::Operator;
+use crate::receivers;
 
 /// An endpoint, as operators see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
@@ -37,7 +36,7 @@ pub struct Endpoint {
     pub failing_since: Option<DateTime<Utc>>,
     /// Since when nothing is sent to it.
     pub held_since: Option<DateTime<Utc>>,
-    /// Who holds it: an operator, or `postrider` because it failed for days.
+    /// Who holds it: an operator, or `postrider` because it is gone or keeps failing.
     pub held_by: Option<String>,
 }
 
@@ -76,7 +75,7 @@ pub enum EndpointRefused {
         String,
     ),
     /// The owner is empty or too long, or there are no or too many event types.
-    #[error("an endpoint needs an owner of up to 500 bytes and 1 to 100 event types")]
+    #[error("an endpoint needs a customer of up to 500 bytes and 1 to 100 event types")]
     Unfit,
     /// The database failed.
     #[error("database error")]
@@ -94,12 +93,7 @@ pub async fn add_endpoint(
     policy: &AddressPolicy,
 ) -> Result<EndpointId, EndpointRefused> {
     let url = Destination::parse_with(endpoint.url, policy)?;
-    if !(1..=500).contains(&endpoint.owner.len()) || !(1..=100).contains(&endpoint.event_types.len()) {
-        return Err(EndpointRefused::Unfit);
-    }
-    if let Some(malformed) = endpoint.event_types.iter().find(|wanted| !is_event_type(wanted)) {
-        return Err(EndpointRefused::EventType(malformed.clone()));
-    }
+    check(Some(endpoint.owner), Some(endpoint.event_types))?;
     let id = EndpointId::generate();
     sqlx::query(
         "with added as (
@@ -118,6 +112,16 @@ pub async fn add_endpoint(
     .execute(connection)
     .await?;
     Ok(id)
+}
+
+/// Checks those settings that are given.
+pub(super) fn check(customer: Option<&str>, event_types: Option<&[String]>) -> Result<(), EndpointRefused> {
+    let fits = customer.is_none_or(|customer| (1..=500).contains(&customer.len()));
+    if !fits || event_types.is_some_and(|types| !(1..=100).contains(&types.len())) {
+        return Err(EndpointRefused::Unfit);
+    }
+    let malformed = event_types.unwrap_or_default().iter().find(|wanted| !is_event_type(wanted));
+    malformed.map_or(Ok(()), |malformed| Err(EndpointRefused::EventType(malformed.clone())))
 }
 
 /// Names separated by dots. The last one may be `*`.
@@ -170,18 +174,13 @@ pub async fn rotate_secret(connection: &mut PgConnection, id: EndpointId) -> Res
     .await
 }
 
-/// Removes an endpoint and cancels its unfinished deliveries. False if there is no such endpoint.
+/// [Removes](receivers::remove) an endpoint in the name of `host`. False if there is no such endpoint.
 ///
 /// # Errors
 /// The database failed.
 pub async fn remove_endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<bool, sqlx::Error> {
-    let delete = "with rate as (delete from postrider.owner_rates where channel = 'webhook' and owner = $1::text)
-                  delete from postrider.webhook_endpoints where id = $1";
-    let removed = sqlx::query(delete).bind(id).execute(&mut *connection).await?.rows_affected() == 1;
-    let channel = names::named(names::WEBHOOK);
-    let unfinished = unfinished_of_owner(&mut *connection, &channel, &id.to_string()).await?;
-    cancel_listed(connection, &channel, &unfinished, InFlight::Cancel, Reason::ReceiverRemoved).await?;
-    Ok(removed)
+    let Some(found) = receivers::get(&Endpoints, connection, &id.to_string()).await? else { return Ok(false) };
+    receivers::remove(&Endpoints, connection, &found, &Operator::named("host")).await.map(|_| true)
 }
 
 #[cfg(test)]

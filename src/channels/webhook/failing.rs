@@ -1,18 +1,19 @@
-//! Notes since when an endpoint has been failing, and holds one that has failed for days.
+//! Notes since when an endpoint has been failing, and holds one that is gone or keeps failing.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use postrider_actors::{Lease, Outcome};
+use postrider_actors::{DeliveryId, Lease, Outcome, Reason};
 use sqlx::PgConnection;
 
+use super::channel::GONE;
 use super::{EndpointId, Target, Targets};
 use crate::model::names;
 use crate::queue::{Effect, Operator, hold};
 
 /// An endpoint is held only when a message has been tried for this long. One failure after a quiet week is not enough.
 const TRIED_FOR: Duration = Duration::from_secs(3600);
-/// The name that a hold shows, and the owner of the endpoints that are told of it.
+/// The name that a hold shows, and the customer of the endpoints that are told of it.
 const POSTRIDER: &str = "postrider";
 
 /// The endpoints that the next effect marks. An outcome with an effect takes a transaction of its own, so one effect
@@ -37,21 +38,33 @@ impl Failures {
         hold_after: Option<Duration>,
     ) -> Option<Effect> {
         let failing_for = failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
-        match (outcome, failing_for, hold_after) {
+        let is_gone = match outcome {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
-            (Outcome::Succeeded, Some(_), _) => {
+            Outcome::Succeeded if failing_for.is_some() => {
                 targets.forget(id);
-                Some(Effect::new(move |connection| Box::pin(async move { Ok(note_recovery(connection, id).await?) })))
+                return Some(Effect::new(move |connection| {
+                    Box::pin(async move { Ok(note_recovery(connection, id).await?) })
+                }));
             }
-            (Outcome::Retry { .. } | Outcome::Failed { .. }, None, _) => {
-                targets.forget(id);
-                self.note(id)
-            }
-            (Outcome::Retry { .. } | Outcome::Failed { .. }, Some(since), Some(longest))
-                if since >= longest && lease.age >= TRIED_FOR.min(longest / 2) =>
-            {
+            Outcome::Failed { reason: Reason::Code(status) } => status.get() == GONE,
+            Outcome::Retry { .. } | Outcome::Failed { .. } => false,
+            _ => return None,
+        };
+        if failing_for.is_none() {
+            targets.forget(id);
+        }
+        let is_dead = |longest| failing_for >= Some(longest) && lease.age >= TRIED_FOR.min(longest / 2);
+        match hold_after {
+            Some(longest) if is_gone || is_dead(longest) => {
                 Some(Effect::new(move |connection| Box::pin(async move { Ok(hold_failing(connection, id).await?) })))
             }
+            Some(_) if lease.delivery.ordering_key.is_some() => {
+                let head = lease.delivery.id;
+                Some(Effect::new(move |connection| {
+                    Box::pin(async move { Ok(hold_if_blocked(connection, id, head).await?) })
+                }))
+            }
+            _ if failing_for.is_none() => self.note(id),
             _ => None,
         }
     }
@@ -98,16 +111,33 @@ async fn note_failures(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> R
     .map(drop)
 }
 
-/// Holds the endpoint, and tells the host's own endpoints.
+/// Holds an ordered endpoint whose oldest message has failed, because no later attempt could do it: the key is blocked. A
+/// retry that is due just before the maximum age counts too, because it may expire without an attempt.
+async fn hold_if_blocked(connection: &mut PgConnection, id: EndpointId, head: DeliveryId) -> Result<(), sqlx::Error> {
+    let blocks = sqlx::query_scalar(
+        "select exists (
+             select from postrider.deliveries d left join postrider.channels c on c.name = d.channel
+              where d.id = $1
+                and (d.status = 'failed'
+                     or d.due_at + least(c.max_age / 2, interval '1 minute') > d.status_since + c.max_age))",
+    );
+    match blocks.bind(head.as_uuid()).fetch_one(&mut *connection).await? {
+        true => hold_failing(connection, id).await,
+        false => note_failures(connection, vec![id.0]).await,
+    }
+}
+
+/// Holds the endpoint, and tells the host's own endpoints. They get the URL without its query, which can be a secret.
 async fn hold_failing(connection: &mut PgConnection, id: EndpointId) -> Result<(), sqlx::Error> {
-    let Some(by) = Operator::new(POSTRIDER) else { return Ok(()) };
-    if !hold(&mut *connection, &names::named(names::WEBHOOK), &id.to_string(), &by).await? {
+    note_failures(connection, vec![id.0]).await?;
+    if !hold(connection, &names::named(names::WEBHOOK), &id.to_string(), &Operator::named(POSTRIDER)).await? {
         return Ok(());
     }
-    tracing::warn!(endpoint = %id, "the endpoint has failed for days and is held; `postrider webhooks resume` sends again");
+    tracing::warn!(endpoint = %id, "the endpoint is gone or keeps failing, and is held; `postrider webhooks release` sends again");
     sqlx::query(
         "select postrider.send_webhook($2, 'endpoint.held', pg_catalog.jsonb_build_object(
-                    'endpoint', e.id, 'owner', e.owner, 'url', e.url, 'failing_since', e.failing_since))
+                    'endpoint', e.id, 'owner', e.owner, 'url', pg_catalog.split_part(e.url, '?', 1),
+                    'failing_since', e.failing_since))
            from postrider.webhook_endpoints e where e.id = $1",
     )
     .bind(id)

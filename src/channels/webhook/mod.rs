@@ -7,6 +7,7 @@ mod channel;
 mod endpoints;
 mod failing;
 mod key;
+mod receivers;
 mod replay;
 mod send;
 mod targets;
@@ -17,6 +18,7 @@ pub use self::endpoints::{
 };
 pub(crate) use self::failing::Failures;
 pub use self::key::{EndpointSecret, WebhookKey};
+pub use self::receivers::{EndpointSettings, Endpoints};
 pub use self::replay::{replay_accepted, replay_refused};
 pub use self::send::{send, send_test};
 pub(crate) use self::targets::{Target, Targets};

@@ -52,6 +52,9 @@ impl OperatorAct {
             "deliveries_made_due" => {
                 format!("sent {} deliveries{of_owner} in {channel} at once", self.payload["count"])
             }
+            "deliveries_moved" if !owner.is_empty() => {
+                format!("redirected {} deliveries{of_owner} in {channel} to its new URL", self.payload["count"])
+            }
             "deliveries_moved" => format!("moved deliveries from {} to {}", self.text("from"), self.text("to")),
             "owner_held" => format!("held {owner} in {channel}"),
             "owner_released" => format!("released {owner} in {channel}"),

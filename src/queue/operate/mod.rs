@@ -6,6 +6,7 @@ pub(super) mod expire;
 pub(super) mod make_due;
 pub(super) mod metadata;
 pub(super) mod purge;
+pub(super) mod redirect;
 pub(super) mod relocate;
 pub(super) mod select;
 pub(super) mod single;

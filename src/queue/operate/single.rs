@@ -22,6 +22,11 @@ impl Operator {
         fits.then_some(Self(name))
     }
 
+    /// Names a part of the software that acts for itself.
+    pub(crate) fn named(constant: &'static str) -> Self {
+        Self(constant.to_owned())
+    }
+
     /// The name as events record it.
     pub fn name(&self) -> &str {
         &self.0
@@ -151,11 +156,7 @@ async fn note(connection: &mut PgConnection, kind: &str, id: DeliveryId, by: &Op
 }
 
 /// Records an operator's action as an event.
-pub(in crate::queue) async fn note_event(
-    connection: &mut PgConnection,
-    kind: &str,
-    what: &Value,
-) -> Result<(), sqlx::Error> {
+pub(crate) async fn note_event(connection: &mut PgConnection, kind: &str, what: &Value) -> Result<(), sqlx::Error> {
     let payload = what.to_string();
     let event = NewEvent { id: Uuid::now_v7(), kind, payload: &payload };
     insert_event(connection, &event, &[]).await.map(drop)

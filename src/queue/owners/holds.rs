@@ -1,5 +1,7 @@
 //! Holds an owner: none of its deliveries is sent until it is released, and none is lost.
 
+use std::num::NonZeroU32;
+
 use chrono::{DateTime, Utc};
 use postrider_actors::ChannelName;
 use serde::Serialize;
@@ -69,6 +71,16 @@ pub async fn release(
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
     let mut transaction = connection.begin().await?;
+    // An automatic hold also pauses the lane until its next probe, which can be an hour away.
+    sqlx::query(
+        "update postrider.delivery_lanes l set failures = 0, turn_at = least(l.turn_at, pg_catalog.statement_timestamp())
+          where l.channel = $1 and l.owner = $2 and l.failures > 0
+            and exists (select from postrider.delivery_holds h where h.channel = $1 and h.owner = $2)",
+    )
+    .bind(channel.as_str())
+    .bind(owner)
+    .execute(&mut *transaction)
+    .await?;
     let done = sqlx::query("delete from postrider.delivery_holds where channel = $1 and owner = $2")
         .bind(channel.as_str())
         .bind(owner)
@@ -105,6 +117,43 @@ pub async fn held_owners(
     .bind(i64::from(limit))
     .fetch_all(connection)
     .await
+}
+
+/// Gives an owner a rate of its own, or takes it away.
+pub(crate) async fn set_owner_rate(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+    per_second: Option<NonZeroU32>,
+) -> Result<(), sqlx::Error> {
+    sqlx::query(
+        "with removed as (delete from postrider.owner_rates where channel = $1 and owner = $2 and $3 is null)
+         insert into postrider.owner_rates (channel, owner, per_second)
+         select $1, $2, $3 where $3 is not null
+             on conflict (channel, owner) do update set per_second = excluded.per_second",
+    )
+    .bind(channel.as_str())
+    .bind(owner)
+    .bind(per_second.map(|most| i32::try_from(most.get()).unwrap_or(i32::MAX)))
+    .execute(connection)
+    .await
+    .map(drop)
+}
+
+/// Deletes the hold, the pause and the rate of an owner that no longer exists, so that no list or alert names it.
+pub(crate) async fn forget_owner(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+) -> Result<(), sqlx::Error> {
+    // The lane comes first, as in the statements that hold and release automatically.
+    for delete in [
+        "delete from postrider.delivery_lanes where channel = $1 and owner = $2",
+        "delete from postrider.delivery_holds where channel = $1 and owner = $2",
+    ] {
+        sqlx::query(delete).bind(channel.as_str()).bind(owner).execute(&mut *connection).await?;
+    }
+    set_owner_rate(connection, channel, owner, None).await
 }
 
 async fn note(

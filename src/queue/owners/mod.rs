@@ -4,7 +4,7 @@
 //! of each. The claim then takes each owner's share from an index, so a backlog is in no other owner's way. Limits that
 //! hold over all replicas are kept in the database, in [`lanes`].
 //!
-//! Operators write only to `delivery_holds`, and claims only read that table, so no claim ever waits for an operator.
+//! Claims only read `delivery_holds` and skip locked lanes, so no claim ever waits for an operator.
 
 mod answers;
 mod budget;

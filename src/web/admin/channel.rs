@@ -9,11 +9,11 @@ use super::chart::{Range, chart};
 use super::fields::{Field, query};
 use super::list::shown;
 use super::problem::Problem;
-use super::test_message;
 use super::visit::{Acting, Visit};
 use super::wrong_now::wrong_now;
-use crate::identity::receiver_names;
+use crate::channels::{receiver_names, receivers_of};
 use crate::queue::{self, Filter, Waiting};
+use crate::receivers::{self, Receivers};
 
 /// The latest deliveries that the page shows.
 const LATEST: u32 = 20;
@@ -55,9 +55,18 @@ async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
         "rows": latest.iter().map(|row| shown(visit, row, now)).collect::<Value>(),
         "all": query(&fields.into_iter().flatten().collect::<Vec<_>>(), &[]),
         "chart": chart,
-        "tests": test_message::needs(name, owner),
+        "tests": tested(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" }),
         "done": visit.query.get("done").and_then(done),
     }))
+}
+
+/// The receivers that make the test message of this page. A message to an address belongs on the page of the channel
+/// that carries it.
+fn tested(channel: &str, owner: Option<&str>) -> Option<&'static dyn Receivers> {
+    receivers_of(channel).filter(|receivers| match receivers.tests_addresses() {
+        true => owner.is_none() && receivers.channels().first() == Some(&channel),
+        false => owner.is_some(),
+    })
 }
 
 fn done(word: &str) -> Option<&'static str> {
@@ -82,7 +91,14 @@ async fn perform(acting: &Acting, name: &str) -> Result<String, Problem> {
     let (owner, by) = (acting.form.get("owner"), acting.by());
     let done = match (acting.form.get("act"), owner) {
         (Some("test"), _) => {
-            let sent = test_message::send(&mut connection, &channel, owner, acting.form.get("address")).await?;
+            let tested = tested(name, owner).ok_or(Problem::Unreadable("channel"))?;
+            let sent = match owner {
+                Some(owner) => {
+                    let found = receivers::get(tested, &mut connection, owner).await?;
+                    receivers::test(tested, &mut connection, &found.ok_or(Problem::Unreadable("owner"))?).await?
+                }
+                None => tested.record_test(&mut connection, acting.form.get("address").unwrap_or_default()).await?,
+            };
             return Ok(format!("/deliveries/{sent}"));
         }
         (Some("send"), _) => {

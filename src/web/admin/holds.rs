@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::problem::Problem;
 use super::view::time;
 use super::visit::{Acting, Visit};
+use crate::channels::owners_meant;
 use crate::queue::{self, HeldOwner};
 
 /// The most owners that the page shows.
@@ -70,8 +71,15 @@ async fn perform(acting: &Acting) -> Result<&'static str, Problem> {
     let channel = acting.visit.known_channel(&mut connection, acting.form.read("channel")?).await?;
     let owner = acting.form.get("owner").ok_or(Problem::Unreadable("owner"))?;
     Ok(match acting.form.get("act") {
-        Some("hold") if queue::hold(&mut connection, &channel, owner, acting.by()).await? => "held",
-        Some("hold") => "held_already",
+        Some("hold") => {
+            let mut done = "held_already";
+            for owner in owners_meant(&mut connection, &channel, owner).await? {
+                if queue::hold(&mut connection, &channel, &owner, acting.by()).await? {
+                    done = "held";
+                }
+            }
+            done
+        }
         Some("release") if queue::release(&mut connection, &channel, owner, acting.by()).await? => "released",
         Some("release") => "not_held",
         _ => return Err(Problem::Unreadable("action")),

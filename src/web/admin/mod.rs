@@ -38,7 +38,6 @@ mod mask;
 mod operations;
 mod overview;
 mod problem;
-mod test_message;
 mod view;
 mod visit;
 mod wrong_now;

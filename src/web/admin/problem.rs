@@ -10,6 +10,7 @@ use super::Admin;
 use super::view::render;
 use super::visit::Visit;
 use crate::queue::OperateError;
+use crate::receivers::ReceiverError;
 
 /// The reason that a request failed. The page says nothing about a database error except that there was one.
 #[derive(Debug)]
@@ -52,6 +53,15 @@ impl From<OperateError> for Problem {
             OperateError::NotFound(id) => Self::NoDelivery(id),
             OperateError::NotAllowed { .. } => Self::NotAllowed(error.to_string()),
             OperateError::Database(error) => error.into(),
+        }
+    }
+}
+
+impl From<ReceiverError> for Problem {
+    fn from(error: ReceiverError) -> Self {
+        match error {
+            ReceiverError::Database(error) => error.into(),
+            error => Self::NotSent(error.to_string()),
         }
     }
 }

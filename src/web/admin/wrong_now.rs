@@ -8,7 +8,7 @@ use super::fields::{Field, query};
 use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
-use crate::identity::name_receivers;
+use crate::channels::name_receivers;
 use crate::queue::{self, ProblemState};
 
 /// The problems of all channels, or of one channel, or of one of its owners.

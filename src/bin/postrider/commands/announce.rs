@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use postrider::channels::Announcement;
-use postrider::channels::test_messages;
+use postrider::channels::mail::send_test_announcement;
 use postrider::host::channel::{Channel, Channels};
 use postrider::host::recorder::Recorder;
 use postrider::identity::{
@@ -69,7 +69,7 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
     }
     if let Some(address) = &arguments.only_to {
         return ask(global, "nothing was sent; run the command again", async |connection| {
-            let sent = test_messages::announcement(connection, address, subject, &text).await;
+            let sent = send_test_announcement(connection, address, subject, &text).await;
             first_attempt(connection, sent.map_err(refused_by_database)?, "the relay").await
         })
         .await;

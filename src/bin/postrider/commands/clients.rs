@@ -1,68 +1,29 @@
-//! `postrider clients`: shows and adds the clients of the reference domain, and sets their options for logout tokens.
+//! `postrider clients`: manages the clients that are told of logouts.
 
-use clap::{Args, Subcommand, ValueEnum};
-use postrider::identity::{ListedClient, NewClient, RegistrationError, clients, register_client, set_logout_options};
+use clap::{Args, ValueEnum};
+use postrider::channels::logout::{ClientSettings, Clients};
+use postrider::identity::ListedClient;
 use postrider::keys::signing::SigningAlgorithm;
-use sqlx::PgConnection;
 
-use super::deliveries::table::{Column, Table};
-use crate::arguments::Global;
-use crate::arguments::networks::NetworkArguments;
-use crate::connection::{ask, failed};
-use crate::failure::{Exit, Failure, exit_of};
-use crate::json::to_json;
-use crate::shell::quoted;
-use crate::tell::tell;
+use super::receivers::Flags;
 
-const COLUMNS: [Column; 4] = [
-    Column { heading: "ID", least: 12 },
-    Column { heading: "ALGORITHM", least: 9 },
-    Column { heading: "OPTIONS", least: 12 },
-    Column { heading: "LOGOUT URI", least: 12 },
-];
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum ClientsCommand {
-    /// List the clients with their options.
-    List {
-        /// A JSON array instead of a table; see docs/cli.md for its fields.
-        #[arg(long)]
-        json: bool,
-    },
-    /// Add a client that is told of logouts, or change the one with this id.
-    Add(AddArguments),
-    /// Set options of a client, for logouts that are recorded from now on. Those that are not named stay.
-    Set(SetArguments),
+#[derive(Debug, Args)]
+pub(crate) struct ClientId {
+    /// The client id. If it exists, the named settings of that client change.
+    id: String,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct AddArguments {
-    /// The client id.
-    id: String,
-    /// The https URL that receives its logout tokens. Without one, the client is not told.
-    #[arg(long, value_name = "URL")]
-    logout_uri: Option<String>,
-    /// A name for people. Default: the id.
+pub(crate) struct ClientFlags {
+    /// Remove the logout URI, so that the client is not told.
+    #[arg(long, conflicts_with = "url")]
+    no_url: bool,
+    /// A name for people. A new client gets its id.
     #[arg(long, value_name = "TEXT")]
     name: Option<String>,
-    /// The algorithm of its ID tokens, which also signs its logout tokens: RS256, ES256 or EdDSA.
-    #[arg(long, value_name = "NAME", default_value = "ES256")]
-    algorithm: SigningAlgorithm,
-    #[command(flatten)]
-    networks: NetworkArguments,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct SetArguments {
-    /// The client id.
-    id: String,
-    #[command(flatten)]
-    options: Options,
-}
-
-#[derive(Debug, Args)]
-#[group(required = true, multiple = true)]
-struct Options {
+    /// The algorithm of its ID tokens, which also signs its logout tokens: RS256, ES256 or EdDSA. A new client gets ES256.
+    #[arg(long, value_name = "NAME")]
+    algorithm: Option<SigningAlgorithm>,
     /// The token's jti is the delivery id in every attempt, or another one in each attempt.
     #[arg(long, value_name = "delivery|attempt", hide_possible_values = true)]
     jti: Option<Jti>,
@@ -93,72 +54,34 @@ enum Answer400 {
     Retry,
 }
 
-pub(crate) async fn run(global: &Global, command: &ClientsCommand) -> Result<String, Failure> {
-    let hint = "a long transaction may hold the client's row; see pg_stat_activity";
-    ask(global, hint, async |connection| match command {
-        ClientsCommand::List { json } => list(connection, *json).await,
-        ClientsCommand::Add(arguments) => add(connection, arguments).await,
-        ClientsCommand::Set(arguments) => set(connection, arguments).await,
-    })
-    .await
-}
+impl Flags for ClientFlags {
+    type Kind = Clients;
+    type OnlyAdd = ClientId;
+    const COMMAND: &'static str = "clients";
+    const URL_ALIASES: &'static [&'static str] = &["logout-uri"];
+    const NO_URL: &'static str = "none: not told";
 
-async fn list(connection: &mut PgConnection, json: bool) -> Result<String, Failure> {
-    let rows = clients(connection).await.map_err(failed("listing clients"))?;
-    if json {
-        return to_json(&rows);
+    fn settings(&self, added: Option<&ClientId>) -> ClientSettings {
+        let mut settings = ClientSettings::default();
+        settings.id = added.map(|added| added.id.clone());
+        settings.name = self.name.clone();
+        settings.algorithm = self.algorithm;
+        settings.remove_url = self.no_url;
+        settings.jti_per_attempt = self.jti.map(|jti| jti == Jti::Attempt);
+        settings.omit_typ = self.typ.map(|typ| typ == Typ::None);
+        settings.retry_400 = self.answer_400.map(|answer| answer == Answer400::Retry);
+        settings
     }
-    if rows.is_empty() {
-        tell("no clients");
-        return Ok(String::new());
-    }
-    let mut table = Table::new(COLUMNS);
-    for row in rows {
-        let (options, uri) = (flags(&row), row.backchannel_logout_uri.unwrap_or_else(|| "none: not told".to_owned()));
-        table.push([row.id, row.algorithm, options, uri]);
-    }
-    Ok(table.fitted())
-}
 
-/// The options as `set` takes them, without the usual ones.
-fn flags(client: &ListedClient) -> String {
-    let unusual = [
-        (client.jti_per_attempt, "--jti attempt"),
-        (client.omit_typ, "--typ none"),
-        (client.retry_400, "--on-400 retry"),
-    ];
-    unusual.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect::<Vec<_>>().join(" ")
-}
-
-async fn add(connection: &mut PgConnection, arguments: &AddArguments) -> Result<String, Failure> {
-    let AddArguments { id, logout_uri, name, algorithm, networks } = arguments;
-    let name = name.as_deref().unwrap_or(id);
-    let (uri, session_required) = (logout_uri.as_deref(), false);
-    let client = NewClient { id, name, backchannel_logout_uri: uri, session_required, algorithm: *algorithm };
-    register_client(connection, &client, &networks.policy()).await.map_err(|error| match &error {
-        RegistrationError::Database(source) => Failure::new(exit_of(source), "cannot add the client").because(source),
-        _ => Failure::of(Exit::Usage, &error),
-    })?;
-    tell(match uri {
-        Some(_) => format!("{id} is told of logouts; `postrider test logout --client {}` tries it", quoted(id)),
-        None => format!("{id} is not told of logouts"),
-    });
-    Ok(String::new())
-}
-
-async fn set(connection: &mut PgConnection, arguments: &SetArguments) -> Result<String, Failure> {
-    let SetArguments { id, options: Options { jti, typ, answer_400 } } = arguments;
-    let known = clients(&mut *connection).await.map_err(failed("reading the client"))?;
-    let unknown =
-        || Failure::new(Exit::NotFound, format!("there is no client {id:?}")).advise("see `postrider clients list`");
-    let client = known.into_iter().find(|client| client.id == *id).ok_or_else(unknown)?;
-    let mut options = client.options();
-    options.jti_per_attempt = jti.map_or(options.jti_per_attempt, |jti| jti == Jti::Attempt);
-    options.omit_typ = typ.map_or(options.omit_typ, |typ| typ == Typ::None);
-    options.retry_400 = answer_400.map_or(options.retry_400, |answer| answer == Answer400::Retry);
-    if !set_logout_options(connection, id, options).await.map_err(failed("changing the client"))? {
-        return Err(unknown());
+    /// Shows the options as `set` takes them, without the usual ones.
+    fn cells(client: &ListedClient) -> (String, String) {
+        let shown = [
+            (true, client.algorithm.as_str()),
+            (client.jti_per_attempt, "--jti attempt"),
+            (client.omit_typ, "--typ none"),
+            (client.retry_400, "--on-400 retry"),
+        ];
+        let shown: Vec<&str> = shown.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)).collect();
+        ("enabled".to_owned(), shown.join(" "))
     }
-    tell(format!("client {id} has these options for logouts that are recorded from now on"));
-    Ok(String::new())
 }

@@ -10,6 +10,7 @@ pub(crate) mod keys;
 pub(crate) mod mail;
 pub(crate) mod manuals;
 pub(crate) mod migrate;
+pub(crate) mod receivers;
 pub(crate) mod scim;
 pub(crate) mod streams;
 pub(crate) mod test;

@@ -22,7 +22,8 @@ pub(super) struct WebhookArguments {
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE")]
     pub(super) webhook_key: Option<PathBuf>,
 
-    /// Hold an endpoint that has accepted nothing for this long. 0s never does.
+    /// Hold an endpoint that has accepted nothing for this long. One that answers 410, or whose order is blocked, is held
+    /// sooner. 0s holds none.
     #[arg(long, env = "POSTRIDER_WEBHOOK_HOLD_AFTER", value_name = "TIME", default_value = "3d", value_parser = duration::parse)]
     webhook_hold_after: Duration,
 }

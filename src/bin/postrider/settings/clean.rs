@@ -40,7 +40,8 @@ pub(super) fn arguments(command: &Command, given: Vec<OsString>) -> Vec<OsString
 /// The argument of a flag such as `--listen`, in the command or any of its subcommands.
 pub(super) fn find<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
     let name = flag.strip_prefix("--")?;
-    let here = command.get_arguments().find(|argument| argument.get_long() == Some(name));
+    let has_alias = |argument: &Arg| argument.get_all_aliases().is_some_and(|aliases| aliases.contains(&name));
+    let here = command.get_arguments().find(|argument| argument.get_long() == Some(name) || has_alias(argument));
     here.or_else(|| command.get_subcommands().find_map(|inner| find(inner, flag)))
 }
 

@@ -108,6 +108,8 @@ async fn by_filter(
     period: &PeriodArguments,
 ) -> Result<Selected, Failure> {
     known::refuse_unknown_in(connection, filter).await?;
+    let owner = known::one_owner(connection, filter.channel.as_ref(), filter.owner.as_deref()).await?;
+    let filter = &Filter { owner, ..filter.clone() };
     let asked_for = filter.status.as_slice();
     let statuses = if asked_for.is_empty() { act.statuses() } else { asked_for };
     let period = period.resolve(&mut *connection).await?;

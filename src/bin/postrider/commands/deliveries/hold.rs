@@ -2,6 +2,7 @@
 //! held owners.
 
 use clap::Args;
+use postrider::channels::owners_meant;
 use postrider::model::delivery::MAX_KEY_BYTES;
 use postrider::queue::{self, Filter, HeldOwner, Operator, messages};
 use postrider_actors::ChannelName;
@@ -21,7 +22,7 @@ pub(crate) struct Whose {
     /// The channel.
     #[arg(long)]
     channel: ChannelName,
-    /// The owner, as `list` shows it.
+    /// The owner, as `list` shows it, or a name that stands for all receivers with that name.
     #[arg(long, value_parser = owner, required_unless_present = "all", conflicts_with = "all")]
     owner: Option<String>,
     /// All owners: the whole channel.
@@ -49,8 +50,20 @@ pub(super) async fn hold(connection: &mut PgConnection, whose: &Whose, by: &Oper
     let Whose { channel, owner, .. } = whose;
     known::refuse_unknown(connection, "--channel", channel).await?;
     let Some(owner) = owner else { return hold_channel(connection, channel, by).await };
+    for owner in &owners_meant(connection, channel, owner).await.map_err(failed("looking for the owner"))? {
+        hold_owner(connection, channel, owner, by).await?;
+    }
+    Ok(String::new())
+}
+
+async fn hold_owner(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+    by: &Operator,
+) -> Result<(), Failure> {
     if queue::hold(connection, channel, owner, by).await.map_err(failed("holding the owner"))? {
-        let theirs = Filter { channel: Some(channel.clone()), owner: Some(owner.clone()), ..Filter::default() };
+        let theirs = Filter { channel: Some(channel.clone()), owner: Some(owner.to_owned()), ..Filter::default() };
         let known = queue::search(connection, &theirs, 1).await.map_err(failed("looking for the owner"))?;
         if known.rows.is_empty() {
             tell(format!(
@@ -62,7 +75,7 @@ pub(super) async fn hold(connection: &mut PgConnection, whose: &Whose, by: &Oper
     } else {
         tell(format!("{owner} is already held in {channel}; see `postrider deliveries held`"));
     }
-    Ok(String::new())
+    Ok(())
 }
 
 async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: &Operator) -> Result<String, Failure> {
@@ -85,8 +98,17 @@ pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &O
         return Err(Failure::new(Exit::NotFound, format!("channel {channel} is not held"))
             .advise("see `postrider deliveries summary`"));
     };
-    if queue::release(connection, channel, owner, by).await.map_err(failed("releasing the owner"))? {
-        tell(format!("released {owner} in {channel}, by {}", by.name()));
+    let mut owners = owners_meant(connection, channel, owner).await.map_err(failed("looking for the owner"))?;
+    // The name itself is held if it was held before a receiver had it.
+    owners.push(owner.clone());
+    let mut is_released = false;
+    for owner in &owners {
+        if queue::release(connection, channel, owner, by).await.map_err(failed("releasing the owner"))? {
+            tell(format!("released {owner} in {channel}, by {}", by.name()));
+            is_released = true;
+        }
+    }
+    if is_released {
         return Ok(String::new());
     }
     Err(Failure::new(Exit::NotFound, format!("{owner} is not held in {channel}"))

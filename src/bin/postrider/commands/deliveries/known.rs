@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use postrider::channels::built_in;
+use postrider::channels::{built_in, owners_meant};
 use postrider::queue::{Filter, channels_with_rows, declared};
 use postrider_actors::{ChannelName, Reason};
 use sqlx::PgConnection;
@@ -52,4 +52,19 @@ pub(super) async fn refuse_unknown(
     let known: Vec<String> = known(connection).await?.into_iter().collect();
     Err(Failure::new(Exit::Usage, format!("{argument} {channel}: there is no such channel"))
         .advise(format!("use one of: {}", known.join(", "))))
+}
+
+/// The owner that `--owner` means, for a command that changes the deliveries of one owner.
+pub(super) async fn one_owner(
+    connection: &mut PgConnection,
+    channel: Option<&ChannelName>,
+    owner: Option<&str>,
+) -> Result<Option<String>, Failure> {
+    let (Some(channel), Some(name)) = (channel, owner) else { return Ok(owner.map(str::to_owned)) };
+    let mut owners = owners_meant(connection, channel, name).await.map_err(super::failed("looking for the owner"))?;
+    if owners.len() > 1 {
+        return Err(Failure::new(Exit::Usage, format!("--owner {name}: {} receivers have this name", owners.len()))
+            .advise(format!("pass one of their ids: {}", owners.join(", "))));
+    }
+    Ok(owners.pop())
 }

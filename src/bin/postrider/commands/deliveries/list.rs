@@ -1,6 +1,7 @@
 //! `postrider deliveries list`: shows the deliveries that match a filter.
 
 use chrono::{DateTime, SecondsFormat, Utc};
+use postrider::channels::receivers_named;
 use postrider::queue::{self, DeliveryRow, Filter, messages};
 use sqlx::PgConnection;
 
@@ -34,7 +35,19 @@ pub(super) async fn list(
     let now = database_now(connection).await?;
     let period = period.resolve(&mut *connection).await?;
     let found = queue::search_in(connection, filter, period, limit).await.map_err(failed("listing deliveries"))?;
-    let queue::Found { rows, back_to } = found;
+    let queue::Found { mut rows, mut back_to } = found;
+    if let Some(name) = filter.owner.as_ref().filter(|_| rows.is_empty()) {
+        let named = receivers_named(connection, filter.channel.as_ref(), name).await;
+        for receiver in named.map_err(failed("looking for the owner"))? {
+            let theirs = Filter { owner: Some(receiver.id), ..filter.clone() };
+            let found =
+                queue::search_in(connection, &theirs, period, limit).await.map_err(failed("listing deliveries"))?;
+            rows.extend(found.rows);
+            back_to = back_to.max(found.back_to);
+        }
+        rows.sort_by_key(|row| std::cmp::Reverse((row.status_since, row.id)));
+        rows.truncate(limit as usize);
+    }
     if let Some(back_to) = back_to {
         let back_to = back_to.to_rfc3339_opts(SecondsFormat::Secs, true);
         tell(format!(

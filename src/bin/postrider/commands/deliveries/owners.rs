@@ -94,6 +94,8 @@ pub(super) async fn make_due(
     by: &Operator,
 ) -> Result<String, Failure> {
     known::refuse_unknown(connection, "--channel", channel).await?;
+    let owner = known::one_owner(connection, Some(channel), owner).await?;
+    let owner = owner.as_deref();
     let waiting = if owner.is_some() && error.is_none() { Waiting::All } else { Waiting::Retries(error) };
     let made_due = queue::make_all_due(connection, channel, owner, waiting, by).await;
     let made_due = made_due.map_err(failed("making deliveries due"))?;

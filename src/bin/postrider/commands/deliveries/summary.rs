@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use chrono::{DateTime, Utc};
-use postrider::identity::name_receivers;
+use postrider::channels::name_receivers;
 use postrider::queue::{self, Problem, ProblemState, messages::ago};
 use serde::Serialize;
 use sqlx::PgConnection;

@@ -49,7 +49,7 @@ fn pages(previews: Vec<Preview>) -> Result<Pages, Failure> {
         let values = json!({ "all": all, "shown": shown });
         let page = registry.render_template(include_str!("page.html.hbs"), &values).map_err(failed)?;
         pages.insert(path.to_owned(), page);
-        Ok(())
+        Ok::<_, Failure>(())
     };
     add("", Value::Null)?;
     for Preview { name, rendered, .. } in &previews {

@@ -1,28 +1,24 @@
 //! `postrider scim`: manages the destinations that receive accounts and groups.
 
-mod add;
-mod list;
-mod set;
 mod sync;
 
-use clap::Subcommand;
-use postrider::channels::scim::{pause_destination, remove_destination};
+use clap::{Args, Subcommand, ValueEnum};
+use postrider::channels::scim::{ChangeMethod, DestinationDetails, DestinationSettings, Destinations};
 use postrider::identity::DestinationId;
-use sqlx::PgConnection;
+use postrider::keys::secrets::SecretRef;
 use uuid::Uuid;
 
-use self::add::AddArguments;
-use self::set::SetArguments;
+use super::receivers::{self, Flags, Nothing, Verb};
 use crate::arguments::Global;
-use crate::connection::{ask, failed};
-use crate::failure::{Exit, Failure};
-use crate::tell::tell;
+use crate::failure::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScimCommand {
-    /// Manage the destinations.
-    #[command(subcommand)]
-    Destinations(DestinationsCommand),
+    #[command(flatten)]
+    Shared(Verb<DestinationFlags>),
+    /// The same verbs as directly below `scim`.
+    #[command(subcommand, hide = true)]
+    Destinations(Verb<DestinationFlags>),
     /// Compare destinations with every account and group, and send the differences. Older deliveries that are pending
     /// or failed are cancelled, because this replaces them.
     Sync {
@@ -31,67 +27,61 @@ pub(crate) enum ScimCommand {
     },
 }
 
-#[derive(Debug, Subcommand)]
-pub(crate) enum DestinationsCommand {
-    /// List the destinations and their unfinished deliveries.
-    List {
-        /// Print a JSON array instead of a table. docs/cli.md lists its fields.
-        #[arg(long)]
-        json: bool,
-    },
-    /// Add a destination and print its id.
-    Add(AddArguments),
-    /// Set options of a destination.
-    Set(SetArguments),
-    /// Pause a destination. Changes wait until you resume it.
-    Pause {
-        /// The destination's id.
-        id: Uuid,
-    },
-    /// Resume a destination and send the changes that waited.
-    Resume {
-        /// The destination's id.
-        id: Uuid,
-    },
-    /// Remove a destination and cancel its unfinished deliveries. Accounts and groups that it already has stay there.
-    Remove {
-        /// The destination's id.
-        id: Uuid,
-    },
+#[derive(Debug, Args)]
+pub(crate) struct DestinationFlags {
+    /// A unique name, for people. A new destination needs it.
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// The secret for the Authorization header, named as file:NAME or env:NAME. It includes the scheme, such as Bearer.
+    /// A new destination needs it.
+    #[arg(long, value_name = "SECRET")]
+    authorization: Option<SecretRef>,
+    /// The HTTP method that changes accounts and groups there. auto uses the one that the destination declares, and tries
+    /// the other if that one is refused.
+    #[arg(long, value_name = "auto|patch|put", hide_possible_values = true)]
+    method: Option<Method>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Method {
+    Auto,
+    Patch,
+    Put,
+}
+
+impl Flags for DestinationFlags {
+    type Kind = Destinations;
+    type OnlyAdd = Nothing;
+    const COMMAND: &'static str = "scim";
+    const HOLD_ALIASES: &'static [&'static str] = &["pause"];
+    const RELEASE_ALIASES: &'static [&'static str] = &["resume"];
+
+    fn settings(&self, _: Option<&Nothing>) -> DestinationSettings {
+        let mut settings = DestinationSettings::default();
+        settings.name = self.name.clone();
+        settings.authorization = self.authorization.clone();
+        settings.method = self.method.map(|method| match method {
+            Method::Auto => ChangeMethod::Automatic,
+            Method::Patch => ChangeMethod::Patch,
+            Method::Put => ChangeMethod::Put,
+        });
+        settings
+    }
+
+    fn cells(destination: &DestinationDetails) -> (String, String) {
+        let DestinationDetails { status, method, unfinished, failed, last_error, .. } = destination;
+        let error = last_error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
+        (format!("{status}: {unfinished} unfinished, {failed} failed{error}"), format!("--method {method}"))
+    }
+
+    fn after_add(id: &str) -> String {
+        format!("`postrider scim sync {id}` sends the existing accounts and groups")
+    }
 }
 
 pub(crate) async fn run(global: &Global, command: &ScimCommand) -> Result<String, Failure> {
-    let command = match command {
-        ScimCommand::Sync { id } => return sync::run(global, id.map(DestinationId)).await,
-        ScimCommand::Destinations(command) => command,
-    };
-    let hint = "a long transaction may lock a row that this needs; `postrider doctor` names it";
-    ask(global, hint, async |connection| match command {
-        DestinationsCommand::List { json } => list::list(connection, *json).await,
-        DestinationsCommand::Add(arguments) => add::add(connection, arguments).await,
-        DestinationsCommand::Set(arguments) => set::set(connection, arguments).await,
-        DestinationsCommand::Pause { id } => pause(connection, DestinationId(*id), true).await,
-        DestinationsCommand::Resume { id } => pause(connection, DestinationId(*id), false).await,
-        DestinationsCommand::Remove { id } => {
-            let id = DestinationId(*id);
-            match remove_destination(connection, id).await.map_err(failed("removing the destination"))? {
-                true => tell(format!("removed destination {id}")),
-                false => return Err(unknown(id)),
-            }
-            Ok(String::new())
-        }
-    })
-    .await
-}
-
-async fn pause(connection: &mut PgConnection, id: DestinationId, pause: bool) -> Result<String, Failure> {
-    let changed = pause_destination(connection, id, pause).await.map_err(failed("changing the destination"))?;
-    let is = if changed.ok_or_else(|| unknown(id))? { "is now" } else { "was already" };
-    tell(format!("destination {id} {is} {}", if pause { "paused" } else { "enabled" }));
-    Ok(String::new())
-}
-
-fn unknown(id: DestinationId) -> Failure {
-    Failure::new(Exit::NotFound, format!("there is no destination {id}"))
-        .advise("see `postrider scim destinations list`")
+    match command {
+        ScimCommand::Shared(verb) | ScimCommand::Destinations(verb) => receivers::run(global, verb).await,
+        ScimCommand::Sync { id } => sync::run(global, id.map(DestinationId)).await,
+    }
 }

@@ -10,7 +10,9 @@ use postrider::host::channel::{Channel, Channels};
 use postrider::host::recorder::Recorder;
 use postrider::identity::{DestinationId, ReferenceDirectory};
 
+use super::DestinationFlags;
 use crate::arguments::Global;
+use crate::commands::receivers::unknown;
 use crate::connection::{ask_for, failed};
 use crate::failure::{Exit, Failure, exit_of};
 use crate::tell::tell;
@@ -29,10 +31,10 @@ pub(super) async fn run(global: &Global, only: Option<DestinationId>) -> Result<
         let mut found = destinations(&mut *connection).await.map_err(failed("reading the destinations"))?;
         found.retain(|destination| only.is_none_or(|only| only == destination.id));
         if let (Some(only), true) = (only, found.is_empty()) {
-            return Err(super::unknown(only));
+            return Err(unknown::<DestinationFlags>(&only.to_string()));
         }
         if found.is_empty() {
-            tell("no destinations; add one with `postrider scim destinations add`");
+            tell("no destinations; add one with `postrider scim add`");
         }
         let mut text = String::new();
         for destination in found {

@@ -1,123 +1,118 @@
 //! `postrider webhooks`: manages the endpoints that receive webhooks.
 
-mod add;
-mod list;
 mod replay;
 
 use std::path::{Path, PathBuf};
 
-use clap::Subcommand;
-use postrider::channels::Webhook;
-use postrider::channels::webhook::{Endpoint, EndpointId, WebhookKey, endpoint, remove_endpoint, rotate_secret};
-use postrider::queue::release;
+use chrono::SecondsFormat;
+use clap::{Args, Subcommand};
+use postrider::channels::webhook::{
+    Endpoint, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, rotate_secret,
+};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use self::add::AddArguments;
 use self::replay::ReplayArguments;
+use super::receivers::{self, Flags, HINT, Nothing, Verb, unknown};
 use crate::arguments::Global;
-use crate::commands::test::webhook;
 use crate::connection::{ask, failed};
 use crate::failure::{Exit, Failure};
-use crate::operator::By;
 use crate::tell::tell;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum WebhooksCommand {
-    /// List the endpoints.
-    List {
-        /// Only those of this customer.
-        #[arg(long)]
-        owner: Option<String>,
-        /// Print a JSON array instead of a table. docs/cli.md lists its fields.
-        #[arg(long)]
-        json: bool,
-    },
-    /// Add an endpoint and print its id.
-    Add(AddArguments),
+    #[command(flatten)]
+    Shared(Verb<EndpointFlags>),
     /// Print the secret with which an endpoint verifies messages.
-    Secret {
-        /// The endpoint's id.
-        id: Uuid,
-        #[command(flatten)]
-        key: KeyArguments,
-    },
+    Secret(SecretArguments),
     /// Give an endpoint a new secret and print it. For a day, messages are signed with the old one too.
-    Rotate {
-        /// The endpoint's id.
-        id: Uuid,
-        #[command(flatten)]
-        key: KeyArguments,
-    },
-    /// Send a test message, and print what came of it.
-    Test {
-        /// The endpoint's id.
-        id: Uuid,
-    },
-    /// Send to an endpoint again that is held because it failed for days. Messages that waited meanwhile follow.
-    Resume {
-        /// The endpoint's id.
-        id: Uuid,
-        #[command(flatten)]
-        by: By,
-    },
+    Rotate(SecretArguments),
     /// Send the messages of a period again that an endpoint did not accept.
     Replay(ReplayArguments),
-    /// Remove an endpoint and cancel its unfinished deliveries.
-    Remove {
-        /// The endpoint's id.
-        id: Uuid,
-    },
 }
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct KeyArguments {
+#[derive(Debug, Args)]
+pub(crate) struct SecretArguments {
+    /// The endpoint's id.
+    id: Uuid,
     /// The file with the key that `serve` has too.
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE")]
     webhook_key: PathBuf,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct EndpointFlags {
+    /// The customer or tenant that the endpoint belongs to, by the name that your service sends events with. A new
+    /// endpoint needs it.
+    #[arg(long = "customer", alias = "owner", value_name = "NAME")]
+    owner: Option<String>,
+    /// A type of events that it wants: invoice.paid, invoice.* for all that begin so, or * for all. Repeat it for several.
+    /// A new endpoint gets all.
+    #[arg(long = "event", value_name = "TYPE")]
+    events: Option<Vec<String>>,
+    /// A text for people.
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// Send one message at a time, in order. One that fails for good holds back all later ones.
+    #[arg(long)]
+    ordered: bool,
+    /// Send messages in any order, as a new endpoint gets them.
+    #[arg(long, conflicts_with = "ordered")]
+    unordered: bool,
+    /// Send at most this many messages in a second. 0 removes the limit.
+    #[arg(long, value_name = "N")]
+    per_second: Option<u32>,
+}
+
+impl Flags for EndpointFlags {
+    type Kind = Endpoints;
+    type OnlyAdd = Nothing;
+    const COMMAND: &'static str = "webhooks";
+    const RELEASE_ALIASES: &'static [&'static str] = &["resume"];
+
+    fn settings(&self, _: Option<&Nothing>) -> EndpointSettings {
+        let mut settings = EndpointSettings::default();
+        settings.customer = self.owner.clone();
+        settings.event_types = self.events.clone();
+        settings.description = self.description.clone();
+        settings.is_ordered = (self.ordered || self.unordered).then_some(self.ordered);
+        settings.per_second = self.per_second;
+        settings
+    }
+
+    fn cells(endpoint: &Endpoint) -> (String, String) {
+        let since = endpoint.failing_since.map(|since| since.to_rfc3339_opts(SecondsFormat::Secs, true));
+        (since.map_or("enabled".to_owned(), |since| format!("failing since {since}")), endpoint.event_types.join(" "))
+    }
+
+    fn after_add(id: &str) -> String {
+        format!("`postrider webhooks secret {id}` prints the secret for its receiver")
+    }
+}
+
 pub(crate) async fn run(global: &Global, command: &WebhooksCommand) -> Result<String, Failure> {
-    let hint = "a long transaction may lock a row that this needs; `postrider doctor` names it";
-    ask(global, hint, async |connection| match command {
-        WebhooksCommand::List { owner, json } => list::list(connection, owner.as_deref(), *json).await,
-        WebhooksCommand::Add(arguments) => add::add(connection, arguments).await,
-        WebhooksCommand::Secret { id, key: KeyArguments { webhook_key } } => {
-            let (key, endpoint) = (key(webhook_key)?, known(connection, *id).await?);
-            Ok(format!("{}\n", key.secret(endpoint.id, endpoint.generation).to_text()))
-        }
-        WebhooksCommand::Rotate { id, key: KeyArguments { webhook_key } } => {
-            let (key, id) = (key(webhook_key)?, EndpointId(*id));
+    let secret = async |connection: &mut PgConnection, arguments: &SecretArguments, rotate: bool| {
+        let key = key(&arguments.webhook_key)?;
+        let Endpoint { id, mut generation, .. } = known(connection, arguments.id).await?;
+        if rotate {
             let rotated = rotate_secret(connection, id).await.map_err(failed("changing the secret"))?;
-            let generation = rotated.ok_or_else(|| unknown(id))?;
+            generation = rotated.ok_or_else(|| unknown::<EndpointFlags>(&id.to_string()))?;
             tell("give the receiver this secret within a day; until then, messages are signed with the old one too");
-            Ok(format!("{}\n", key.secret(id, generation).to_text()))
         }
-        WebhooksCommand::Test { id } => webhook(connection, *id).await,
-        WebhooksCommand::Resume { id, by } => {
-            let (endpoint, by) = (known(connection, *id).await?, by.operator()?);
-            let channel = Webhook::channel_name();
-            let released = release(connection, &channel, &endpoint.id.to_string(), &by).await;
-            tell(match released.map_err(failed("resuming the endpoint"))? {
-                true => "its messages are sent again, slowly at first; `postrider webhooks replay` sends what had failed before",
-                false => "the endpoint is not held",
-            });
-            Ok(String::new())
-        }
+        Ok(format!("{}\n", key.secret(id, generation).to_text()))
+    };
+    match command {
+        WebhooksCommand::Shared(verb) => receivers::run(global, verb).await,
+        WebhooksCommand::Secret(of) => ask(global, HINT, async |connection| secret(connection, of, false).await).await,
+        WebhooksCommand::Rotate(of) => ask(global, HINT, async |connection| secret(connection, of, true).await).await,
         WebhooksCommand::Replay(arguments) => {
-            let endpoint = known(connection, arguments.id).await?;
-            replay::replay(connection, &endpoint, arguments).await
+            ask(global, HINT, async |connection| {
+                let endpoint = known(connection, arguments.id).await?;
+                replay::replay(connection, &endpoint, arguments).await
+            })
+            .await
         }
-        WebhooksCommand::Remove { id } => {
-            let id = EndpointId(*id);
-            match remove_endpoint(connection, id).await.map_err(failed("removing the endpoint"))? {
-                true => tell(format!("removed endpoint {id}")),
-                false => return Err(unknown(id)),
-            }
-            Ok(String::new())
-        }
-    })
-    .await
+    }
 }
 
 /// Reads the key that endpoints' secrets are derived from.
@@ -130,10 +125,6 @@ pub(crate) fn key(file: &Path) -> Result<WebhookKey, Failure> {
 }
 
 async fn known(connection: &mut PgConnection, id: Uuid) -> Result<Endpoint, Failure> {
-    let id = EndpointId(id);
-    endpoint(connection, id).await.map_err(failed("reading the endpoint"))?.ok_or_else(|| unknown(id))
-}
-
-fn unknown(id: EndpointId) -> Failure {
-    Failure::new(Exit::NotFound, format!("there is no endpoint {id}")).advise("see `postrider webhooks list`")
+    let found = endpoint(connection, EndpointId(id)).await.map_err(failed("reading the endpoint"))?;
+    found.ok_or_else(|| unknown::<EndpointFlags>(&id.to_string()))
 }

@@ -1,31 +1,55 @@
-//! Test messages for operators: each goes through the queue and the channel like any other, and changes nothing else.
+//! The names of recipients, and test e-mails.
 
+use async_trait::async_trait;
 use postrider_actors::DeliveryId;
 use serde_json::json;
 use sqlx::PgConnection;
-use sqlx::postgres::PgDatabaseError;
 use sqlx::types::Json;
 use uuid::Uuid;
 
 use crate::channels::mail::content::Announcement;
 use crate::channels::{EmailMessage, EmailPayload};
 use crate::identity::directory::ids::{AccountId, NotificationId};
+use crate::model::names;
 use crate::queue::TEST_SUBJECT as SUBJECT;
+use crate::receivers::{ReceiverError, Receivers};
 
 /// The page that test e-mails link to, by default.
-pub const PAGE: &str = "https://example.com/";
+pub const TEST_PAGE: &str = "https://example.com/";
 
-/// The reason and the next step, if one of Postrider's functions in the database refused an argument.
-pub fn refusal(error: &sqlx::Error) -> Option<(&str, Option<&str>)> {
-    let refused = error.as_database_error()?.try_downcast_ref::<PgDatabaseError>()?;
-    Some((refused.message().strip_prefix("postrider: ")?, refused.hint()))
+/// The accounts of the reference domain, named by their handles.
+pub(crate) struct Recipients;
+
+#[async_trait]
+impl Receivers for Recipients {
+    fn channels(&self) -> &'static [&'static str] {
+        &[names::EMAIL, names::ANNOUNCEMENT]
+    }
+
+    fn table(&self) -> &'static str {
+        "postrider_identity.accounts"
+    }
+
+    fn select(&self) -> &'static str {
+        "select a.id::text, a.handle, null::text, c.name
+           from postrider_identity.accounts a, (values ('email'), ('announcement')) c (name)
+          where a.id = any ($2) or a.handle = $3"
+    }
+
+    fn tests_addresses(&self) -> bool {
+        true
+    }
+
+    async fn record_test(&self, connection: &mut PgConnection, to: &str) -> Result<DeliveryId, ReceiverError> {
+        Ok(send_test(connection, to, TEST_PAGE).await?)
+    }
 }
 
 /// Records an e-mail to `address`, from the template `alert`.
 ///
 /// # Errors
 /// The address is malformed, no process has served the channel yet, or the database failed.
-pub async fn email(connection: &mut PgConnection, address: &str, page: &str) -> Result<DeliveryId, sqlx::Error> {
+pub async fn send_test(connection: &mut PgConnection, address: &str, page: &str) -> Result<DeliveryId, sqlx::Error> {
     let fields = json!({
         "handle": SUBJECT,
         "title": "Test message",
@@ -45,14 +69,14 @@ pub async fn email(connection: &mut PgConnection, address: &str, page: &str) -> 
 ///
 /// # Errors
 /// No process has served the channel yet, or the database failed.
-pub async fn announcement(
+pub async fn send_test_announcement(
     connection: &mut PgConnection,
     address: &str,
     subject: &str,
     text: &str,
 ) -> Result<DeliveryId, sqlx::Error> {
     let account = AccountId(Uuid::now_v7());
-    let (handle, page) = (SUBJECT.to_owned(), PAGE.to_owned());
+    let (handle, page) = (SUBJECT.to_owned(), TEST_PAGE.to_owned());
     let (subject, text) = (subject.to_owned(), text.to_owned());
     let notice = Box::new(Announcement { handle, subject, text, page, unsubscribe: None }.into());
     let notification = NotificationId(Uuid::now_v7());
@@ -65,28 +89,5 @@ pub async fn announcement(
         .bind(SUBJECT)
         .fetch_one(connection)
         .await?;
-    Ok(DeliveryId::from_uuid(id))
-}
-
-/// Records a logout of a subject that does not exist, for one registered client.
-///
-/// # Errors
-/// The client has no logout URI, no process has served the channel yet, or the database failed.
-pub async fn logout(connection: &mut PgConnection, client: &str) -> Result<DeliveryId, sqlx::Error> {
-    sqlx::query("select postrider.log_out($1, client => $2)")
-        .bind(SUBJECT)
-        .bind(client)
-        .execute(&mut *connection)
-        .await?;
-    let id: Uuid = sqlx::query_scalar(
-        "select d.id from postrider.deliveries d
-          where d.channel = 'backchannel_logout' and d.owner = $1 and d.subject = $2 and d.ordering_key is null
-          order by d.id desc
-          limit 1",
-    )
-    .bind(client)
-    .bind(SUBJECT)
-    .fetch_one(connection)
-    .await?;
     Ok(DeliveryId::from_uuid(id))
 }

@@ -1,0 +1,249 @@
+//! The verbs that `clients`, `webhooks`, `streams` and `scim` share.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use chrono::SecondsFormat;
+use clap::{Args, Subcommand};
+use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverError, ReceiverKind};
+use sqlx::PgConnection;
+
+use super::deliveries::table::{Column, Table};
+use super::test::first_attempt;
+use crate::arguments::Global;
+use crate::arguments::networks::NetworkArguments;
+use crate::connection::{ask, ask_for, failed};
+use crate::failure::{Exit, Failure, exit_of};
+use crate::json::to_json;
+use crate::operator::By;
+use crate::shell::quoted;
+use crate::tell::tell;
+
+pub(super) const HINT: &str = "a long transaction may lock a row that this needs; `postrider doctor` names it";
+/// The time limit of verbs that change every unfinished delivery of a receiver.
+const BULK_TIMEOUT: Duration = Duration::from_secs(3600);
+
+const COLUMNS: [Column; 5] = [
+    Column { heading: "ID", least: 36 },
+    Column { heading: "NAME", least: 8 },
+    Column { heading: "STATE", least: 12 },
+    Column { heading: "SETTINGS", least: 8 },
+    Column { heading: "URL", least: 12 },
+];
+
+/// The flags of `add` and `set` for one kind of receiver, and the words of its command.
+pub(crate) trait Flags: Args + Debug {
+    type Kind: ReceiverKind + Default;
+    /// The arguments that only `add` takes.
+    type OnlyAdd: Args + Debug;
+
+    const COMMAND: &'static str;
+    /// Other names of `--url`, `hold` and `release`.
+    const URL_ALIASES: &'static [&'static str] = &[];
+    const HOLD_ALIASES: &'static [&'static str] = &[];
+    const RELEASE_ALIASES: &'static [&'static str] = &[];
+    /// The text in a list for a receiver without a URL.
+    const NO_URL: &'static str = "";
+
+    fn settings(&self, added: Option<&Self::OnlyAdd>) -> <Self::Kind as ReceiverKind>::Settings;
+
+    /// The state of a receiver that is not held, and a summary of its settings.
+    fn cells(details: &<Self::Kind as ReceiverKind>::Details) -> (String, String);
+
+    /// The next step after `add`.
+    fn after_add(id: &str) -> String {
+        format!("`postrider {} test {}` tries it", Self::COMMAND, quoted(id))
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Nothing {}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb<F: Flags> {
+    /// List the receivers with their state and settings.
+    List {
+        /// Only those with this name. The name of an endpoint is its customer.
+        #[arg(long, value_name = "NAME", aliases = ["owner", "customer"])]
+        name: Option<String>,
+        /// Print a JSON array instead of a table. docs/cli.md lists its fields.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Add a receiver and print its id.
+    Add {
+        #[command(flatten)]
+        only: F::OnlyAdd,
+        #[command(flatten)]
+        given: Box<Given<F>>,
+    },
+    /// Change a receiver. Settings that are not named stay.
+    Set {
+        /// The receiver's id.
+        id: String,
+        #[command(flatten)]
+        given: Box<Given<F>>,
+        /// Send its pending and failed deliveries to the new URL too. Without this, they keep the old one.
+        #[arg(long)]
+        redirect_waiting: bool,
+    },
+    /// Send a test message, and print the result.
+    Test {
+        /// The receiver's id.
+        id: String,
+    },
+    /// Stop sending to a receiver. Its deliveries wait until `release` and do not expire meanwhile.
+    #[command(aliases = F::HOLD_ALIASES.iter().copied())]
+    Hold(Act),
+    /// Send to a held receiver again, oldest deliveries first.
+    #[command(aliases = F::RELEASE_ALIASES.iter().copied())]
+    Release(Act),
+    /// Remove a receiver and cancel its unfinished deliveries. The receiver is not told.
+    Remove(Act),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Given<F: Flags> {
+    /// The https URL that deliveries go to.
+    #[arg(long, value_name = "URL", visible_aliases = F::URL_ALIASES.iter().copied())]
+    url: Option<String>,
+    #[command(flatten)]
+    flags: F,
+    #[command(flatten)]
+    networks: NetworkArguments,
+    #[command(flatten)]
+    by: By,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Act {
+    /// The receiver's id.
+    id: String,
+    #[command(flatten)]
+    by: By,
+}
+
+pub(crate) async fn run<F: Flags>(global: &Global, verb: &Verb<F>) -> Result<String, Failure> {
+    let work = async |connection: &mut PgConnection| perform(connection, verb).await;
+    match verb {
+        Verb::Set { redirect_waiting: true, .. } | Verb::Remove(_) => ask_for(BULK_TIMEOUT, global, HINT, work).await,
+        _ => ask(global, HINT, work).await,
+    }
+}
+
+pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb<F>) -> Result<String, Failure> {
+    let (kind, noun, command) = (&F::Kind::default(), F::Kind::NOUN, F::COMMAND);
+    match verb {
+        Verb::List { name, json } => {
+            let listed = receivers::list(kind, connection, name.as_deref()).await;
+            let listed = listed.map_err(failed("listing receivers"))?;
+            return if *json { to_json(&listed) } else { Ok(table::<F>(listed)) };
+        }
+        Verb::Add { only, given } => {
+            let (settings, policy, by) =
+                (given.flags.settings(Some(only)), given.networks.policy(), given.by.or_user()?);
+            let id = receivers::add(kind, connection, given.url.as_deref(), &settings, &policy, &by).await?;
+            tell(format!("the {noun} gets events from now on; {}", F::after_add(&id)));
+            return Ok(format!("{id}\n"));
+        }
+        Verb::Set { id, given, redirect_waiting } => set(connection, id, given, *redirect_waiting).await?,
+        Verb::Test { id } => {
+            let receiver = known::<F>(connection, id).await?;
+            let delivery = receivers::test(kind, connection, &receiver).await?;
+            if receiver.url.is_some() {
+                return first_attempt(connection, delivery, &format!("the {noun}")).await;
+            }
+            return Ok(format!("{delivery} waits until the receiver fetches it\n"));
+        }
+        Verb::Hold(Act { id, by }) => {
+            let receiver = known::<F>(connection, id).await?;
+            let held = receivers::hold(connection, &receiver, &by.or_user()?).await.map_err(failed("holding"))?;
+            let is = if held { "is now" } else { "was already" };
+            tell(format!("{noun} {id} {is} held; `postrider {command} release {}` sends again", quoted(id)));
+        }
+        Verb::Release(Act { id, by }) => {
+            let receiver = known::<F>(connection, id).await?;
+            let released = receivers::release(kind, connection, &receiver, &by.or_user()?).await;
+            let retry = format!("postrider deliveries retry --channel {} --owner {}", receiver.channel, quoted(id));
+            tell(match released.map_err(failed("releasing"))? {
+                true => format!("released {noun} {id}; `{retry} --status failed` also sends the failed deliveries"),
+                false => format!("{noun} {id} is not held"),
+            });
+        }
+        Verb::Remove(Act { id, by }) => {
+            let receiver = known::<F>(connection, id).await?;
+            let cancelled = receivers::remove(kind, connection, &receiver, &by.or_user()?).await;
+            tell(format!("removed {noun} {id}; deliveries cancelled: {}", cancelled.map_err(failed("removing"))?));
+        }
+    }
+    Ok(String::new())
+}
+
+async fn set<F: Flags>(
+    connection: &mut PgConnection,
+    id: &str,
+    given: &Given<F>,
+    redirect: bool,
+) -> Result<(), Failure> {
+    let mut change = Change::default();
+    (change.url, change.redirect_waiting, change.settings) = (given.url.clone(), redirect, given.flags.settings(None));
+    if change == Change::default() {
+        let help = format!("name a setting; `postrider {} set --help` lists them", F::COMMAND);
+        return Err(Failure::new(Exit::Usage, "there is nothing to change").advise(help));
+    }
+    let (receiver, policy, by) = (known::<F>(connection, id).await?, given.networks.policy(), given.by.or_user()?);
+    let Changed { redirected, left, .. } =
+        receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await?;
+    tell(format!("changed {} {id}", F::Kind::NOUN));
+    if redirect {
+        tell(format!("deliveries redirected: {redirected}"));
+    } else if left > 0 {
+        let redirect = format!("postrider {} set {} --redirect-waiting", F::COMMAND, quoted(id));
+        tell(format!("deliveries that keep the old URL: {left}; `{redirect}` sends them to the new one"));
+    }
+    Ok(())
+}
+
+fn table<F: Flags>(listed: Vec<Listed<<F::Kind as ReceiverKind>::Details>>) -> String {
+    if listed.is_empty() {
+        tell(format!("no {}s; add one with `postrider {} add`", F::Kind::NOUN, F::COMMAND));
+        return String::new();
+    }
+    let mut table = Table::new(COLUMNS);
+    for Listed { receiver, details, held_since, held_by, .. } in listed {
+        let (mut state, settings) = F::cells(&details);
+        if let Some(since) = held_since {
+            let by = held_by.map_or("automatically".to_owned(), |by| format!("by {by}"));
+            state = format!("held {by} since {}", since.to_rfc3339_opts(SecondsFormat::Secs, true));
+        }
+        table.push([receiver.id, receiver.name, state, settings, receiver.url.unwrap_or_else(|| F::NO_URL.into())]);
+    }
+    table.fitted()
+}
+
+/// The receiver with this id, or the failure that says where to find ids.
+pub(super) async fn known<F: Flags>(connection: &mut PgConnection, id: &str) -> Result<Receiver, Failure> {
+    let found = receivers::get(&F::Kind::default(), connection, id).await.map_err(failed("reading the receiver"))?;
+    found.ok_or_else(|| unknown::<F>(id))
+}
+
+pub(super) fn unknown<F: Flags>(id: &str) -> Failure {
+    Failure::new(Exit::NotFound, format!("there is no {} {id:?}", F::Kind::NOUN))
+        .advise(format!("see `postrider {} list`", F::COMMAND))
+}
+
+impl From<ReceiverError> for Failure {
+    fn from(error: ReceiverError) -> Self {
+        match error {
+            ReceiverError::Missing("id") => Self::new(Exit::Usage, "the id must not be empty"),
+            ReceiverError::Missing(flag) => Self::new(Exit::Usage, format!("--{flag} is missing"))
+                .advise("a new receiver needs it; --help lists all settings"),
+            ReceiverError::WouldRedirect(_) => {
+                Self::of(Exit::Usage, &error).advise("pass --redirect-waiting, or wait until they are sent")
+            }
+            ReceiverError::Refused { why, next } => next.into_iter().fold(Self::new(Exit::Usage, why), Self::advise),
+            ReceiverError::Database(source) => Self::new(exit_of(&source), "nothing was changed").because(&source),
+            error => Self::of(Exit::Failed, &error),
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! `postrider streams`: manages the streams that send security events to receivers.
+
+use clap::{Args, Subcommand};
+use postrider::channels::ssf::{StreamDetails, StreamSettings, StreamStatus, Streams, SubjectClaim, SubjectFormat};
+use postrider::identity::{self, ActError, StreamId};
+use postrider::keys::secrets::SecretRef;
+use postrider::keys::signing::SigningAlgorithm;
+use sqlx::{Connection, PgConnection};
+use uuid::Uuid;
+
+use super::receivers::{self, Flags, HINT, Verb, unknown};
+use crate::arguments::Global;
+use crate::connection::{ask, failed};
+use crate::failure::{Exit, Failure};
+use crate::tell::tell;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum StreamsCommand {
+    #[command(flatten)]
+    Shared(Verb<StreamFlags>),
+    /// Pause a stream and tell the receiver. Events wait until you resume it, up to their maximum age.
+    Pause(StatusChange),
+    /// Resume a paused or disabled stream and tell the receiver.
+    Resume(StatusChange),
+    /// Disable a stream and tell the receiver. Waiting events are cancelled, and no more are sent.
+    Disable(StatusChange),
+    /// Send a verification event that the receiver asked for.
+    Verify {
+        /// The stream's id.
+        id: Uuid,
+        /// A text from the receiver, which the event returns.
+        #[arg(long, value_name = "TEXT")]
+        state: Option<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusChange {
+    /// The stream's id.
+    id: Uuid,
+    /// The reason, which is sent to the receiver.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Method {
+    /// Let the receiver fetch its events, instead of pushing them to a URL.
+    #[arg(long)]
+    poll: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StreamFlags {
+    /// The receiver's name, for people. A new stream needs it.
+    #[arg(long, visible_alias = "receiver", value_name = "NAME")]
+    name: Option<String>,
+    /// The audience (aud) that the receiver expects in tokens. A new stream needs it.
+    #[arg(long, value_name = "TEXT")]
+    audience: Option<String>,
+    /// The secret for the Authorization header, named as file:NAME or env:NAME. It includes the scheme, such as Bearer.
+    /// Postrider sends it with each push, and a receiver that fetches events must send it too.
+    #[arg(long, value_name = "SECRET")]
+    authorization: Option<SecretRef>,
+    /// An event type to send, such as session-revoked; docs/ssf.md lists all. Repeat it for several. A new stream gets all.
+    #[arg(long = "event", value_name = "TYPE")]
+    events: Option<Vec<String>>,
+    /// How events identify the person: complex, iss_sub or email. A new stream gets complex.
+    #[arg(long, value_name = "FORMAT")]
+    subject_format: Option<SubjectFormat>,
+    /// Where events identify the person: sub_id (of the token), subject (inside the event), both, or subject_user (the
+    /// member user of subject, for Okta). A new stream gets sub_id.
+    #[arg(long, value_name = "CLAIM")]
+    subject_claim: Option<SubjectClaim>,
+    /// The signature algorithm: RS256, ES256 or EdDSA. A new stream gets RS256.
+    #[arg(long, value_name = "NAME")]
+    algorithm: Option<SigningAlgorithm>,
+}
+
+impl Flags for StreamFlags {
+    type Kind = Streams;
+    type OnlyAdd = Method;
+    const COMMAND: &'static str = "streams";
+    const URL_ALIASES: &'static [&'static str] = &["push"];
+    const NO_URL: &'static str = "fetched by the receiver";
+
+    fn settings(&self, added: Option<&Method>) -> StreamSettings {
+        let mut settings = StreamSettings::default();
+        settings.poll = added.is_some_and(|method| method.poll);
+        settings.name = self.name.clone();
+        settings.audience = self.audience.clone();
+        settings.authorization = self.authorization.clone();
+        settings.events = self.events.clone();
+        settings.subject_format = self.subject_format;
+        settings.subject_claim = self.subject_claim;
+        settings.algorithm = self.algorithm;
+        settings
+    }
+
+    fn cells(StreamDetails { stream, subject_claim, .. }: &StreamDetails) -> (String, String) {
+        (stream.status.clone(), format!("{} in {subject_claim}: {}", stream.subject_format, stream.events.join(", ")))
+    }
+}
+
+pub(crate) async fn run(global: &Global, command: &StreamsCommand) -> Result<String, Failure> {
+    let (id, status, text) = match command {
+        StreamsCommand::Shared(verb) => return receivers::run(global, verb).await,
+        StreamsCommand::Pause(change) => (change.id, Some(StreamStatus::Paused), &change.reason),
+        StreamsCommand::Resume(change) => (change.id, Some(StreamStatus::Enabled), &change.reason),
+        StreamsCommand::Disable(change) => (change.id, Some(StreamStatus::Disabled), &change.reason),
+        StreamsCommand::Verify { id, state } => (*id, None, state),
+    };
+    ask(global, HINT, async |connection| tell_receiver(connection, StreamId(id), status, text.as_deref()).await).await
+}
+
+/// Records a new status with its reason, or else a verification event with its state.
+async fn tell_receiver(
+    connection: &mut PgConnection,
+    stream: StreamId,
+    status: Option<StreamStatus>,
+    text: Option<&str>,
+) -> Result<String, Failure> {
+    let recorder = Streams::recorder()?;
+    let mut transaction = connection.begin().await.map_err(failed("beginning"))?;
+    let said = match status {
+        Some(status) => {
+            identity::set_stream_status(&mut transaction, &recorder, stream, status, text).await.map(|changed| {
+                format!("stream {stream} {} {status}", if changed.value { "is now" } else { "was already" })
+            })
+        }
+        None => identity::request_stream_verification(&mut transaction, &recorder, stream, text)
+            .await
+            .map(|_| "recorded a verification event; it is sent after the events that already wait".to_owned()),
+    };
+    let said = said.map_err(|error| match error {
+        ActError::NoSuch(_) => unknown::<StreamFlags>(&stream.to_string()),
+        ActError::Database(error) => failed("changing the stream")(error),
+        error => Failure::of(Exit::Failed, &error),
+    })?;
+    transaction.commit().await.map_err(failed("committing"))?;
+    tell(said);
+    Ok(String::new())
+}

@@ -1,0 +1,81 @@
+//! `postrider test`: sends a test message through the queue, and prints what came of its first attempt.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use postrider::channels::{logout, mail};
+use postrider::queue::messages::error_in_words;
+use postrider::receivers::{self, ReceiverError, Tested};
+use postrider_actors::DeliveryId;
+use sqlx::PgConnection;
+
+use super::receivers::{HINT, Verb, perform};
+use super::webhooks::EndpointFlags;
+use crate::arguments::Global;
+use crate::connection::{ask, failed};
+use crate::failure::{Exit, Failure};
+
+/// Longer than an attempt usually takes, and shorter than the time limit of a command.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TestCommand {
+    /// Send an e-mail to an address.
+    Email {
+        /// The recipient.
+        #[arg(long, value_name = "ADDRESS")]
+        to: String,
+        /// The page that the message links to.
+        #[arg(long, env = "POSTRIDER_PAGES", value_name = "URL", default_value = mail::TEST_PAGE)]
+        page: String,
+    },
+    /// Send a client a logout of a user that does not exist.
+    Logout {
+        /// The client's id, as `postrider clients list` shows it.
+        #[arg(long, value_name = "ID")]
+        client: String,
+    },
+    /// Send a message of the type postrider.test to an endpoint.
+    Webhook {
+        /// The endpoint's id, as `postrider webhooks list` shows it.
+        id: String,
+    },
+}
+
+pub(crate) async fn run(global: &Global, command: &TestCommand) -> Result<String, Failure> {
+    ask(global, HINT, async |connection| {
+        let (sent, receiver) = match command {
+            TestCommand::Email { to, page } => (mail::send_test(connection, to, page).await, "the relay"),
+            TestCommand::Logout { client } => (logout::send_test(connection, client).await, "the client"),
+            TestCommand::Webhook { id } => {
+                return perform(connection, &Verb::<EndpointFlags>::Test { id: id.clone() }).await;
+            }
+        };
+        first_attempt(connection, sent.map_err(refused)?, receiver).await
+    })
+    .await
+}
+
+/// Repeats the reason and the next step of the function that refused to record a message.
+pub(crate) fn refused(error: sqlx::Error) -> Failure {
+    ReceiverError::from(error).into()
+}
+
+/// Waits for the first attempt, and puts its result into words.
+pub(crate) async fn first_attempt(
+    connection: &mut PgConnection,
+    delivery: DeliveryId,
+    receiver: &str,
+) -> Result<String, Failure> {
+    let tested = receivers::first_attempt(connection, delivery, ATTEMPT_TIMEOUT).await;
+    let failure = match tested.map_err(failed("reading the attempt"))? {
+        Tested::Accepted => return Ok(format!("{delivery} {receiver} accepted the message\n")),
+        Tested::NotAccepted { error, meaning } => Failure::new(
+            Exit::Failed,
+            meaning.unwrap_or_else(|| format!("{receiver} did not accept the message: {}", error_in_words(&error))),
+        ),
+        Tested::NotSent => Failure::new(Exit::Unreachable, format!("nothing was sent within {ATTEMPT_TIMEOUT:?}"))
+            .advise("check that a `postrider serve` with this channel runs on this database"),
+    };
+    Err(failure.advise(format!("`postrider deliveries show {delivery}` says more")))
+}

@@ -1,0 +1,149 @@
+//! The clients of the reference domain as receivers.
+
+use async_trait::async_trait;
+use postrider_actors::DeliveryId;
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::identity::{ListedClient, clients};
+use crate::keys::signing::SigningAlgorithm;
+use crate::model::names;
+use crate::outbound::AddressPolicy;
+use crate::queue::TEST_SUBJECT;
+use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
+
+/// The clients that are told of logouts. Adding a client whose id exists changes that client.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Clients;
+
+/// The settings of a client. Its URL is the back-channel logout URI.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClientSettings {
+    /// The client id. A new client needs it, and it never changes.
+    pub id: Option<String>,
+    /// The name for people. Default: the id.
+    pub name: Option<String>,
+    /// The algorithm of its ID tokens. Default: ES256.
+    pub algorithm: Option<SigningAlgorithm>,
+    /// Removes the logout URI, so that the client is no longer told.
+    pub remove_url: bool,
+    /// See [`LogoutOptions`](crate::identity::directory::LogoutOptions).
+    pub jti_per_attempt: Option<bool>,
+    /// See [`LogoutOptions`](crate::identity::directory::LogoutOptions).
+    pub omit_typ: Option<bool>,
+    /// See [`LogoutOptions`](crate::identity::directory::LogoutOptions).
+    pub retry_400: Option<bool>,
+}
+
+#[async_trait]
+impl Receivers for Clients {
+    fn channels(&self) -> &'static [&'static str] {
+        &[names::BACKCHANNEL_LOGOUT]
+    }
+
+    fn table(&self) -> &'static str {
+        "postrider_identity.oidc_clients"
+    }
+
+    fn select(&self) -> &'static str {
+        "select c.id, c.name, c.backchannel_logout_uri, 'backchannel_logout'
+           from postrider_identity.oidc_clients c where c.id = any ($1) or c.name = $3"
+    }
+
+    async fn record_test(&self, connection: &mut PgConnection, to: &str) -> Result<DeliveryId, ReceiverError> {
+        Ok(send_test(connection, to).await?)
+    }
+}
+
+#[async_trait]
+impl ReceiverKind for Clients {
+    const NOUN: &'static str = "client";
+    type Settings = ClientSettings;
+    type Details = ListedClient;
+
+    async fn insert(
+        &self,
+        connection: &mut PgConnection,
+        url: Option<&str>,
+        settings: &ClientSettings,
+        _: &AddressPolicy,
+    ) -> Result<String, ReceiverError> {
+        let id = settings.id.as_deref().filter(|id| !id.is_empty()).ok_or(ReceiverError::Missing("id"))?;
+        let insert =
+            "insert into postrider_identity.oidc_clients (id, name) values ($1, $1) on conflict (id) do nothing";
+        sqlx::query(insert).bind(id).execute(&mut *connection).await?;
+        write(connection, id, url, settings).await?;
+        Ok(id.to_owned())
+    }
+
+    async fn update(
+        &self,
+        connection: &mut PgConnection,
+        receiver: &Receiver,
+        url: Option<&str>,
+        settings: &ClientSettings,
+    ) -> Result<(), ReceiverError> {
+        Ok(write(connection, &receiver.id, url, settings).await?)
+    }
+
+    async fn details(
+        &self,
+        connection: &mut PgConnection,
+        _: Option<&str>,
+    ) -> Result<Vec<(String, ListedClient)>, sqlx::Error> {
+        Ok(clients(connection).await?.into_iter().map(|client| (client.id.clone(), client)).collect())
+    }
+
+    async fn delete(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+        sqlx::query("delete from postrider_identity.oidc_clients where id = $1").bind(id).execute(connection).await?;
+        Ok(())
+    }
+}
+
+async fn write(
+    connection: &mut PgConnection,
+    id: &str,
+    url: Option<&str>,
+    settings: &ClientSettings,
+) -> Result<(), sqlx::Error> {
+    sqlx::query(
+        "update postrider_identity.oidc_clients
+            set backchannel_logout_uri = coalesce($2, case when not $3 then backchannel_logout_uri end),
+                name = coalesce($4, name), id_token_signed_response_alg = coalesce($5, id_token_signed_response_alg),
+                logout_jti_per_attempt = coalesce($6, logout_jti_per_attempt),
+                logout_omit_typ = coalesce($7, logout_omit_typ), logout_retry_400 = coalesce($8, logout_retry_400)
+          where id = $1",
+    )
+    .bind(id)
+    .bind(url)
+    .bind(settings.remove_url)
+    .bind(&settings.name)
+    .bind(settings.algorithm.map(SigningAlgorithm::as_str))
+    .bind(settings.jti_per_attempt)
+    .bind(settings.omit_typ)
+    .bind(settings.retry_400)
+    .execute(connection)
+    .await
+    .map(drop)
+}
+
+/// Records a logout of a subject that does not exist, for one registered client.
+///
+/// # Errors
+/// The client has no logout URI, or the database failed.
+pub async fn send_test(connection: &mut PgConnection, client: &str) -> Result<DeliveryId, sqlx::Error> {
+    let log_out = "select postrider.log_out($1, client => $2)";
+    sqlx::query(log_out).bind(TEST_SUBJECT).bind(client).execute(&mut *connection).await?;
+    let id: Uuid = sqlx::query_scalar(
+        "select d.id from postrider.deliveries d
+          where d.channel = 'backchannel_logout' and d.owner = $1 and d.subject = $2 and d.ordering_key is null
+          order by d.id desc
+          limit 1",
+    )
+    .bind(client)
+    .bind(TEST_SUBJECT)
+    .fetch_one(connection)
+    .await?;
+    Ok(DeliveryId::from_uuid(id))
+}

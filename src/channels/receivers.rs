@@ -1,0 +1,87 @@
+//! Asks the built-in channels about their receivers, so that operators need not know ids.
+
+use std::collections::HashMap;
+
+use postrider_actors::ChannelName;
+use sqlx::PgConnection;
+
+use super::{logout, mail, scim, ssf, webhook};
+use crate::queue::Problem;
+use crate::receivers::{self, Receiver, Receivers};
+
+const ALL: [&dyn Receivers; 5] =
+    [&logout::Clients, &mail::Recipients, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
+
+/// The receivers of a built-in channel.
+pub fn receivers_of(channel: &str) -> Option<&'static dyn Receivers> {
+    ALL.into_iter().find(|receivers| receivers.channels().contains(&channel))
+}
+
+/// The receivers that an operator means by a name, in one channel or in all. See [`receivers::named`].
+///
+/// # Errors
+/// The database failed.
+pub async fn receivers_named(
+    connection: &mut PgConnection,
+    channel: Option<&ChannelName>,
+    name: &str,
+) -> Result<Vec<Receiver>, sqlx::Error> {
+    let mut found = Vec::new();
+    for asked in ALL.into_iter().filter(|asked| channel.is_none_or(|one| asked.channels().contains(&one.as_str()))) {
+        found.extend(receivers::named(asked, connection, name).await?);
+    }
+    found.retain(|receiver| channel.is_none_or(|channel| receiver.channel == *channel));
+    found.sort_by(|one, other| one.id.cmp(&other.id));
+    found.dedup_by(|one, other| one.id == other.id);
+    Ok(found)
+}
+
+/// The owners that an operator means by `owner`: the receivers with that name, or else `owner` itself.
+///
+/// # Errors
+/// The database failed.
+pub async fn owners_meant(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+) -> Result<Vec<String>, sqlx::Error> {
+    let named = receivers_named(connection, Some(channel), owner).await?;
+    Ok(if named.is_empty() { vec![owner.to_owned()] } else { named.into_iter().map(|one| one.id).collect() })
+}
+
+/// The names of receivers, by channel and owner. Those that are not registered in this database have none.
+///
+/// # Errors
+/// The database failed, or the role may not read the tables of the reference domain.
+pub async fn receiver_names(
+    connection: &mut PgConnection,
+    owners: &[(&str, &str)],
+) -> Result<HashMap<(String, String), String>, sqlx::Error> {
+    let mut names = HashMap::new();
+    for asked in ALL {
+        let theirs = || owners.iter().filter(|(channel, _)| asked.channels().contains(channel));
+        let ids: Vec<&str> = theirs().map(|(_, owner)| *owner).collect();
+        let found = receivers::names(asked, connection, &ids).await?;
+        for &(channel, owner) in theirs() {
+            names.extend(found.get(owner).map(|name| ((channel.to_owned(), owner.to_owned()), name.clone())));
+        }
+    }
+    Ok(names)
+}
+
+/// Adds the receivers' names to problems.
+///
+/// # Errors
+/// Those of [`receiver_names`].
+pub async fn name_receivers(connection: &mut PgConnection, problems: &mut [Problem]) -> Result<(), sqlx::Error> {
+    let owners = problems.iter().filter_map(|problem| Some((problem.channel.as_str(), problem.owner.as_deref()?)));
+    let owners: Vec<_> = owners.collect();
+    let names = receiver_names(connection, &owners).await?;
+    for problem in problems {
+        if let Some(owner) = &problem.owner {
+            problem.receiver =
+                names.get(&(problem.channel.clone(), owner.clone())).cloned().or(problem.receiver.take());
+        }
+    }
+    Ok(())
+}

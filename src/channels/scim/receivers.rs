@@ -1,0 +1,199 @@
+//! The destinations as receivers.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use chrono::{DateTime, Utc};
+use postrider_actors::DeliveryId;
+use serde::Serialize;
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::{ChangeMethod, DestinationRefused, NewDestination, Scim, add_destination, change_method, destinations};
+use crate::host::channel::Channels;
+use crate::host::recorder::Recorder;
+use crate::identity::{DestinationId, ReferenceDirectory};
+use crate::keys::secrets::SecretRef;
+use crate::model::event::Event;
+use crate::model::names;
+use crate::outbound::AddressPolicy;
+use crate::queue::owner_state;
+use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
+
+/// The SCIM destinations. Their test message reads one user and writes nothing.
+///
+/// A new URL must lead to the same service, because the ids of its accounts and groups are kept.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Destinations;
+
+/// The settings of a destination. Its URL is the base URL of the SCIM API.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DestinationSettings {
+    /// A unique name for people. A new destination needs it.
+    pub name: Option<String>,
+    /// The secret for the Authorization header. A new destination needs it.
+    pub authorization: Option<SecretRef>,
+    /// The method that changes accounts and groups.
+    pub method: Option<ChangeMethod>,
+}
+
+/// A destination with its settings and its unfinished deliveries.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct DestinationDetails {
+    id: DestinationId,
+    name: String,
+    url: String,
+    authorization: String,
+    /// `paused` if an operator holds it, otherwise `enabled`.
+    pub status: &'static str,
+    patches: Option<bool>,
+    /// `auto`, `patch` or `put`.
+    pub method: &'static str,
+    /// How many deliveries are pending or failed.
+    pub unfinished: i64,
+    /// How many of them have failed.
+    pub failed: i64,
+    first: Option<Uuid>,
+    first_status: Option<String>,
+    first_created_at: Option<DateTime<Utc>>,
+    /// The error of the delivery to look at first.
+    pub last_error: Option<String>,
+}
+
+/// Asks for a test message to one destination.
+#[derive(Debug, Serialize)]
+pub(super) struct TestRequested {
+    pub(super) destination: DestinationId,
+}
+
+impl Event for TestRequested {
+    const KIND: &'static str = "scim_test_requested";
+}
+
+#[async_trait]
+impl Receivers for Destinations {
+    fn channels(&self) -> &'static [&'static str] {
+        &[names::SCIM]
+    }
+
+    fn table(&self) -> &'static str {
+        "postrider_identity.scim_destinations"
+    }
+
+    fn select(&self) -> &'static str {
+        "select d.id::text, d.name, d.base_url, 'scim'
+           from postrider_identity.scim_destinations d where d.id = any ($2) or d.name = $3"
+    }
+
+    async fn record_test(&self, connection: &mut PgConnection, to: &str) -> Result<DeliveryId, ReceiverError> {
+        let channels = Channels::new(vec![Arc::new(Scim::recording(Arc::new(ReferenceDirectory)))]);
+        let event = TestRequested { destination: DestinationId(to.parse().unwrap_or_default()) };
+        let recorded = Recorder::new(channels.map_err(ReceiverError::refused)?).record(connection, &event).await?;
+        recorded.deliveries.first().copied().ok_or_else(|| ReceiverError::refused("there is no such destination"))
+    }
+}
+
+#[async_trait]
+impl ReceiverKind for Destinations {
+    const NOUN: &'static str = "destination";
+    // The ids that a destination gave to accounts and groups are stored once, not for each URL.
+    const READS_URL_AT_SEND: bool = true;
+    type Settings = DestinationSettings;
+    type Details = DestinationDetails;
+
+    async fn insert(
+        &self,
+        connection: &mut PgConnection,
+        url: Option<&str>,
+        settings: &DestinationSettings,
+        policy: &AddressPolicy,
+    ) -> Result<String, ReceiverError> {
+        let destination = NewDestination {
+            name: settings.name.as_deref().filter(|name| !name.is_empty()).ok_or(ReceiverError::Missing("name"))?,
+            base_url: url.ok_or(ReceiverError::Missing("url"))?,
+            secret: settings.authorization.as_ref().ok_or(ReceiverError::Missing("authorization"))?,
+        };
+        let id = add_destination(connection, &destination, policy).await.map_err(|error| match error {
+            DestinationRefused::Database(error) => error.into(),
+            error => ReceiverError::refused(error),
+        })?;
+        super::set_change_method(connection, id, settings.method.unwrap_or_default()).await?;
+        Ok(id.to_string())
+    }
+
+    async fn update(
+        &self,
+        connection: &mut PgConnection,
+        receiver: &Receiver,
+        url: Option<&str>,
+        settings: &DestinationSettings,
+    ) -> Result<(), ReceiverError> {
+        if url.is_some_and(|url| url.contains('?')) {
+            return Err(ReceiverError::refused(DestinationRefused::Query));
+        } else if settings.name.as_deref() == Some("") {
+            return Err(ReceiverError::refused("the name must not be empty"));
+        }
+        sqlx::query(
+            "update postrider_identity.scim_destinations
+                set base_url = coalesce($2, base_url), patches = case when $2 is null then patches end,
+                    name = coalesce($3, name), secret = coalesce($4, secret), method = case when $5 then $6 else method end
+              where id = $1::uuid",
+        )
+        .bind(&receiver.id)
+        .bind(url)
+        .bind(&settings.name)
+        .bind(settings.authorization.as_ref().map(SecretRef::as_str))
+        .bind(settings.method.is_some())
+        .bind(settings.method.and_then(ChangeMethod::stored))
+        .execute(connection)
+        .await?;
+        Ok(())
+    }
+
+    async fn details(
+        &self,
+        connection: &mut PgConnection,
+        _: Option<&str>,
+    ) -> Result<Vec<(String, DestinationDetails)>, sqlx::Error> {
+        let mut all = Vec::new();
+        for destination in destinations(connection).await? {
+            let id = destination.id;
+            let state = owner_state(connection, &Scim::channel_name(), &id.to_string()).await?;
+            let details = DestinationDetails {
+                id,
+                name: destination.name,
+                url: destination.base_url,
+                authorization: destination.secret.to_string(),
+                status: if destination.is_paused { "paused" } else { "enabled" },
+                patches: destination.patches,
+                method: change_method(connection, id).await?.stored().unwrap_or("auto"),
+                unfinished: state.unfinished,
+                failed: state.failed,
+                first: state.first,
+                first_status: state.first_status,
+                first_created_at: state.first_created_at,
+                last_error: state.first_error,
+            };
+            all.push((id.to_string(), details));
+        }
+        Ok(all)
+    }
+
+    async fn delete(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+        let delete = "delete from postrider_identity.scim_destinations where id = $1::uuid";
+        sqlx::query(delete).bind(id).execute(connection).await.map(drop)
+    }
+
+    /// Earlier releases pause a destination in its row. The next change asks it again whether it supports PATCH.
+    async fn on_release(&self, connection: &mut PgConnection, id: &str) -> Result<bool, sqlx::Error> {
+        let was_paused = sqlx::query_scalar(
+            "with before as (select d.id, d.status from postrider_identity.scim_destinations d where d.id = $1::uuid for update)
+             update postrider_identity.scim_destinations d set status = 'enabled', patches = null
+               from before b where d.id = b.id
+          returning b.status = 'paused'",
+        );
+        Ok(was_paused.bind(id).fetch_optional(connection).await?.unwrap_or(false))
+    }
+}

@@ -1,0 +1,135 @@
+//! The endpoints as receivers.
+
+use std::num::NonZeroU32;
+
+use async_trait::async_trait;
+use postrider_actors::DeliveryId;
+use sqlx::PgConnection;
+
+use super::endpoints::check;
+use super::{
+    Endpoint, EndpointId, EndpointRefused, NewEndpoint, Webhook, add_endpoint, endpoint, endpoints, send_test,
+};
+use crate::model::names;
+use crate::outbound::AddressPolicy;
+use crate::queue::set_owner_rate;
+use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
+
+/// The endpoints of the host's customers. An endpoint is found by its customer's name.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Endpoints;
+
+/// The settings of an endpoint.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EndpointSettings {
+    /// The customer or tenant, by the host's own name. A new endpoint needs it.
+    pub customer: Option<String>,
+    /// The types of events that it wants, such as `invoice.paid` or `invoice.*`. Default: `*`.
+    pub event_types: Option<Vec<String>>,
+    /// A text for people.
+    pub description: Option<String>,
+    /// Whether it gets later messages one at a time, in commit order.
+    pub is_ordered: Option<bool>,
+    /// The most messages that it gets in a second. 0 leaves that to the channel's limits.
+    pub per_second: Option<u32>,
+}
+
+impl From<EndpointRefused> for ReceiverError {
+    fn from(error: EndpointRefused) -> Self {
+        match error {
+            EndpointRefused::Database(error) => error.into(),
+            error => Self::refused(error),
+        }
+    }
+}
+
+#[async_trait]
+impl Receivers for Endpoints {
+    fn channels(&self) -> &'static [&'static str] {
+        &[names::WEBHOOK]
+    }
+
+    fn table(&self) -> &'static str {
+        "postrider.webhook_endpoints"
+    }
+
+    fn select(&self) -> &'static str {
+        "select e.id::text, e.owner || coalesce(' (' || nullif(e.description, '') || ')', ''), e.url, 'webhook'
+           from postrider.webhook_endpoints e where e.id = any ($2) or e.owner = $3"
+    }
+
+    async fn record_test(&self, connection: &mut PgConnection, to: &str) -> Result<DeliveryId, ReceiverError> {
+        let found = endpoint(connection, EndpointId(to.parse().unwrap_or_default())).await?;
+        Ok(send_test(connection, &found.ok_or_else(|| ReceiverError::refused("there is no such endpoint"))?).await?)
+    }
+}
+
+#[async_trait]
+impl ReceiverKind for Endpoints {
+    const NOUN: &'static str = "endpoint";
+    type Settings = EndpointSettings;
+    type Details = Endpoint;
+
+    async fn insert(
+        &self,
+        connection: &mut PgConnection,
+        url: Option<&str>,
+        settings: &EndpointSettings,
+        policy: &AddressPolicy,
+    ) -> Result<String, ReceiverError> {
+        let all = ["*".to_owned()];
+        let endpoint = NewEndpoint {
+            owner: settings.customer.as_deref().ok_or(ReceiverError::Missing("customer"))?,
+            url: url.ok_or(ReceiverError::Missing("url"))?,
+            event_types: settings.event_types.as_deref().unwrap_or(&all),
+            description: settings.description.as_deref().unwrap_or_default(),
+            is_ordered: settings.is_ordered.unwrap_or_default(),
+            per_second: settings.per_second.and_then(NonZeroU32::new),
+        };
+        Ok(add_endpoint(connection, &endpoint, policy).await?.to_string())
+    }
+
+    async fn update(
+        &self,
+        connection: &mut PgConnection,
+        receiver: &Receiver,
+        url: Option<&str>,
+        settings: &EndpointSettings,
+    ) -> Result<(), ReceiverError> {
+        check(settings.customer.as_deref(), settings.event_types.as_deref())?;
+        // Failures at the old URL say nothing about the new one.
+        sqlx::query(
+            "update postrider.webhook_endpoints
+                set url = coalesce($2, url), failing_since = case when coalesce($2, url) = url then failing_since end,
+                    owner = coalesce($3, owner), event_types = coalesce($4, event_types),
+                    description = coalesce($5, description), is_ordered = coalesce($6, is_ordered)
+              where id = $1::uuid",
+        )
+        .bind(&receiver.id)
+        .bind(url)
+        .bind(&settings.customer)
+        .bind(&settings.event_types)
+        .bind(&settings.description)
+        .bind(settings.is_ordered)
+        .execute(&mut *connection)
+        .await?;
+        if let Some(rate) = settings.per_second {
+            set_owner_rate(connection, &Webhook::channel_name(), &receiver.id, NonZeroU32::new(rate)).await?;
+        }
+        Ok(())
+    }
+
+    async fn details(
+        &self,
+        connection: &mut PgConnection,
+        name: Option<&str>,
+    ) -> Result<Vec<(String, Endpoint)>, sqlx::Error> {
+        Ok(endpoints(connection, name).await?.into_iter().map(|endpoint| (endpoint.id.to_string(), endpoint)).collect())
+    }
+
+    async fn delete(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+        let delete = "delete from postrider.webhook_endpoints where id = $1::uuid";
+        sqlx::query(delete).bind(id).execute(connection).await.map(drop)
+    }
+}

@@ -1,0 +1,138 @@
+//! Finds receivers by id or name, and lists them.
+
+use std::collections::HashMap;
+
+use chrono::{DateTime, Utc};
+use serde::ser::Error as _;
+use serde::{Serialize, Serializer};
+use serde_json::json;
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::{Receiver, ReceiverKind, Receivers};
+use crate::model::names;
+use crate::queue::held_owners;
+
+/// The receiver with this id, if there is one.
+///
+/// # Errors
+/// The database failed.
+pub async fn get(
+    receivers: &dyn Receivers,
+    connection: &mut PgConnection,
+    id: &str,
+) -> Result<Option<Receiver>, sqlx::Error> {
+    Ok(find(receivers, connection, &[id], None).await?.pop())
+}
+
+/// The receivers with this name. There are none if `name` is also a receiver's id, because an id always means itself.
+///
+/// # Errors
+/// The database failed.
+pub async fn named(
+    receivers: &dyn Receivers,
+    connection: &mut PgConnection,
+    name: &str,
+) -> Result<Vec<Receiver>, sqlx::Error> {
+    // A role that may only use the queue still names owners by their ids.
+    if access(receivers, connection).await? != Some(true) {
+        return Ok(Vec::new());
+    }
+    let found = find(receivers, connection, &[name], Some(name)).await?;
+    Ok(if found.iter().any(|receiver| receiver.id == name) { Vec::new() } else { found })
+}
+
+/// The names of those `ids` that are registered, by id.
+///
+/// # Errors
+/// The database failed.
+pub async fn names(
+    receivers: &dyn Receivers,
+    connection: &mut PgConnection,
+    ids: &[&str],
+) -> Result<HashMap<String, String>, sqlx::Error> {
+    Ok(find(receivers, connection, ids, None).await?.into_iter().map(|found| (found.id, found.name)).collect())
+}
+
+async fn find(
+    receivers: &dyn Receivers,
+    connection: &mut PgConnection,
+    ids: &[&str],
+    name: Option<&str>,
+) -> Result<Vec<Receiver>, sqlx::Error> {
+    if (ids.is_empty() && name.is_none()) || access(receivers, connection).await?.is_none() {
+        return Ok(Vec::new());
+    }
+    let uuids: Vec<Uuid> = ids.iter().filter_map(|id| id.parse().ok()).collect();
+    let rows: Vec<(String, String, Option<String>, String)> =
+        sqlx::query_as(receivers.select()).bind(ids).bind(uuids).bind(name).fetch_all(connection).await?;
+    let read = |(id, name, url, channel): (_, _, _, String)| {
+        Ok(Receiver { id, name, url, channel: channel.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))? })
+    };
+    rows.into_iter().map(read).collect()
+}
+
+/// Whether the role may read their table, or `None` if there is no such table. Asks the catalog, because a statement that
+/// fails would abort the caller's transaction.
+async fn access(receivers: &dyn Receivers, connection: &mut PgConnection) -> Result<Option<bool>, sqlx::Error> {
+    let (schema, table) = receivers.table().split_once('.').unwrap_or_default();
+    sqlx::query_scalar(
+        "select pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select')
+           from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace
+          where n.nspname = $1::name and c.relname = $2::name",
+    )
+    .bind(schema)
+    .bind(table)
+    .fetch_optional(connection)
+    .await
+}
+
+/// A receiver as operators see it. It serializes to the fields of its details, `held_since` and `held_by`.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Listed<D> {
+    /// The parts that every receiver has.
+    pub receiver: Receiver,
+    /// The settings and state of its kind.
+    pub details: D,
+    /// When its hold began, if it is held.
+    pub held_since: Option<DateTime<Utc>>,
+    /// The operator who holds it. `None` if it is not held, or held automatically until a probe succeeds.
+    pub held_by: Option<String>,
+}
+
+impl<D: Serialize> Serialize for Listed<D> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // With `flatten`, details that have the same fields would show them twice.
+        let details = serde_json::to_value(&self.details).and_then(serde_json::from_value);
+        let mut fields: serde_json::Map<_, _> = details.map_err(S::Error::custom)?;
+        fields.extend([("held_since".into(), json!(self.held_since)), ("held_by".into(), json!(self.held_by))]);
+        fields.serialize(serializer)
+    }
+}
+
+/// Lists the receivers of a kind with their holds: all, or those with this name.
+///
+/// # Errors
+/// The database has no table for the kind, or it failed.
+pub async fn list<K: ReceiverKind>(
+    kind: &K,
+    connection: &mut PgConnection,
+    name: Option<&str>,
+) -> Result<Vec<Listed<K::Details>>, sqlx::Error> {
+    let details = kind.details(connection, name).await?;
+    let ids: Vec<&str> = details.iter().filter(|_| name.is_none()).map(|(id, _)| id.as_str()).collect();
+    let found = find(kind, connection, &ids, name).await?;
+    let mut found: HashMap<_, _> = found.into_iter().map(|receiver| (receiver.id.clone(), receiver)).collect();
+    let mut holds = HashMap::new();
+    for channel in kind.channels() {
+        let held = held_owners(connection, Some(&names::named(channel)), u32::MAX).await?;
+        holds.extend(held.into_iter().map(|held| ((held.channel, held.owner), (held.held_since, held.held_by))));
+    }
+    let listed = details.into_iter().filter_map(|(id, details)| {
+        let receiver = found.remove(&id)?;
+        let (held_since, held_by) = holds.remove(&(receiver.channel.to_string(), id)).unwrap_or_default();
+        Some(Listed { receiver, details, held_since, held_by })
+    });
+    Ok(listed.collect())
+}

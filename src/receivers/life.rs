@@ -1,0 +1,169 @@
+//! Adds, changes, holds, releases and removes a receiver. Each act is one transaction and records its author.
+//!
+//! Deliveries are locked before the receiver's row, in the same order as an outcome with an effect locks them.
+
+use postrider_actors::{ChannelName, Reason};
+use serde_json::json;
+use sqlx::{Connection, PgConnection};
+
+use super::{Receiver, ReceiverError, ReceiverKind};
+use crate::outbound::{AddressPolicy, Destination};
+use crate::queue::{self, InFlight, Operator, Waiting};
+
+/// Adds a receiver and returns its id. It gets the events that are recorded from now on.
+///
+/// `policy` judges an address in the URL. Each send judges it again, with the addresses that the host name then has.
+///
+/// # Errors
+/// A setting is missing or not valid, or the database failed.
+pub async fn add<K: ReceiverKind>(
+    kind: &K,
+    connection: &mut PgConnection,
+    url: Option<&str>,
+    settings: &K::Settings,
+    policy: &AddressPolicy,
+    by: &Operator,
+) -> Result<String, ReceiverError> {
+    let url = checked(url, policy)?;
+    let mut transaction = connection.begin().await?;
+    let id = kind.insert(&mut transaction, url.as_deref(), settings, policy).await?;
+    note::<K>(&mut transaction, "receiver_added", &id, by).await?;
+    transaction.commit().await?;
+    Ok(id)
+}
+
+/// A change of a receiver. The default changes nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Change<S> {
+    /// The URL for deliveries that are recorded from now on.
+    pub url: Option<String>,
+    /// Also sends the unfinished deliveries to that URL, or to the current one if `url` is `None`.
+    pub redirect_waiting: bool,
+    /// The settings of the receiver's kind.
+    pub settings: S,
+}
+
+/// The effect of a change on the receiver's pending and failed deliveries.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Changed {
+    /// How many got the new URL.
+    pub redirected: u64,
+    /// How many keep an old URL although the change named a new one.
+    pub left: usize,
+}
+
+/// Changes the settings that `change` names, and keeps all others.
+///
+/// Redirected deliveries that wait for a retry are due at once. Failed ones stay failed until an operator retries them.
+///
+/// # Errors
+/// A setting is not valid, or the database failed.
+pub async fn change<K: ReceiverKind>(
+    kind: &K,
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+    change: &Change<K::Settings>,
+    policy: &AddressPolicy,
+    by: &Operator,
+) -> Result<Changed, ReceiverError> {
+    let Receiver { id, channel, .. } = receiver;
+    let url = checked(change.url.as_deref(), policy)?;
+    let mut changed = Changed::default();
+    let mut transaction = connection.begin().await?;
+    if change.redirect_waiting {
+        let no_url = || ReceiverError::refused(format!("the {} has no URL to redirect deliveries to", K::NOUN));
+        let url = url.as_ref().or(receiver.url.as_ref()).ok_or_else(no_url)?;
+        changed.redirected = queue::redirect(&mut transaction, channel, id, url, by).await?;
+        queue::make_all_due(&mut transaction, channel, Some(id), Waiting::Retries(None), by).await?;
+    } else if url.is_some() && url != receiver.url {
+        changed.left = queue::unfinished_of_owner(&mut transaction, channel, id).await?.len();
+        if K::READS_URL_AT_SEND && changed.left > 0 {
+            return Err(ReceiverError::WouldRedirect(changed.left));
+        }
+    }
+    kind.update(&mut transaction, receiver, url.as_deref(), &change.settings).await?;
+    note::<K>(&mut transaction, "receiver_changed", id, by).await?;
+    transaction.commit().await?;
+    Ok(changed)
+}
+
+/// Stops sending to a receiver, as [`queue::hold`] describes. Returns false if an operator already holds it.
+///
+/// # Errors
+/// The database failed.
+pub async fn hold(connection: &mut PgConnection, receiver: &Receiver, by: &Operator) -> Result<bool, sqlx::Error> {
+    queue::hold(connection, &receiver.channel, &receiver.id, by).await
+}
+
+/// Ends a hold, whether an operator or Postrider began it. Returns false if the receiver was not held.
+///
+/// # Errors
+/// The database failed.
+pub async fn release<K: ReceiverKind>(
+    kind: &K,
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+    by: &Operator,
+) -> Result<bool, sqlx::Error> {
+    let mut transaction = connection.begin().await?;
+    let was_held = queue::release(&mut transaction, &receiver.channel, &receiver.id, by).await?;
+    let was_stopped = kind.on_release(&mut transaction, &receiver.id).await?;
+    transaction.commit().await?;
+    Ok(was_held || was_stopped)
+}
+
+/// Removes a receiver with its hold and its rate, and cancels its pending and failed deliveries. Returns how many those
+/// are. The receiver is not told.
+///
+/// # Errors
+/// The database failed.
+pub async fn remove<K: ReceiverKind>(
+    kind: &K,
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+    by: &Operator,
+) -> Result<u64, sqlx::Error> {
+    let mut transaction = connection.begin().await?;
+    let cancelled = retire(&mut transaction, &receiver.channel, &receiver.id).await?;
+    kind.delete(&mut transaction, &receiver.id).await?;
+    note::<K>(&mut transaction, "receiver_removed", &receiver.id, by).await?;
+    transaction.commit().await?;
+    Ok(cancelled)
+}
+
+/// The queue's part of a removal. Returns the number of cancelled deliveries.
+pub(crate) async fn retire(connection: &mut PgConnection, channel: &ChannelName, id: &str) -> Result<u64, sqlx::Error> {
+    let cancelled = cancel_unfinished(connection, channel, id, Reason::ReceiverRemoved).await?;
+    queue::forget_owner(connection, channel, id).await?;
+    Ok(cancelled)
+}
+
+/// Cancels a receiver's pending and failed deliveries, also those that are being sent.
+pub(crate) async fn cancel_unfinished(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    id: &str,
+    reason: Reason,
+) -> Result<u64, sqlx::Error> {
+    let unfinished = queue::unfinished_of_owner(connection, channel, id).await?;
+    queue::cancel_listed(connection, channel, &unfinished, InFlight::Cancel, reason).await
+}
+
+/// The URL in normal form.
+fn checked(url: Option<&str>, policy: &AddressPolicy) -> Result<Option<String>, ReceiverError> {
+    let parsed = url.map(|url| Destination::parse_with(url, policy)).transpose();
+    let parsed = parsed.map_err(|error| ReceiverError::refused(format!("cannot use the URL: {error}")))?;
+    Ok(parsed.map(|url| url.as_str().to_owned()))
+}
+
+/// Records the act without the settings, because a URL can contain a secret.
+async fn note<K: ReceiverKind>(
+    connection: &mut PgConnection,
+    act: &str,
+    id: &str,
+    by: &Operator,
+) -> Result<(), sqlx::Error> {
+    queue::note_event(connection, act, &json!({ "receiver": K::NOUN, "owner": id, "by": by.name() })).await
+}

@@ -1,0 +1,108 @@
+//! The life of a receiver, which is the same in every channel: add, change, list, test, hold, release and remove.
+//!
+//! A receiver is the owner of its deliveries. A channel names its receivers and makes its test message through
+//! [`Receivers`]. If operators register them, it also implements [`ReceiverKind`], which only reads and writes the
+//! channel's table. The rules for waiting deliveries, holds and the record of acts are here.
+//!
+//! Automatic holds need no table, so the queue makes them: see [`Limits::hold_after`](crate::Limits::hold_after).
+
+mod error;
+mod find;
+mod life;
+mod test_message;
+
+use async_trait::async_trait;
+use postrider_actors::{ChannelName, DeliveryId};
+use serde::Serialize;
+use sqlx::PgConnection;
+
+pub use self::error::{ReceiverError, refusal};
+pub use self::find::{Listed, get, list, named, names};
+pub use self::life::{Change, Changed, add, change, hold, release, remove};
+pub(crate) use self::life::{cancel_unfinished, retire};
+pub use self::test_message::{Tested, first_attempt, test};
+use crate::outbound::AddressPolicy;
+
+/// The parts that every receiver has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Receiver {
+    /// The owner of its deliveries.
+    pub id: String,
+    /// The name that operators know it by. Several receivers may share it.
+    pub name: String,
+    /// The URL for new deliveries. `None` if nothing is posted to it.
+    pub url: Option<String>,
+    /// The channel of its deliveries.
+    pub channel: ChannelName,
+}
+
+/// The receivers of one or more channels: their names and their test message.
+#[async_trait]
+pub trait Receivers: Send + Sync {
+    /// The channels whose owners they are.
+    fn channels(&self) -> &'static [&'static str];
+
+    /// The table that holds them, with its schema. A database without it has none of them.
+    fn table(&self) -> &'static str;
+
+    /// A statement that selects the fields of [`Receiver`] as text, in their order. It finds the receivers with one of
+    /// the ids in `$1` and those with the name `$3`. `$2` holds the ids that are UUIDs, with that type.
+    fn select(&self) -> &'static str;
+
+    /// Whether a test message goes to an address instead of a registered receiver.
+    fn tests_addresses(&self) -> bool {
+        false
+    }
+
+    /// Records a message that changes nothing at the receiver. `to` is a receiver's id, or an address.
+    async fn record_test(&self, connection: &mut PgConnection, to: &str) -> Result<DeliveryId, ReceiverError>;
+}
+
+/// Receivers that operators register. Call the functions of this module instead of these methods.
+#[async_trait]
+pub trait ReceiverKind: Receivers {
+    /// The word for one of them in messages.
+    const NOUN: &'static str;
+    /// Whether an attempt uses the receiver's current URL, so that waiting deliveries cannot keep an old one.
+    const READS_URL_AT_SEND: bool = false;
+
+    /// Its settings besides the URL. Each is optional: a new receiver gets the default, and a change keeps the value.
+    type Settings: Default + PartialEq + Sync;
+    /// One receiver with all its settings. It serializes to an object.
+    type Details: Serialize + Send;
+
+    /// Stores a new receiver and returns its id.
+    async fn insert(
+        &self,
+        connection: &mut PgConnection,
+        url: Option<&str>,
+        settings: &Self::Settings,
+        policy: &AddressPolicy,
+    ) -> Result<String, ReceiverError>;
+
+    /// Writes the settings that are named, and keeps all others. `url` is checked and in normal form.
+    async fn update(
+        &self,
+        connection: &mut PgConnection,
+        receiver: &Receiver,
+        url: Option<&str>,
+        settings: &Self::Settings,
+    ) -> Result<(), ReceiverError>;
+
+    /// Reads all receivers with their ids. It may leave out those that do not have `name`.
+    async fn details(
+        &self,
+        connection: &mut PgConnection,
+        name: Option<&str>,
+    ) -> Result<Vec<(String, Self::Details)>, sqlx::Error>;
+
+    /// Deletes the receiver's row.
+    async fn delete(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error>;
+
+    /// Updates the receiver's row when it is released. Returns true if the row itself had stopped deliveries.
+    async fn on_release(&self, connection: &mut PgConnection, id: &str) -> Result<bool, sqlx::Error> {
+        let _ = (connection, id);
+        Ok(false)
+    }
+}

@@ -1,0 +1,78 @@
+//! Sends a test message through the queue, like any other delivery, and waits for the result.
+
+use std::time::Duration;
+
+use postrider_actors::DeliveryId;
+use sqlx::PgConnection;
+use tokio::time::{Instant, sleep};
+
+use super::{Receiver, ReceiverError, Receivers};
+use crate::queue::{self, AttemptOutcome, AttemptRow, OperateError, Operator, declared};
+
+const RECHECK_DELAY: Duration = Duration::from_millis(100);
+
+/// Records a test message for a receiver.
+///
+/// # Errors
+/// The receiver or its channel is held, the channel refuses the message, or the database failed.
+pub async fn test(
+    receivers: &dyn Receivers,
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+) -> Result<DeliveryId, ReceiverError> {
+    for (owner, held) in [(Some(receiver.id.as_str()), "receiver"), (None, "channel")] {
+        if queue::is_held(connection, &receiver.channel, owner).await? {
+            let why = format!("the {held} is held, so a test message would only wait");
+            return Err(ReceiverError::advised(why, "release it first"));
+        }
+    }
+    receivers.record_test(connection, &receiver.id).await
+}
+
+/// The result of a test message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Tested {
+    /// The receiver accepted it.
+    Accepted,
+    /// It did not arrive, and it is cancelled.
+    NotAccepted {
+        /// The status code or kind of error.
+        error: String,
+        /// The meaning of the error, if the channel declared one.
+        meaning: Option<String>,
+    },
+    /// No attempt ended in time. The message is still pending.
+    NotSent,
+}
+
+/// Waits up to `timeout` for the first attempt of a test message. A deferral is the result only if no attempt follows it.
+///
+/// # Errors
+/// The database failed.
+pub async fn first_attempt(
+    connection: &mut PgConnection,
+    delivery: DeliveryId,
+    timeout: Duration,
+) -> Result<Tested, sqlx::Error> {
+    let until = Instant::now() + timeout;
+    let error = loop {
+        let is_late = Instant::now() >= until;
+        match queue::attempts(connection, delivery).await?.into_iter().rfind(|one| one.ended_at.is_some()) {
+            Some(AttemptRow { outcome: AttemptOutcome::Succeeded, .. }) => return Ok(Tested::Accepted),
+            Some(AttemptRow { outcome, error, .. }) if is_late || outcome != AttemptOutcome::Deferred => {
+                break error.unwrap_or_default();
+            }
+            None if is_late => return Ok(Tested::NotSent),
+            _ => sleep(RECHECK_DELAY).await,
+        }
+    };
+    // It must not arrive hours later.
+    if let Err(OperateError::Database(error)) =
+        queue::cancel(connection, delivery, &Operator::named("postrider test")).await
+    {
+        return Err(error);
+    }
+    let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
+    let meaning = declared::error_meanings(connection, &channel).await?.remove(&error);
+    Ok(Tested::NotAccepted { error, meaning })
+}
