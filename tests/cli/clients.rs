@@ -1,8 +1,8 @@
 //! `postrider clients`.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::program::run;
+use crate::program::{Scratch, key, run};
 use crate::support;
 
 /// Every field of a client, as documented in docs/cli.md. Fields may be added; none goes and none changes.
@@ -52,4 +52,20 @@ async fn a_clients_options_are_set_and_shown() {
     assert_eq!(shown, ["The shop", "RS256", uri]);
     clients(&["add", "shop", "--logout-uri", "https://127.0.0.1/out"]).await.failed(2, &["address is not public"]);
     clients(&["set", "nobody", "--jti", "attempt"]).await.failed(3, &["no client \"nobody\"", "clients list"]);
+}
+
+#[tokio::test]
+async fn doctor_names_a_client_that_no_signing_key_fits() {
+    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (url, key) = (database.url(), key(&scratch).await);
+    let add = ["clients", "add", "shop", "--url", "https://shop.example/logout", "--database-url", &url];
+    for (algorithm, result) in [("RS256", "fail"), ("ES256", "pass")] {
+        run(&[&add[..], &["--algorithm", algorithm]].concat()).await.ok();
+        let doctor =
+            ["doctor", "--json", "--signing-key", &key, "--name-server", "127.0.0.1:9", "--database-url", &url];
+        let told: Value = serde_json::from_str(&run(&doctor).await.stdout).unwrap();
+        let check = told["checks"].as_array().unwrap().iter().find(|check| check["name"] == "algorithms").unwrap();
+        assert_eq!(check["result"], result);
+        assert_eq!(check["found"].as_str().unwrap().contains("client shop (RS256)"), result == "fail", "{check}");
+    }
 }

@@ -16,6 +16,7 @@ pub(super) use self::check::Check;
 use self::check::Verdict;
 use super::Output;
 use super::arguments::Global;
+use super::connection::{ask, failed};
 use super::failure::{Exit, Failure};
 use super::json::to_json;
 use super::serve::{ServeArguments, examine};
@@ -47,6 +48,13 @@ pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<
     let of_settings = examine(&arguments.serve, arguments.jwks_uri.as_deref());
     let (mut checks, of_settings) = tokio::join!(database::examine(global, &secrets), of_settings);
     checks.extend(of_settings);
+    let is_migrated = checks.iter().any(|check| check.name == "migrations" && check.is_well());
+    if let Some((keys, with_streams)) = arguments.serve.signing().filter(|_| is_migrated) {
+        let checked = ask(global, "run the command again", async |connection| {
+            receivers::algorithms(connection, &keys, with_streams).await.map_err(failed("reading the receivers"))
+        });
+        checks.push(checked.await.unwrap_or_else(|failure| Check::failed("algorithms", &failure)));
+    }
     let count = |verdict| checks.iter().filter(|check| check.verdict == verdict).count();
     let (warned, failed) = (count(Verdict::Warn), count(Verdict::Fail));
     let text = if arguments.json {

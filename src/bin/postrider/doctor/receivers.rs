@@ -1,8 +1,9 @@
-//! Checks the secrets of the receivers that are in the database.
+//! Checks that the receivers in the database have their secrets and signing keys.
 
 use postrider::channels::scim::destinations;
-use postrider::identity::streams;
+use postrider::identity::{clients, streams};
 use postrider::keys::secrets::{SecretError, SecretRef, Secrets};
+use postrider::keys::signing::SigningKeys;
 use sqlx::PgConnection;
 
 use super::check::Check;
@@ -45,6 +46,30 @@ fn judge(used: &[(String, SecretRef)], secrets: &dyn Secrets) -> Check {
         format!("deliveries to some receivers wait: {}{more}", missing[..missing.len() - others].join("; ")),
         "put each secret into a file in the folder of --secrets (POSTRIDER_SECRETS), as its only line",
     )
+}
+
+/// Names the clients, and the streams if `with_streams`, whose algorithm none of the keys has.
+pub(super) async fn algorithms(
+    connection: &mut PgConnection,
+    keys: &SigningKeys,
+    with_streams: bool,
+) -> Result<Check, sqlx::Error> {
+    const NAME: &str = "algorithms";
+    let told = clients(connection).await?.into_iter().filter(|client| client.backchannel_logout_uri.is_some());
+    let mut needs: Vec<_> = told.map(|client| (format!("client {}", client.id), client.algorithm)).collect();
+    let streams = streams(connection).await?.into_iter().filter(|stream| with_streams && stream.status != "disabled");
+    needs.extend(streams.map(|stream| (format!("event stream of {}", stream.receiver), stream.algorithm)));
+    needs.retain(|(_, needed)| keys.iter().all(|key| key.algorithm().as_str() != needed));
+    let Some((_, first)) = needs.first() else { return Ok(Check::pass(NAME, "each receiver has a signing key")) };
+    let named: Vec<String> =
+        needs.iter().take(NAMED).map(|(receiver, needed)| format!("{receiver} ({needed})")).collect();
+    Ok(Check::fail(
+        NAME,
+        format!("no signing key fits {} of the receivers, so their deliveries wait: {}", needs.len(), named.join(", ")),
+        format!(
+            "add a --signing-key from `postrider keys generate --algorithm {first} FILE`, or set the receiver's --algorithm"
+        ),
+    ))
 }
 
 #[cfg(test)]

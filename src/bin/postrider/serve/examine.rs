@@ -1,6 +1,7 @@
 //! Checks the settings of `serve`, the name servers and the mail relays for `postrider doctor`.
 
 use postrider::channels::mail::smtp::Smtp;
+use postrider::keys::signing::SigningKeys;
 use postrider_actors::Reason;
 
 use super::arguments::ServeArguments;
@@ -38,6 +39,13 @@ fn signing_keys(arguments: &ServeArguments) -> Check {
             Check::pass(NAME, told.join(", "))
         }
         Err(failure) => Check::failed(NAME, &failure),
+    }
+}
+
+impl ServeArguments {
+    /// The signing keys if they can be read, and whether they sign for streams too.
+    pub(crate) fn signing(&self) -> Option<(SigningKeys, bool)> {
+        Some((plan::signing_keys(self).ok()?, self.ssf.ssf))
     }
 }
 

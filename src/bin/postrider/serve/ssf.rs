@@ -21,7 +21,7 @@ use crate::failure::Failure;
 pub(super) struct SsfArguments {
     /// Send security events to the receivers of `postrider streams` (channels ssf_push and ssf_poll).
     #[arg(long, env = "POSTRIDER_SSF", value_parser = BoolishValueParser::new())]
-    ssf: bool,
+    pub(super) ssf: bool,
 }
 
 /// The issuer, the keys and the secrets for delivering security events.
