@@ -257,6 +257,64 @@ async fn a_dead_ordered_endpoint_is_held_and_reported_when_its_oldest_message_ru
     held_and_reported("500 Oops", &["--ordered"], &["--max-age", "webhook=24s"]).await;
 }
 
+/// Records messages with the numbers 1 to 4. The first two are accepted, the third fails, and the fourth is left pending.
+async fn with_history(site: &Site, flags: &[&str]) -> String {
+    let id = site.add("acme", flags).await;
+    let serve = site.serve().await;
+    for number in 1..=2 {
+        site.send("acme", "invoice.paid", json!(number)).await;
+        all_sent(site).await;
+    }
+    serve.terminate().await;
+    for number in 3..=4 {
+        site.send("acme", "invoice.paid", json!(number)).await;
+    }
+    let fail = "update postrider.deliveries set status = 'failed', last_error = '500' where payload -> 'data' = '3'";
+    sqlx::query(fail).execute(site.database.pool()).await.unwrap();
+    id
+}
+
+/// Waits until nothing is pending, and returns the numbers in the order of their arrival.
+async fn all_sent(site: &Site) -> Vec<i64> {
+    let idle = "select not exists (select from postrider.deliveries where status = 'pending')";
+    eventually(PATIENCE, "all are sent", async || {
+        sqlx::query_scalar(idle).fetch_one(site.database.pool()).await.unwrap()
+    })
+    .await;
+    let number = |body: &str| serde_json::from_str::<Value>(body).unwrap()["data"].as_i64().unwrap();
+    site.messages().iter().map(|(_, body)| number(body)).collect()
+}
+
+#[tokio::test]
+async fn a_replay_makes_no_copies_of_copies_and_sends_cancelled_messages_only_on_request() {
+    let site = Site::new(accepted()).await;
+    let id = with_history(&site, &[]).await;
+    let cancel = ["deliveries", "cancel", "--status", "pending", "--yes", "--database-url", &site.database.url()];
+    run(&cancel).await.ok();
+    let _serve = site.serve().await;
+    for (flags, count) in [(&[][..], 1), (&["--accepted"], 3), (&["--accepted"], 3), (&["--cancelled"], 1)] {
+        let said = site.webhooks(&[&["replay", &id, "--since", "1h"], flags].concat()).await.ok();
+        assert_eq!(said, format!("{count} messages are sent again\n"), "{flags:?}");
+        all_sent(&site).await;
+    }
+    let mut arrived = all_sent(&site).await;
+    arrived.sort_unstable();
+    assert_eq!(arrived, [1, 1, 1, 2, 2, 2, 3, 3, 3, 4]);
+}
+
+#[tokio::test]
+async fn after_a_replay_an_ordered_endpoint_gets_its_newest_message_last() {
+    let site = Site::new(accepted()).await;
+    let id = with_history(&site, &["--ordered"]).await;
+    for _ in 0..2 {
+        site.webhooks(&["replay", &id, "--since", "1h", "--accepted"]).await.ok();
+    }
+    let _serve = site.serve().await;
+    assert_eq!(all_sent(&site).await, [1, 2, 1, 2, 3, 4]);
+    site.webhooks(&["replay", &id, "--since", "1h", "--accepted"]).await.ok();
+    assert_eq!(all_sent(&site).await[6..], [1, 2, 3, 4]);
+}
+
 /// The trigger of the manual.
 #[tokio::test]
 async fn a_trigger_sends_what_a_service_changes() {

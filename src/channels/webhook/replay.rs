@@ -1,17 +1,17 @@
 //! Sends the messages of a period again, for a receiver that missed or lost them.
 
 use chrono::{DateTime, Utc};
-use postrider_actors::DeliveryId;
-use sqlx::PgConnection;
+use postrider_actors::{DeliveryId, Reason, Status};
+use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use super::EndpointId;
-use crate::queue::{Operator, Period, retry_all};
+use super::{EndpointId, Webhook};
+use crate::queue::{InFlight, Operator, Period, cancel_listed, retry_all};
 
 /// How many messages one statement sends again.
 const BATCH: i64 = 1_000;
 
-/// Sends the messages of a period again that an endpoint did not accept. They keep their ids. Returns how many there are.
+/// Sends the messages of a period again that have failed. They keep their ids. Returns how many there are.
 ///
 /// # Errors
 /// The database failed. Some may have been sent again; call it again for the others.
@@ -21,13 +21,36 @@ pub async fn replay_refused(
     period: Period,
     by: &Operator,
 ) -> Result<usize, sqlx::Error> {
+    retry(connection, endpoint, period, Status::Failed, by).await
+}
+
+/// Like [`replay_refused`], for the messages that were cancelled. Ordered ones have lost their place, and are left out.
+///
+/// # Errors
+/// Those of [`replay_refused`].
+pub async fn replay_cancelled(
+    connection: &mut PgConnection,
+    endpoint: EndpointId,
+    period: Period,
+    by: &Operator,
+) -> Result<usize, sqlx::Error> {
+    retry(connection, endpoint, period, Status::Cancelled, by).await
+}
+
+async fn retry(
+    connection: &mut PgConnection,
+    endpoint: EndpointId,
+    period: Period,
+    status: Status,
+    by: &Operator,
+) -> Result<usize, sqlx::Error> {
     let (mut after, mut sent) = (Uuid::nil(), 0);
     loop {
         let found: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(
             "select d.id, pg_catalog.statement_timestamp()
                from postrider.deliveries d
               where d.channel = 'webhook' and d.owner = $1 and d.id > $2
-                and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null))
+                and d.status = $6 and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null))
                 and d.created_at >= coalesce($3, '-infinity'::timestamptz) and d.created_at < coalesce($4, pg_catalog.statement_timestamp())
               order by d.id
               limit $5",
@@ -37,6 +60,7 @@ pub async fn replay_refused(
         .bind(period.since)
         .bind(period.until)
         .bind(BATCH)
+        .bind(status.as_str())
         .fetch_all(&mut *connection)
         .await?;
         let Some((last, selected_at)) = found.last().copied() else { return Ok(sent) };
@@ -46,41 +70,64 @@ pub async fn replay_refused(
     }
 }
 
-/// Sends the messages of a period again that an endpoint accepted, for a receiver that lost its data. They get new ids, so
-/// that it does not ignore them. Returns how many there are.
+/// Sends the messages of a period again that an endpoint accepted, for a receiver that lost its data. The copies get new
+/// ids, so that it does not ignore them, and go to its current URL. Their metadata names the original in `copy_of`, and
+/// they are never copied themselves. Returns how many messages are recorded.
+///
+/// The newest ordered message must arrive last. So all ordered messages after the period are copied too, and the
+/// unfinished ones are replaced by new ones behind the copies.
 ///
 /// # Errors
-/// The database failed. Some may have been sent again.
+/// The database failed. Nothing is sent again.
 pub async fn replay_accepted(
     connection: &mut PgConnection,
     endpoint: EndpointId,
     period: Period,
 ) -> Result<usize, sqlx::Error> {
-    // Copies are recorded later than this, so they are not copied again.
-    let now = crate::queue::now(&mut *connection).await?;
-    let (mut after, mut sent) = (Uuid::nil(), 0);
-    loop {
-        let copied: Vec<Uuid> = sqlx::query_scalar(
-            "select c.id
-               from (select d.id, d.destination, d.payload, d.subject, d.ordering_key
-                       from postrider.deliveries d
-                      where d.channel = 'webhook' and d.owner = $1 and d.id > $2 and d.status = 'succeeded'
-                        and d.created_at >= coalesce($3, '-infinity'::timestamptz) and d.created_at < $4
-                      order by d.id
-                      limit $5) c
-              where postrider.enqueue('webhook', $1, c.destination, c.payload, subject => c.subject,
-                                      ordering_key => c.ordering_key) is not null
-              order by c.id",
-        )
+    let mut transaction = connection.begin().await?;
+    // No host may record between the last message that is read and the first copy.
+    sqlx::query("select from postrider.delivery_orderings where channel = 'webhook' and ordering_key = $1 for update")
         .bind(endpoint.to_string())
-        .bind(after)
-        .bind(period.since)
-        .bind(period.until.map_or(now, |until| until.min(now)))
-        .bind(BATCH)
-        .fetch_all(&mut *connection)
+        .execute(&mut *transaction)
         .await?;
-        let Some(last) = copied.last() else { return Ok(sent) };
-        sent += copied.len();
-        after = *last;
-    }
+    let messages: Vec<(Uuid, bool, bool)> = sqlx::query_as(
+        "with originals as materialized (
+             select d.id, d.ordering_key is not null as is_ordered, d.created_at < coalesce($3, 'infinity'::timestamptz) as in_period
+               from postrider.deliveries d
+              where d.channel = 'webhook' and d.owner = $1 and d.status = 'succeeded' and d.metadata -> 'copy_of' is null
+                and d.created_at >= coalesce($2, '-infinity'::timestamptz)),
+         reordered as (select exists (select from originals o where o.is_ordered and o.in_period) as is_needed),
+         copied as materialized (
+             select o.id from originals o where o.in_period or (o.is_ordered and (select is_needed from reordered))),
+         unfinished as (
+             select d.id, d.ordinal
+               from postrider.deliveries d
+              where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'
+                and d.ordering_key is not null and (select is_needed from reordered)),
+         messages as materialized (
+             select d.id, d.payload, d.subject, d.ordering_key, m.ordinal is not null as is_replaced,
+                    case when m.ordinal is null then pg_catalog.jsonb_build_object('copy_of', d.id) else d.metadata end as metadata,
+                    case when d.attempt = 0 then d.due_at - pg_catalog.statement_timestamp() end as delay
+               from (select c.id, null::bigint as ordinal from copied c union all select u.id, u.ordinal from unfinished u) m
+               join postrider.deliveries d on d.id = m.id
+              order by m.ordinal nulls first, d.id)
+         select m.id, m.is_replaced,
+                -- An unfinished copy needs no replacement if its original is copied again.
+                case when m.is_replaced and m.metadata ->> 'copy_of' in (select c.id::text from copied c) then false
+                     else postrider.enqueue(
+                              'webhook', $1, (select e.url from postrider.webhook_endpoints e where e.id = $1::uuid), m.payload,
+                              subject => m.subject, ordering_key => m.ordering_key, metadata => m.metadata,
+                              delay => greatest(m.delay, interval '0')) is not null end
+           from messages m
+          where exists (select from postrider.webhook_endpoints e where e.id = $1::uuid)",
+    )
+    .bind(endpoint.to_string())
+    .bind(period.since)
+    .bind(period.until)
+    .fetch_all(&mut *transaction)
+    .await?;
+    let replaced: Vec<Uuid> = messages.iter().filter(|(_, is_replaced, _)| *is_replaced).map(|(id, ..)| *id).collect();
+    cancel_listed(&mut transaction, &Webhook::channel_name(), &replaced, InFlight::Cancel, Reason::Superseded).await?;
+    transaction.commit().await?;
+    Ok(messages.iter().filter(|(.., is_recorded)| *is_recorded).count())
 }

@@ -10,7 +10,7 @@ pub const MAX_METADATA_BYTES: usize = 4096;
 const FIELD: &str = "metadata";
 
 /// A small JSON object with data of the host, for example a ticket, a region or the receiver's id for the message.
-/// Operators see it, so it must not contain a secret. Postrider itself never uses it.
+/// Operators see it, so it must not contain a secret. The queue never uses it.
 ///
 /// ```
 /// # fn main() -> Result<(), postrider::InvalidDelivery> {

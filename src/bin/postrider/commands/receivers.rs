@@ -21,7 +21,7 @@ use crate::tell::tell;
 
 pub(super) const HINT: &str = "a long transaction may lock a row that this needs; `postrider doctor` names it";
 /// The time limit of verbs that change every unfinished delivery of a receiver.
-const BULK_TIMEOUT: Duration = Duration::from_secs(3600);
+pub(super) const BULK_TIMEOUT: Duration = Duration::from_secs(3600);
 
 const COLUMNS: [Column; 5] = [
     Column { heading: "ID", least: 36 },

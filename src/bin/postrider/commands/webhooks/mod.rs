@@ -13,9 +13,9 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use self::replay::ReplayArguments;
-use super::receivers::{self, Flags, HINT, Nothing, Verb, unknown};
+use super::receivers::{self, BULK_TIMEOUT, Flags, HINT, Nothing, Verb, unknown};
 use crate::arguments::Global;
-use crate::connection::{ask, failed};
+use crate::connection::{ask, ask_for, failed};
 use crate::failure::{Exit, Failure};
 use crate::tell::tell;
 
@@ -27,7 +27,7 @@ pub(crate) enum WebhooksCommand {
     Secret(SecretArguments),
     /// Give an endpoint a new secret and print it. For a day, messages are signed with the old one too.
     Rotate(SecretArguments),
-    /// Send the messages of a period again that an endpoint did not accept.
+    /// Send the messages of a period again that have failed.
     Replay(ReplayArguments),
 }
 
@@ -106,7 +106,7 @@ pub(crate) async fn run(global: &Global, command: &WebhooksCommand) -> Result<St
         WebhooksCommand::Secret(of) => ask(global, HINT, async |connection| secret(connection, of, false).await).await,
         WebhooksCommand::Rotate(of) => ask(global, HINT, async |connection| secret(connection, of, true).await).await,
         WebhooksCommand::Replay(arguments) => {
-            ask(global, HINT, async |connection| {
+            ask_for(BULK_TIMEOUT, global, HINT, async |connection| {
                 let endpoint = known(connection, arguments.id).await?;
                 replay::replay(connection, &endpoint, arguments).await
             })

@@ -1,7 +1,7 @@
 //! `postrider webhooks replay`: sends the messages of a period again.
 
 use clap::Args;
-use postrider::channels::webhook::{Endpoint, replay_accepted, replay_refused};
+use postrider::channels::webhook::{Endpoint, replay_accepted, replay_cancelled, replay_refused};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -19,6 +19,9 @@ pub(crate) struct ReplayArguments {
     /// Also send the messages that it did accept, with new ids, for a receiver that lost its data.
     #[arg(long)]
     accepted: bool,
+    /// Also send the messages that were cancelled, unless they are ordered.
+    #[arg(long)]
+    cancelled: bool,
     #[command(flatten)]
     by: By,
 }
@@ -33,9 +36,14 @@ pub(super) async fn replay(
         return Err(Failure::new(Exit::Usage, "--since is missing").advise("pass the first time, such as --since 3h"));
     }
     let (period, again) = (arguments.period.resolve(&mut *connection).await?, "sending messages again");
-    let mut sent = replay_refused(&mut *connection, endpoint.id, period, &by).await.map_err(failed(again))?;
+    let mut sent = 0;
+    // The copies come first, so that no retried message overtakes them.
     if arguments.accepted {
         sent += replay_accepted(connection, endpoint.id, period).await.map_err(failed(again))?;
+    }
+    sent += replay_refused(connection, endpoint.id, period, &by).await.map_err(failed(again))?;
+    if arguments.cancelled {
+        sent += replay_cancelled(connection, endpoint.id, period, &by).await.map_err(failed(again))?;
     }
     Ok(format!("{sent} messages are sent again\n"))
 }
