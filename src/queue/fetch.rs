@@ -9,6 +9,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::is_held;
+use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, cancellation};
 
 /// A pending delivery that its owner can fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,21 +118,12 @@ pub async fn cancel_waiting(
     owner: &str,
     reason: Reason,
 ) -> Result<u64, sqlx::Error> {
-    let cancelled = sqlx::query(
-        "with waiting as materialized (
-             select d.id from postrider.deliveries d
-              where d.channel = $1 and d.owner = $2 and d.status = 'pending' and d.ordering_key is null
-              order by d.id
-                for update)
-         update postrider.deliveries d
-            set status = 'cancelled', status_since = pg_catalog.statement_timestamp(), claim_token = null, last_error = $3
-           from waiting w
-          where d.id = w.id",
-    )
-    .bind(channel.as_str())
-    .bind(owner)
-    .bind(reason.to_string())
-    .execute(connection)
-    .await?;
-    Ok(cancelled.rows_affected())
+    let waiting = cancellation!(
+        Some(reason),
+        "where d.channel = $2 and d.owner = $3 and d.status = 'pending' and d.ordering_key is null
+          order by d.id
+            for update"
+    );
+    let waiting = waiting.bind(channel.as_str()).bind(owner);
+    Ok(cancel_and_unblock(connection, waiting, Ages::Continue).await?.len() as u64)
 }

@@ -7,8 +7,9 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
+use crate::queue::operate::retry::retry_listed;
 use crate::queue::operate::single::{Operator, note_event};
-use crate::queue::ordering::unblock::{EndedOrdered, release};
+use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, cancellation};
 
 /// The result for one batch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -33,38 +34,10 @@ pub async fn retry_all(
     by: &Operator,
 ) -> Result<Operated, sqlx::Error> {
     let mut transaction = Connection::begin(connection).await?;
-    let retried: Vec<Uuid> = sqlx::query_scalar(
-        "with chosen as materialized (
-             select d.id
-               from postrider.deliveries d
-              where d.id = any ($1) and d.status_since <= $2
-                and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null))
-              order by d.id
-                for no key update skip locked)
-         update postrider.deliveries d
-            set status = 'pending', status_since = pg_catalog.statement_timestamp(), due_at = pg_catalog.statement_timestamp(),
-                ready_at = pg_catalog.statement_timestamp(), claimable = true, claim_token = null, attempts_at_retry = d.attempt,
-                dedup_key = null, dedup_after = null, expires_at = null
-           from chosen c
-          where d.id = c.id
-      returning d.id",
-    )
-    .bind(uuids(ids))
-    .bind(selected_at)
-    .persistent(false)
-    .fetch_all(&mut *transaction)
-    .await?;
+    let retried = retry_listed(&mut transaction, &uuids(ids), Some(selected_at)).await?;
     note(&mut transaction, "deliveries_retried", &retried, by).await?;
     transaction.commit().await?;
     Ok(Operated { done: retried.into_iter().map(DeliveryId::from_uuid).collect(), under_way: 0 })
-}
-
-#[derive(sqlx::FromRow)]
-struct Chosen {
-    id: Uuid,
-    channel: String,
-    ordering_key: Option<String>,
-    leased_until: Option<DateTime<Utc>>,
 }
 
 /// Cancels those of `ids` that are pending or failed and have been so since `selected_at`, each as
@@ -80,37 +53,17 @@ pub async fn cancel_all(
     by: &Operator,
 ) -> Result<Operated, sqlx::Error> {
     let mut transaction = Connection::begin(connection).await?;
-    let chosen: Vec<Chosen> = sqlx::query_as(
-        "select d.id, d.channel, d.ordering_key,
-                case when d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp() then d.due_at end as leased_until
-           from postrider.deliveries d
-          where d.id = any ($1) and d.status_since <= $2 and d.status in ('pending', 'failed')
+    let listed = cancellation!(
+        None,
+        "where d.id = any ($2) and d.status_since <= $3 and d.status in ('pending', 'failed')
           order by d.id
-            for no key update skip locked",
-    )
-    .bind(uuids(ids))
-    .bind(selected_at)
-    .persistent(false)
-    .fetch_all(&mut *transaction)
-    .await?;
-    let cancelled: Vec<Uuid> = chosen.iter().map(|one| one.id).collect();
-    sqlx::query(
-        "update postrider.deliveries
-            set status = 'cancelled', status_since = pg_catalog.statement_timestamp(), claim_token = null
-          where id = any ($1)",
-    )
-    .bind(&cancelled)
-    .persistent(false)
-    .execute(&mut *transaction)
-    .await?;
-    let under_way = chosen.iter().filter(|one| one.leased_until.is_some()).count();
-    let ended: Vec<EndedOrdered> = chosen
-        .into_iter()
-        .filter_map(|Chosen { channel, ordering_key, leased_until, .. }| {
-            Some(EndedOrdered::cancelled(&channel, &ordering_key?, leased_until))
-        })
-        .collect();
-    release(&mut transaction, &ended).await?;
+            for no key update skip locked"
+    );
+    let cancelled =
+        cancel_and_unblock(&mut transaction, listed.bind(uuids(ids)).bind(selected_at), Ages::Restart).await?;
+    let under_way = cancelled.iter().filter(|one| one.leased_until.is_some()).count();
+    let mut cancelled: Vec<Uuid> = cancelled.iter().map(|one| one.id).collect();
+    cancelled.sort_unstable();
     note(&mut transaction, "deliveries_cancelled", &cancelled, by).await?;
     transaction.commit().await?;
     Ok(Operated { done: cancelled.into_iter().map(DeliveryId::from_uuid).collect(), under_way })

@@ -8,5 +8,6 @@ pub(super) mod metadata;
 pub(super) mod purge;
 pub(super) mod redirect;
 pub(super) mod relocate;
+mod retry;
 pub(super) mod select;
 pub(super) mod single;

@@ -1,13 +1,13 @@
 //! Retries or cancels one delivery for an operator. Operators win: these changes clear the claim, so an attempt in
 //! flight cannot overwrite them.
 
-use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Status};
 use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::unblock::{EndedOrdered, release};
+use crate::queue::operate::retry::retry_listed;
+use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, cancellation};
 use crate::queue::record::insert::{NewEvent, insert_event};
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.
@@ -64,32 +64,13 @@ fn refusal(status: Status, ordered: bool, wish: &str) -> String {
     }
 }
 
-#[derive(sqlx::FromRow)]
-struct CurrentState {
-    status: String,
-    channel: String,
-    ordering_key: Option<String>,
-    leased_until: Option<DateTime<Utc>>,
-}
-
-impl CurrentState {
-    fn status(&self) -> Result<Status, sqlx::Error> {
-        self.status.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))
-    }
-}
-
-async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Result<CurrentState, OperateError> {
-    let found: Option<CurrentState> = sqlx::query_as(
-        "select d.status, d.channel, d.ordering_key,
-                case when d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp() then d.due_at end as leased_until
-           from postrider.deliveries d
-          where d.id = $1
-            for update",
-    )
-    .bind(id.as_uuid())
-    .fetch_optional(connection)
-    .await?;
-    found.ok_or(OperateError::NotFound(id))
+/// Locks the delivery. Returns its status, and whether it has an ordering key.
+async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Result<(Status, bool), OperateError> {
+    let lock = "select d.status, d.ordering_key is not null from postrider.deliveries d where d.id = $1 for update";
+    let found: Option<(String, bool)> = sqlx::query_as(lock).bind(id.as_uuid()).fetch_optional(connection).await?;
+    let (status, ordered) = found.ok_or(OperateError::NotFound(id))?;
+    let status = status.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+    Ok((status, ordered))
 }
 
 /// Retries a failed delivery, or a cancelled one without an ordering key. It is due at once, and its MAX_AGE and
@@ -99,22 +80,10 @@ async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Result<CurrentSt
 /// There is no such delivery, its status does not allow a retry, or the database failed.
 pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
     let mut transaction = Connection::begin(connection).await?;
-    let found = lock(&mut transaction, id).await?;
-    let (status, ordered) = (found.status()?, found.ordering_key.is_some());
-    let allowed = status == Status::Failed || (status == Status::Cancelled && !ordered);
-    if !allowed {
+    let (status, ordered) = lock(&mut transaction, id).await?;
+    if retry_listed(&mut transaction, &[id.as_uuid()], None).await?.is_empty() {
         return Err(OperateError::NotAllowed { id, status, ordered, wish: "retried" });
     }
-    sqlx::query(
-        "update postrider.deliveries
-            set status = 'pending', status_since = pg_catalog.statement_timestamp(), due_at = pg_catalog.statement_timestamp(),
-                ready_at = pg_catalog.statement_timestamp(), claimable = true, claim_token = null, attempts_at_retry = attempt,
-                dedup_key = null, dedup_after = null, expires_at = null
-          where id = $1",
-    )
-    .bind(id.as_uuid())
-    .execute(&mut *transaction)
-    .await?;
     note(&mut transaction, "delivery_retried", id, by).await?;
     transaction.commit().await?;
     Ok(())
@@ -128,23 +97,10 @@ pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator)
 /// There is no such delivery, its status does not allow a cancel, or the database failed.
 pub async fn cancel(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
     let mut transaction = Connection::begin(connection).await?;
-    let found = lock(&mut transaction, id).await?;
-    let status = found.status()?;
-    if !matches!(status, Status::Pending | Status::Failed) {
-        let ordered = found.ordering_key.is_some();
+    let (status, ordered) = lock(&mut transaction, id).await?;
+    let locked = cancellation!(None, "where d.id = $2 and d.status in ('pending', 'failed')").bind(id.as_uuid());
+    if cancel_and_unblock(&mut transaction, locked, Ages::Restart).await?.is_empty() {
         return Err(OperateError::NotAllowed { id, status, ordered, wish: "cancelled" });
-    }
-    sqlx::query(
-        "update postrider.deliveries
-            set status = 'cancelled', status_since = pg_catalog.statement_timestamp(), claim_token = null
-          where id = $1",
-    )
-    .bind(id.as_uuid())
-    .execute(&mut *transaction)
-    .await?;
-    if let Some(ordering_key) = found.ordering_key {
-        let ended = EndedOrdered::cancelled(&found.channel, &ordering_key, found.leased_until);
-        release(&mut transaction, &[ended]).await?;
     }
     note(&mut transaction, "delivery_cancelled", id, by).await?;
     transaction.commit().await?;

@@ -4,9 +4,10 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use postrider_actors::Reason;
-use sqlx::{Connection, PgConnection};
+use sqlx::{Connection, Executor, PgConnection};
 use uuid::Uuid;
 
+use crate::queue::ordering::cancel::cancellation;
 use crate::queue::rows::interval;
 
 /// The most keys that one transaction abandons.
@@ -67,17 +68,12 @@ pub(in crate::queue) async fn abandon(
     let locked = within(free.into_iter().filter(|(key, _)| !taken.contains(key)).collect(), ROWS);
     let ids: Vec<Uuid> = failures.iter().filter(|(_, key)| locked.contains(key)).map(|(id, _)| *id).collect();
     // This is a statement of its own, so that it sees everything that was inserted before the keys were locked.
-    let cancelled = sqlx::query(
-        "update postrider.deliveries d
-            set status = 'cancelled', status_since = pg_catalog.statement_timestamp(), last_error = $3
-          where d.channel = $1 and d.ordering_key = any ($2) and d.status = 'pending'",
-    )
-    .bind(channel)
-    .bind(&locked)
-    .bind(Reason::Abandoned.to_string())
-    .execute(&mut *transaction)
-    .await?
-    .rows_affected();
+    let behind = cancellation!(
+        Some(Reason::Abandoned),
+        "where d.channel = $2 and d.ordering_key = any ($3) and d.status = 'pending' for no key update"
+    );
+    // Nothing is left to unblock.
+    let cancelled = transaction.execute(behind.bind(channel).bind(&locked)).await?.rows_affected();
     sqlx::query("delete from postrider.deliveries where id = any ($1)").bind(&ids).execute(&mut *transaction).await?;
     sqlx::query(
         "update postrider.delivery_orderings o

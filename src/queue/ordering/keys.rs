@@ -6,11 +6,8 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::unblock::{EndedOrdered, release};
+use crate::queue::ordering::cancel::{Ages, BATCH, cancel_and_unblock, cancellation};
 use crate::queue::sql::unfinished;
-
-/// The most deliveries that one transaction cancels.
-const ROWS: i64 = 5000;
 
 /// The state of an ordering key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
@@ -60,12 +57,6 @@ pub async fn key_state(
     .await
 }
 
-#[derive(sqlx::FromRow)]
-struct Unfinished {
-    id: Uuid,
-    leased_until: Option<DateTime<Utc>>,
-}
-
 /// Cancels the unfinished deliveries of a key up to the place `through`, with `reason` as their last error; returns how
 /// many. It cancels the oldest first, in transactions of up to 5,000. If it is interrupted, call it again. An attempt
 /// under way may still reach the receiver, and the key's next delivery waits until the attempt's lease ends.
@@ -82,40 +73,19 @@ pub async fn cancel_through(
     let mut cancelled = 0;
     loop {
         let mut transaction = Connection::begin(&mut *connection).await?;
-        let found: Vec<Unfinished> = sqlx::query_as(
-            "select d.id,
-                    case when d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp() then d.due_at end as leased_until
-               from postrider.deliveries d
-              where d.channel = $1 and d.ordering_key = $2 and d.status in ('pending', 'failed') and d.ordinal <= $3
+        let oldest = cancellation!(
+            Some(reason),
+            "where d.channel = $2 and d.ordering_key = $3 and d.status in ('pending', 'failed') and d.ordinal <= $4
               order by d.ordinal
-              limit $4
-                for update",
-        )
-        .bind(channel.as_str())
-        .bind(ordering_key)
-        .bind(through)
-        .bind(ROWS)
-        .persistent(false)
-        .fetch_all(&mut *transaction)
-        .await?;
-        if found.is_empty() {
-            transaction.rollback().await?;
+              limit $5
+                for update"
+        );
+        let oldest = oldest.bind(channel.as_str()).bind(ordering_key).bind(through).bind(i64::from(BATCH));
+        let batch = cancel_and_unblock(&mut transaction, oldest, Ages::Restart).await?;
+        transaction.commit().await?;
+        if batch.is_empty() {
             return Ok(cancelled);
         }
-        sqlx::query(
-            "update postrider.deliveries
-                set status = 'cancelled', status_since = pg_catalog.statement_timestamp(), claim_token = null, last_error = $2
-              where id = any ($1)",
-        )
-        .bind(found.iter().map(|one| one.id).collect::<Vec<_>>())
-        .bind(reason.to_string())
-        .persistent(false)
-        .execute(&mut *transaction)
-        .await?;
-        let ended: Vec<EndedOrdered> =
-            found.iter().map(|one| EndedOrdered::cancelled(channel.as_str(), ordering_key, one.leased_until)).collect();
-        release(&mut transaction, &ended).await?;
-        transaction.commit().await?;
-        cancelled += found.len() as u64;
+        cancelled += batch.len() as u64;
     }
 }

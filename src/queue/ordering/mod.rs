@@ -1,6 +1,7 @@
 //! Ordering keys: unblocks the next delivery of a key, and ends or replaces deliveries that wait.
 
 pub(super) mod abandon;
+pub(super) mod cancel;
 pub(super) mod keys;
 pub(super) mod newer;
 pub(super) mod of_owner;

@@ -6,10 +6,7 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::unblock::{EndedOrdered, release};
-
-/// The most deliveries that one transaction cancels.
-const ROWS: usize = 5000;
+use crate::queue::ordering::cancel::{Ages, BATCH, cancel_and_unblock, cancellation};
 
 /// The unfinished deliveries of one owner in a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, sqlx::FromRow)]
@@ -91,13 +88,6 @@ pub(crate) enum InFlight {
     Leave,
 }
 
-#[derive(sqlx::FromRow)]
-struct Unfinished {
-    id: Uuid,
-    ordering_key: Option<String>,
-    leased_until: Option<DateTime<Utc>>,
-}
-
 /// Cancels those of `ids` that are still pending or failed, with `reason` as their last error; returns how many. It
 /// works in transactions of up to 5,000. If it is interrupted, call it again.
 pub(crate) async fn cancel_listed(
@@ -108,37 +98,17 @@ pub(crate) async fn cancel_listed(
     reason: Reason,
 ) -> Result<u64, sqlx::Error> {
     let mut cancelled = 0;
-    for ids in ids.chunks(ROWS) {
+    for ids in ids.chunks(BATCH.into()) {
         let mut transaction = Connection::begin(&mut *connection).await?;
-        let found: Vec<Unfinished> = sqlx::query_as(
-            "select d.id, d.ordering_key,
-                    case when d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp() then d.due_at end as leased_until
-               from postrider.deliveries d
-              where d.id = any ($1) and d.status in ('pending', 'failed')
-                and ($2 or d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
+        let listed = cancellation!(
+            Some(reason),
+            "where d.id = any ($2) and (d.channel = $3) is true and d.status in ('pending', 'failed')
+                and ($4 or d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
               order by d.id
-                for no key update",
-        )
-        .bind(ids)
-        .bind(in_flight == InFlight::Cancel)
-        .persistent(false)
-        .fetch_all(&mut *transaction)
-        .await?;
-        sqlx::query(
-            "update postrider.deliveries
-                set status = 'cancelled', status_since = pg_catalog.statement_timestamp(), claim_token = null, last_error = $2
-              where id = any ($1)",
-        )
-        .bind(found.iter().map(|one| one.id).collect::<Vec<_>>())
-        .bind(reason.to_string())
-        .persistent(false)
-        .execute(&mut *transaction)
-        .await?;
-        cancelled += found.len() as u64;
-        let ended = found.into_iter().filter_map(|Unfinished { ordering_key, leased_until, .. }| {
-            Some(EndedOrdered::cancelled(channel.as_str(), &ordering_key?, leased_until))
-        });
-        release(&mut transaction, &ended.collect::<Vec<_>>()).await?;
+                for no key update"
+        );
+        let listed = listed.bind(ids).bind(channel.as_str()).bind(in_flight == InFlight::Cancel);
+        cancelled += cancel_and_unblock(&mut transaction, listed, Ages::Restart).await?.len() as u64;
         transaction.commit().await?;
     }
     Ok(cancelled)

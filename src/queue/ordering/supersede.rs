@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::{Connection, PgConnection};
 
-use crate::queue::ordering::unblock::{EndedOrdered, release};
+use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, cancellation};
 
 /// The columns that decide which deliveries are older.
 #[derive(sqlx::FromRow)]
@@ -43,35 +43,18 @@ pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Resu
     let Some(Newer { channel, owner, subject: Some(subject), ordering_key, ordinal, created_at }) = found else {
         return Ok(0);
     };
-    let keys: Vec<Option<String>> = sqlx::query_scalar(
-        "with older as materialized (
-             select d.id
-               from postrider.deliveries d
-              where d.channel = $3 and d.owner = $4 and d.subject = $5 and d.id <> $1
-                and d.status = 'pending' and d.status <> 'succeeded'
-                and (d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
-                and case when d.ordering_key = $6 then d.ordinal < $7 else (d.created_at, d.id) < ($8, $1) end
-              order by d.id
-                for no key update skip locked)
-         update postrider.deliveries d
-            set status = 'cancelled', status_since = pg_catalog.statement_timestamp(), claim_token = null, last_error = $2
-           from older o
-          where d.id = o.id
-      returning d.ordering_key",
-    )
-    .bind(newer.as_uuid())
-    .bind(Reason::Superseded.to_string())
-    .bind(&channel)
-    .bind(owner)
-    .bind(subject)
-    .bind(ordering_key)
-    .bind(ordinal)
-    .bind(created_at)
-    .persistent(false) // planned for this channel, which may have an index of its own
-    .fetch_all(&mut *transaction)
-    .await?;
-    let ordered = keys.iter().filter_map(|key| Some(EndedOrdered::now(&channel, key.as_deref()?)));
-    release(&mut transaction, &ordered.collect::<Vec<_>>()).await?;
+    let older = cancellation!(
+        Some(Reason::Superseded),
+        "where d.channel = $3 and d.owner = $4 and d.subject = $5 and d.id <> $2
+            and d.status = 'pending' and d.status <> 'succeeded'
+            and (d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
+            and case when d.ordering_key = $6 then d.ordinal < $7 else (d.created_at, d.id) < ($8, $2) end
+          order by d.id
+            for no key update skip locked"
+    );
+    let older = older.bind(newer.as_uuid()).bind(channel).bind(owner).bind(subject);
+    let older = older.bind(ordering_key).bind(ordinal).bind(created_at);
+    let cancelled = cancel_and_unblock(&mut transaction, older, Ages::Continue).await?;
     transaction.commit().await?;
-    Ok(keys.len() as u64)
+    Ok(cancelled.len() as u64)
 }

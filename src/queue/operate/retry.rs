@@ -1,0 +1,35 @@
+//! The one statement that retries deliveries.
+
+use chrono::{DateTime, Utc};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+/// Makes those of `ids` pending and due that are failed, or cancelled and unordered, and returns them. Skips deliveries
+/// that another session has locked, and those whose status has changed since `selected_at`.
+pub(super) async fn retry_listed(
+    connection: &mut PgConnection,
+    ids: &[Uuid],
+    selected_at: Option<DateTime<Utc>>,
+) -> Result<Vec<Uuid>, sqlx::Error> {
+    sqlx::query_scalar(
+        "with chosen as materialized (
+             select d.id
+               from postrider.deliveries d
+              where d.id = any ($1) and ($2::timestamptz is null or d.status_since <= $2)
+                and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null))
+              order by d.id
+                for no key update skip locked)
+         update postrider.deliveries d
+            set status = 'pending', status_since = pg_catalog.statement_timestamp(), due_at = pg_catalog.statement_timestamp(),
+                ready_at = pg_catalog.statement_timestamp(), claimable = true, claim_token = null, attempts_at_retry = d.attempt,
+                dedup_key = null, dedup_after = null, expires_at = null
+           from chosen c
+          where d.id = c.id
+      returning d.id",
+    )
+    .bind(ids)
+    .bind(selected_at)
+    .persistent(false)
+    .fetch_all(connection)
+    .await
+}
