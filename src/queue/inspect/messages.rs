@@ -111,7 +111,7 @@ mod tests {
     fn pending() -> DeliveryRow {
         DeliveryRow {
             id: uuid::Uuid::nil(),
-            channel: "email".to_owned(),
+            channel: "channel".to_owned(),
             status: "pending".to_owned(),
             status_since: at(0),
             owner: "owner".to_owned(),

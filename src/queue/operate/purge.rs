@@ -11,7 +11,7 @@ use crate::queue::upkeep::clean_up::forget_keys;
 /// how many. An attempt under way may still reach its receiver, and its outcome is discarded as a lost lease. Ordered
 /// deliveries stay, because others may wait behind them. Rows are locked in the order of their ids.
 ///
-/// An index serves the channel `announcement`. If a channel of your own has many deliveries, create an index like it:
+/// If a channel of your own has many deliveries, create an index:
 /// `create index on postrider.deliveries (owner) where channel = '…' and ordering_key is null`.
 ///
 /// # Errors

@@ -6,7 +6,7 @@ use sqlx::PgConnection;
 /// Whether the ordering key has a later pending delivery with the same channel, owner and subject. If so, a channel
 /// that reads its content at send time may skip `delivery` and leave the send to the later one.
 ///
-/// An index serves the channel `scim`. If a channel of your own calls this, create an index like it:
+/// If a channel of your own calls this, create an index:
 /// `create index on postrider.deliveries (owner, subject, ordinal) where channel = '…' and status = 'pending'`.
 ///
 /// # Errors

@@ -13,8 +13,7 @@ use std::time::Duration;
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::PgConnection;
 
-use crate::queue::outcome::effect::Effect;
-use crate::queue::rows::interval;
+use crate::queue::{Effect, interval};
 
 /// The most deliveries that one call wakes. The others look at the stream again by themselves.
 const ROWS: i64 = 2000;
