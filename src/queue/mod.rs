@@ -87,7 +87,6 @@ pub use self::ordering::newer::newer_waits;
 pub(crate) use self::ordering::newer::under_way;
 pub(crate) use self::ordering::of_owner::{InFlight, cancel_listed, unfinished_of_owner};
 pub use self::ordering::of_owner::{OwnerState, owner_state};
-pub(crate) use self::ordering::stream_events;
 pub use self::ordering::supersede::supersede;
 use self::outcome::Recording;
 pub use self::outcome::effect::{Effect, EffectFailed};

@@ -19,6 +19,7 @@ mod poll;
 mod poll_channel;
 mod push_channel;
 mod receivers;
+mod stream_events;
 mod subject;
 
 /// The example of docs/ssf.md is compiled with the documentation's tests.

@@ -8,11 +8,11 @@ use sqlx::PgConnection;
 
 use super::fan_out::StreamMessage;
 use super::payload::StoredSet;
+use super::stream_events::{Earlier, HoldsUp, follows_stream_event, in_stream_order, is_preceded, waking};
 use crate::identity::directory::signals::StreamStatus;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::RecordError;
 use crate::queue::Effect;
-use crate::queue::stream_events::{Earlier, HoldsUp, follows_stream_event, in_stream_order, is_preceded, waking};
 
 /// A delivery whose turn has not come waits with this error.
 pub(crate) const EARLIER_EVENT: ErrorKind =

@@ -6,6 +6,5 @@ pub(super) mod keys;
 pub(super) mod newer;
 pub(super) mod of_owner;
 pub(super) mod postponed;
-pub(crate) mod stream_events;
 pub(super) mod supersede;
 pub(super) mod unblock;
