@@ -93,6 +93,7 @@ lint: peers
 	@if $(CARGO) tree $(CARGO_FLAGS) -p postrider-actors -e normal --prefix none | grep -E '^(sqlx|hyper|axum|rustls)'; then \
 		echo "postrider-actors must not depend on these" >&2; exit 1; fi
 	@python3 scripts/check-imports.py
+	@python3 scripts/check-queue.py
 	@python3 scripts/check-docs.py
 	@target/peers/bin/mdbook build
 	@# What a host compiles that embeds the library alone, and with the pages.
