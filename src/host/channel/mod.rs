@@ -10,6 +10,7 @@ use postrider_actors::{ChannelName, ChannelTiming, ConfigError, ErrorKind, Trans
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use self::either::policy_of;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
@@ -25,22 +26,23 @@ use crate::queue::{Effect, Reads};
 pub trait Channel: Send + Sync + 'static {
     /// The channel's name and the rules that its deliveries follow. Read once, when the channel is registered.
     fn policy(&self) -> ChannelPolicy {
-        either::policy(self)
+        ChannelPolicy::new(self.name()).with_max_age(self.max_age()).with_limits(self.limits())
     }
 
     /// The channel's name in rows, metrics and the command line.
+    #[allow(clippy::expect_used)] // a mistake in the source code that every start shows
     fn name(&self) -> ChannelName {
-        either::name(self)
+        policy_of(self).expect("a channel implements `policy`, or `name` and `max_age`").name().clone()
     }
 
     /// The maximum age, counted from creation or the last operator retry. An older delivery fails without a send.
     fn max_age(&self) -> Duration {
-        either::max_age(self)
+        policy_of(self).map_or(ChannelPolicy::DEFAULT_MAX_AGE, |policy| policy.max_age())
     }
 
     /// The limits on the attempts of the channel and of one owner in it.
     fn limits(&self) -> Limits {
-        either::limits(self)
+        policy_of(self).map(|policy| policy.limits()).unwrap_or_default()
     }
 
     /// The deliveries that `event` causes in this channel; none if the event does not concern the channel. Called in
