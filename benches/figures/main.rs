@@ -7,7 +7,7 @@
 
 mod bare_client;
 mod busy_hosts;
-#[path = "../../tests/outbound/support/ca.rs"]
+#[path = "../../src/local/ca.rs"]
 mod ca;
 mod ceiling;
 mod channels;
@@ -25,7 +25,7 @@ mod hosting;
 mod http_peer;
 mod https;
 mod idle;
-#[path = "../../src/bin/postrider/demo/mailbox/mod.rs"]
+#[path = "../../src/local/mailbox/mod.rs"]
 #[allow(dead_code)]
 mod mailbox;
 mod memory;

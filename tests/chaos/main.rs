@@ -5,7 +5,7 @@
 //! the same times, but not the same interleaving.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-#[path = "../outbound/support/ca.rs"]
+#[path = "../../src/local/ca.rs"]
 mod ca;
 mod channel;
 mod clock;

@@ -5,7 +5,7 @@ mod admin;
 mod announce;
 mod audit;
 mod bad_settings;
-#[path = "../outbound/support/ca.rs"]
+#[path = "../../src/local/ca.rs"]
 mod ca;
 mod causes;
 mod clients;
@@ -24,7 +24,7 @@ mod hosts;
 mod issuer;
 mod keys;
 mod mail;
-#[path = "../../src/bin/postrider/demo/mailbox/mod.rs"]
+#[path = "../../src/local/mailbox/mod.rs"]
 #[allow(dead_code)]
 mod mailbox;
 mod many;

@@ -6,7 +6,7 @@ mod attempts;
 mod club;
 mod idp;
 mod links;
-#[path = "../../src/bin/postrider/demo/mailbox/mod.rs"]
+#[path = "../../src/local/mailbox/mod.rs"]
 #[allow(dead_code)]
 mod mailbox;
 mod notices;

@@ -20,7 +20,7 @@ mod site;
 #[path = "../email/world.rs"]
 mod email_world;
 #[allow(dead_code)]
-#[path = "../../src/bin/postrider/demo/mailbox/mod.rs"]
+#[path = "../../src/local/mailbox/mod.rs"]
 mod mailbox;
 #[path = "../support/node.rs"]
 mod node;

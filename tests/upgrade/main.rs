@@ -18,7 +18,7 @@
 //! The statements are copied from the source by hand.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "../outbound/support/ca.rs"]
+#[path = "../../src/local/ca.rs"]
 mod ca;
 mod carried_over;
 #[path = "../outbound/support/dns.rs"]
@@ -27,7 +27,7 @@ mod dns;
 mod dump;
 mod http;
 mod letters;
-#[path = "../../src/bin/postrider/demo/mailbox/mod.rs"]
+#[path = "../../src/local/mailbox/mod.rs"]
 #[allow(dead_code)]
 mod mailbox;
 mod names;

@@ -1,5 +1,6 @@
 //! Helpers of the tests: vectors, a certificate authority, receivers and a name server.
 
+#[path = "../../../src/local/ca.rs"]
 pub mod ca;
 mod captured;
 mod dns;

@@ -16,6 +16,7 @@ mod facts;
 mod health;
 mod mail;
 #[allow(dead_code)] // tests/ use more of it
+#[path = "../../../local/mailbox/mod.rs"]
 mod mailbox;
 #[cfg(test)]
 mod mailbox_tests;
