@@ -7,8 +7,6 @@
 
 mod bare_client;
 mod busy_hosts;
-#[path = "../../src/local/ca.rs"]
-mod ca;
 mod ceiling;
 mod channels;
 mod clients;
@@ -25,9 +23,6 @@ mod hosting;
 mod http_peer;
 mod https;
 mod idle;
-#[path = "../../src/local/mailbox/mod.rs"]
-#[allow(dead_code)]
-mod mailbox;
 mod memory;
 mod ordered;
 mod peers;

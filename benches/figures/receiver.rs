@@ -15,13 +15,13 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use postrider::local::ca::Ca;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_rustls::TlsAcceptor;
 use uuid::Uuid;
 
-use crate::ca::Ca;
 use crate::dns::{Dns, Found};
 use crate::process::{Moments, Part, Process, now, tell};
 

@@ -4,13 +4,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use postrider::identity::{NewClient, register_client};
+use postrider::local::mailbox::Mailbox;
 use postrider::outbound::AddressPolicy;
 use postrider::signing::SigningAlgorithm;
 use postrider::webhooks::{NewEndpoint, add_endpoint};
 use sqlx::AssertSqlSafe;
 use tokio::time::{Instant, sleep};
 
-use crate::mailbox::Mailbox;
 use crate::pickup::Latency;
 use crate::process::{Moments, Process, now};
 use crate::program::{Scratch, Serve, run};

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use postrider::local::ca::Ca;
 use sqlx::postgres::PgConnectOptions;
 use tokio::task::JoinSet;
 
-use crate::ca::Ca;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::fault::{Fault, FaultKind, Scope};

@@ -5,8 +5,6 @@
 //! the same times, but not the same interleaving.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-#[path = "../../src/local/ca.rs"]
-mod ca;
 mod channel;
 mod clock;
 mod cluster;

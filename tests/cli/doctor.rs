@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use postrider::local::mailbox::Mailbox;
 use postrider::queue::{Operator, hold};
 use serde_json::Value;
 
 use crate::issuer::Issuer;
-use crate::mailbox::Mailbox;
 use crate::program::{Done, Scratch, key, run};
 use crate::support::{self, TestDatabase};
 use crate::world::Receiving;

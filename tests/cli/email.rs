@@ -8,13 +8,13 @@ use postrider::identity::{
     AccountId, AnnouncementDraft, ReferenceDirectory, create_account, draft_announcement, send_announcement,
     wants_announcements,
 };
+use postrider::local::mailbox::Mailbox;
 use postrider::{Channel, Channels, Recorder};
 use sqlx::Connection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use uuid::Uuid;
 
-use crate::mailbox::Mailbox;
 use crate::program::{PATIENCE, Scratch, Serve, command, key, run};
 use crate::support::{self, TestDatabase, eventually};
 

@@ -1,13 +1,13 @@
 //! Services in other languages: each example ends a session, and a logout, an e-mail and a webhook follow from its own
 //! transaction.
 
+use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::mailbox::Mailbox;
 use crate::peer::{installed, python};
 use crate::program::{PATIENCE, Scratch, Serve, run, run_command};
 use crate::support::{self, TestDatabase, eventually};

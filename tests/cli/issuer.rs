@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use postrider::local::ca::Ca;
 use serde_json::{Value, json};
 
-use crate::ca::Ca;
 use crate::dns::{Dns, Found};
 use crate::receiver::{Receiver, Step, http};
 

@@ -5,8 +5,6 @@ mod admin;
 mod announce;
 mod audit;
 mod bad_settings;
-#[path = "../../src/local/ca.rs"]
-mod ca;
 mod causes;
 mod clients;
 mod deliveries;
@@ -24,9 +22,6 @@ mod hosts;
 mod issuer;
 mod keys;
 mod mail;
-#[path = "../../src/local/mailbox/mod.rs"]
-#[allow(dead_code)]
-mod mailbox;
 mod many;
 mod migrate;
 mod monitoring;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 
-use crate::mailbox::Mailbox;
 use crate::program::{PATIENCE, Scratch, Serve, run};
 use crate::support::{self, eventually};
 use crate::world::{Receiving, sign_out, status};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 
-use crate::mailbox::Mailbox;
 use crate::program::{PATIENCE, Scratch, run};
 use crate::receiver::{Step, http};
 use crate::serve::set_reachable;

@@ -1,6 +1,7 @@
 //! Test messages go through the queue and say what came of them.
 
-use crate::mailbox::Mailbox;
+use postrider::local::mailbox::Mailbox;
+
 use crate::program::{Scratch, run};
 use crate::support;
 use crate::world::{Receiving, sign_out};

@@ -10,10 +10,10 @@ use std::process::Stdio;
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHash, PasswordVerifier};
 use postrider::links::LinkKey;
+use postrider::local::ca::Ca;
 use postrider::secrets::{LocalSecrets, Secrets};
 use tokio::io::AsyncWriteExt;
 
-use crate::ca::Ca;
 use crate::program::{Done, Scratch, command, key, run, run_command};
 use crate::support::{self, TestDatabase};
 

@@ -11,13 +11,13 @@ use postrider::identity::{
     NewClient, ReferenceDirectory, RevokedBy, Sessions, create_account, create_session, issue_code, redeem_code,
     register_client, revoke_sessions,
 };
+use postrider::local::ca::Ca;
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use serde_json::Value;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::ca::Ca;
 use crate::program::{Scratch, Serve, key};
 use crate::receiver::{Receiver, Step, http};
 use crate::support::TestDatabase;

@@ -6,9 +6,7 @@ mod attempts;
 mod club;
 mod idp;
 mod links;
-#[path = "../../src/local/mailbox/mod.rs"]
-#[allow(dead_code)]
-mod mailbox;
+mod local_mailbox;
 mod notices;
 mod other_tables;
 mod slow_relay;

@@ -8,6 +8,7 @@ use postrider::channels::{Announcement, Email};
 use postrider::content::{Letterhead, Renderer};
 use postrider::directory::Directory;
 use postrider::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::local::mailbox::{Mailbox, Received};
 use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider::mail::{self, EmailAddress, Mailer};
 use postrider::queue::{self, DeliveryRow};
@@ -15,7 +16,6 @@ use postrider::{Channel, Channels, Event, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, DeliveryId, EngineConfig};
 use sqlx::PgConnection;
 
-use crate::mailbox::{Mailbox, Received};
 use crate::support::{self, TestDatabase, eventually};
 
 pub const SOON: Duration = Duration::from_secs(20);

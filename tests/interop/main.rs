@@ -19,9 +19,6 @@ mod site;
 #[allow(dead_code)]
 #[path = "../email/world.rs"]
 mod email_world;
-#[allow(dead_code)]
-#[path = "../../src/local/mailbox/mod.rs"]
-mod mailbox;
 #[path = "../support/node.rs"]
 mod node;
 #[path = "../support/peer.rs"]

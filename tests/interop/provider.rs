@@ -15,13 +15,10 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chrono::Utc;
 use postrider::identity::{AccountId, SessionId, issue_code, redeem_code};
+use postrider::local::https::Server;
 use postrider::signing::{SigningAlgorithm, SigningKeys};
 use serde_json::json;
 use sqlx::PgPool;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinHandle;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 use uuid::Uuid;
 
 use crate::receivers::Ca;
@@ -34,7 +31,7 @@ pub const SESSION_COOKIE: &str = "provider_session";
 /// Serves until it is dropped.
 pub struct Provider {
     issuer: String,
-    task: JoinHandle<()>,
+    _server: Server,
 }
 
 struct Inner {
@@ -48,51 +45,21 @@ struct Inner {
 
 impl Provider {
     pub async fn start(ca: &Ca, pool: PgPool, keys: SigningKeys, algorithm: SigningAlgorithm) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let issuer = format!("https://127.0.0.1:{}", listener.local_addr().unwrap().port());
-        let inner = Inner { issuer: issuer.clone(), pool, keys, algorithm, requests: Mutex::default() };
         let pages = Router::new()
             .route("/.well-known/openid-configuration", get(configuration))
             .route("/authorize", get(authorize))
             .route("/token", post(token))
-            .route("/jwks", get(async |State(provider): State<Arc<Inner>>| Json(provider.keys.jwks())))
-            .with_state(Arc::new(inner));
-        let acceptor = TlsAcceptor::from(Arc::new(ca.certify(&["127.0.0.1"]).server_config()));
-        let task = tokio::spawn(async move { axum::serve(OverTls { listener, acceptor }, pages).await.unwrap() });
-        Self { issuer, task }
+            .route("/jwks", get(async |State(provider): State<Arc<Inner>>| Json(provider.keys.jwks())));
+        let server = Server::start(ca.certify(&["127.0.0.1"]), |address| {
+            let issuer = format!("https://{address}");
+            pages.with_state(Arc::new(Inner { issuer, pool, keys, algorithm, requests: Mutex::default() }))
+        });
+        let server = server.await.unwrap();
+        Self { issuer: format!("https://{}", server.address()), _server: server }
     }
 
     pub fn issuer(&self) -> &str {
         &self.issuer
-    }
-}
-
-impl Drop for Provider {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-struct OverTls {
-    listener: TcpListener,
-    acceptor: TlsAcceptor,
-}
-
-impl axum::serve::Listener for OverTls {
-    type Io = TlsStream<TcpStream>;
-    type Addr = std::net::SocketAddr;
-
-    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
-        loop {
-            let (tcp, peer) = self.listener.accept().await.unwrap();
-            if let Ok(stream) = self.acceptor.accept(tcp).await {
-                return (stream, peer);
-            }
-        }
-    }
-
-    fn local_addr(&self) -> std::io::Result<Self::Addr> {
-        self.listener.local_addr()
     }
 }
 

@@ -1,10 +1,10 @@
 //! A certificate that is itself in the file of extra roots is accepted, but only for its names and while it is valid.
 
+use postrider::local::ca::Identity;
 use postrider::outbound::HttpsConfig;
 use postrider_actors::Reason;
 use rcgen::{CertificateParams, IsCa, date_time_ymd};
 
-use crate::support::ca::Identity;
 use crate::support::{Ca, Receiver, at, client, config, http, post};
 
 /// The status of the answer to a client that trusts `trusted`, from a receiver that presents `identity`.

@@ -18,8 +18,6 @@
 //! The statements are copied from the source by hand.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "../../src/local/ca.rs"]
-mod ca;
 mod carried_over;
 #[path = "../outbound/support/dns.rs"]
 #[allow(dead_code)]
@@ -27,9 +25,6 @@ mod dns;
 mod dump;
 mod http;
 mod letters;
-#[path = "../../src/local/mailbox/mod.rs"]
-#[allow(dead_code)]
-mod mailbox;
 mod names;
 mod past;
 #[path = "../cli/program.rs"]

@@ -10,6 +10,8 @@ use postrider::channels::{Announcement, BackchannelLogout, Email, Scim, SsfPoll,
 use postrider::content::{Letterhead, Renderer};
 use postrider::identity::ReferenceDirectory;
 use postrider::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::local::ca::Ca;
+use postrider::local::mailbox::Mailbox;
 use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider::mail::{self, EmailAddress, Mailer};
 use postrider::observers::{Observer, Observers, Transition};
@@ -23,10 +25,8 @@ use postrider_actors::{ChannelPolicy, EngineConfig};
 use serde_json::Value;
 use tokio::net::TcpListener;
 
-use crate::ca::Ca;
 use crate::http;
 use crate::letters::Letters;
-use crate::mailbox::Mailbox;
 use crate::receivers::{Mood, Receivers};
 use crate::support::TestDatabase;
 

@@ -1,4 +1,4 @@
-//! A mail server that keeps every message in memory: the local mailbox of the demo and of tests.
+//! A mail server that keeps every message in memory.
 
 mod received;
 
@@ -6,18 +6,19 @@ use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 pub use self::received::Received;
+use super::listener::{accept_all, bind, lock};
 
 /// Larger than any message of the demo and the tests.
 const LARGEST_MESSAGE: usize = 1024 * 1024;
@@ -49,30 +50,14 @@ impl State {
         self.answers_to_lose.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_less).is_ok()
     }
 
-    fn received(&self) -> MutexGuard<'_, Vec<Received>> {
-        self.received.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn refusals(&self) -> MutexGuard<'_, HashMap<String, Refusal>> {
-        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn login(&self) -> MutexGuard<'_, String> {
-        self.login.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn answer_after(&self) -> MutexGuard<'_, Duration> {
-        self.answer_after.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn keep(&self, received: Received) {
-        self.received().push(received);
+        lock(&self.received).push(received);
         self.changed.notify_one();
     }
 
     /// The reply to RCPT if the recipient is refused.
     fn refusal(&self, recipient: &str) -> Option<String> {
-        let mut refusals = self.refusals();
+        let mut refusals = lock(&self.refusals);
         let refusal = refusals.get(recipient)?.clone();
         if refusal.once {
             refusals.remove(recipient);
@@ -95,10 +80,10 @@ impl Mailbox {
     /// # Errors
     /// If no port is free.
     pub async fn start(tls: Option<TlsAcceptor>) -> io::Result<Self> {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
+        let listener = bind().await?;
         let (address, state) = (listener.local_addr()?, Arc::<State>::default());
-        let mut listening = JoinSet::new();
-        listening.spawn(listen(listener, tls, Arc::clone(&state)));
+        let shared = Arc::clone(&state);
+        let listening = accept_all(listener, move |stream| greet(stream, tls.clone(), Arc::clone(&shared)));
         Ok(Self { address, state, _listening: listening })
     }
 
@@ -109,12 +94,12 @@ impl Mailbox {
 
     /// All accepted messages, in the order of arrival.
     pub fn received(&self) -> Vec<Received> {
-        self.state.received().clone()
+        lock(&self.state.received).clone()
     }
 
     /// The accepted messages for one recipient.
     pub fn received_by(&self, address: &str) -> Vec<Received> {
-        self.state.received().iter().filter(|received| received.to == address).cloned().collect()
+        lock(&self.state.received).iter().filter(|received| received.to == address).cloned().collect()
     }
 
     /// The number of connections so far.
@@ -129,17 +114,18 @@ impl Mailbox {
 
     /// Answers every RCPT for `address` with this line from now on.
     pub fn refuse_saying(&self, address: &str, reply: &str) {
-        self.state.refusals().insert(address.to_owned(), Refusal { reply: reply.to_owned(), once: false });
+        lock(&self.state.refusals).insert(address.to_owned(), Refusal { reply: reply.to_owned(), once: false });
     }
 
     /// Refuses the next RCPT for `address` with `code` and accepts later ones, as a greylisting server does.
     pub fn refuse_once(&self, address: &str, code: u16) {
-        self.state.refusals().insert(address.to_owned(), Refusal { reply: format!("{code} not here"), once: true });
+        lock(&self.state.refusals)
+            .insert(address.to_owned(), Refusal { reply: format!("{code} not here"), once: true });
     }
 
     /// Requires this login by AUTH PLAIN (RFC 4616) from now on.
     pub fn require_login(&self, user: &str, password: &str) {
-        *self.state.login() = BASE64_STANDARD.encode(format!("\0{user}\0{password}"));
+        *lock(&self.state.login) = BASE64_STANDARD.encode(format!("\0{user}\0{password}"));
     }
 
     /// Waits for the next message. Returns at once if one arrived since the last call.
@@ -154,7 +140,7 @@ impl Mailbox {
 
     /// Waits for `time` before it confirms a message, from now on.
     pub fn answer_after(&self, time: Duration) {
-        *self.state.answer_after() = time;
+        *lock(&self.state.answer_after) = time;
     }
 
     /// Takes the server down or brings it back. While it is down, it closes each new connection at once and each open
@@ -164,30 +150,14 @@ impl Mailbox {
     }
 }
 
-async fn listen(listener: TcpListener, tls: Option<TlsAcceptor>, state: Arc<State>) {
-    let mut connections = JoinSet::new(); // aborted with this task
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(Duration::from_millis(50)).await; // out of descriptors
-            continue;
-        };
-        if state.down.load(Ordering::SeqCst) {
-            continue;
-        }
-        let connection = state.connections.fetch_add(1, Ordering::SeqCst);
-        let (state, tls) = (Arc::clone(&state), tls.clone());
-        connections.spawn(async move {
-            // An error here means that the client disconnected, which is no fault of the mailbox.
-            let _ = greet(stream, tls, &state, connection).await;
-        });
-        while connections.try_join_next().is_some() {}
+async fn greet(stream: TcpStream, tls: Option<TlsAcceptor>, state: Arc<State>) -> io::Result<()> {
+    if state.down.load(Ordering::SeqCst) {
+        return Ok(());
     }
-}
-
-async fn greet(stream: TcpStream, tls: Option<TlsAcceptor>, state: &State, connection: usize) -> io::Result<()> {
+    let connection = state.connections.fetch_add(1, Ordering::SeqCst);
     match tls {
-        Some(tls) => serve(tls.accept(stream).await?, state, connection).await,
-        None => serve(stream, state, connection).await,
+        Some(tls) => serve(tls.accept(stream).await?, &state, connection).await,
+        None => serve(stream, &state, connection).await,
     }
 }
 
@@ -206,11 +176,13 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
                 say(&mut stream, "250-mailbox.example.com\r\n250-8BITMIME\r\n250-SMTPUTF8\r\n250 AUTH PLAIN").await?
             }
             "AUTH" => {
-                let required = state.login().clone();
+                let required = lock(&state.login).clone();
                 logged_in = required.is_empty() || line.split(' ').nth(2) == Some(&required);
                 say(&mut stream, if logged_in { "235 2.7.0 ok" } else { "535 5.7.8 who is this?" }).await?;
             }
-            "MAIL" if !logged_in && !state.login().is_empty() => say(&mut stream, "530 5.7.0 log in first").await?,
+            "MAIL" if !logged_in && !lock(&state.login).is_empty() => {
+                say(&mut stream, "530 5.7.0 log in first").await?
+            }
             "MAIL" => {
                 (from, to) = (path(&line), None);
                 say(&mut stream, "250 2.1.0 ok").await?;
@@ -236,7 +208,7 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
                 if state.loses_an_answer() {
                     return Ok(());
                 }
-                let wait = *state.answer_after();
+                let wait = *lock(&state.answer_after);
                 tokio::time::sleep(wait).await;
                 say(&mut stream, "250 2.0.0 kept").await?;
             }

@@ -1,7 +1,5 @@
-//! Helpers of the tests: vectors, a certificate authority, receivers and a name server.
+//! Helpers of the tests: vectors, receivers and a name server.
 
-#[path = "../../../src/local/ca.rs"]
-pub mod ca;
 mod captured;
 mod dns;
 mod files;
@@ -14,10 +12,10 @@ use std::time::Duration;
 use postrider::outbound::{AddressPolicy, Bytes, Destination, HeaderMap, HttpsClient, HttpsConfig, Reply};
 use postrider_actors::Reason;
 
-pub use ca::Ca;
 pub use captured::Captured;
 pub use dns::{Dns, Found};
 pub use files::Files;
+pub use postrider::local::ca::Ca;
 pub use receiver::{Receiver, Step, http};
 pub use unanswering::{Unanswering, vacant};
 pub use vectors::{Row, header_lines, now_of_vectors, rows, unescape};

@@ -3,14 +3,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use postrider::local::ca::Identity;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-
-use super::ca::Identity;
 
 /// Reads a request and returns the answer. `None` closes the connection without one.
 pub type Answering = Arc<dyn Fn(&str) -> Option<Vec<u8>> + Send + Sync>;

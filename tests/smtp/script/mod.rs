@@ -6,6 +6,7 @@ mod serve;
 use std::sync::Arc;
 use std::time::Duration;
 
+use postrider::local::ca::Identity;
 use postrider::mail::smtp::{Relay, SmtpConfig};
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
@@ -14,7 +15,6 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 
 use crate::outbound::Ca;
-use crate::outbound::ca::Identity;
 
 pub use log::{Log, Seen};
 

@@ -15,11 +15,6 @@ mod error;
 mod facts;
 mod health;
 mod mail;
-#[allow(dead_code)] // tests/ use more of it
-#[path = "../../../local/mailbox/mod.rs"]
-mod mailbox;
-#[cfg(test)]
-mod mailbox_tests;
 mod narrator;
 mod opening;
 mod pace;
@@ -37,6 +32,7 @@ mod watch;
 use std::io::Write;
 use std::time::Duration;
 
+use postrider::local::mailbox;
 use sqlx::postgres::PgConnectOptions;
 
 pub use self::error::DemoError;

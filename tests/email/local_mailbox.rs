@@ -1,10 +1,8 @@
-//! Tests the mailbox's reply to each command.
-#![allow(clippy::unwrap_used)]
+//! The local mailbox's reply to each command.
 
+use postrider::local::mailbox::Mailbox;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
-
-use super::mailbox::Mailbox;
 
 /// Returns the reply codes of the greeting and of `commands`, which must not contain EHLO.
 async fn codes(mailbox: &Mailbox, commands: &[&str]) -> Vec<String> {

@@ -1,0 +1,38 @@
+//! Accepts the connections of a local server.
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+pub(super) async fn bind() -> io::Result<TcpListener> {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await
+}
+
+/// Runs `serve` for each connection. Dropping the result closes the port and all connections.
+pub(super) fn accept_all<F>(listener: TcpListener, serve: impl Fn(TcpStream) -> F + Send + 'static) -> JoinSet<()>
+where
+    F: Future<Output = io::Result<()>> + Send + 'static,
+{
+    let mut accepting = JoinSet::new();
+    accepting.spawn(async move {
+        let mut connections = JoinSet::new();
+        loop {
+            match listener.accept().await {
+                Ok((stream, _)) => drop(connections.spawn(serve(stream))),
+                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await, // out of descriptors
+            }
+            // An error only means that a client has disconnected.
+            while connections.try_join_next().is_some() {}
+        }
+    });
+    accepting
+}
+
+/// A panic in one connection must not hide what the server has received.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
