@@ -8,6 +8,7 @@ mod bad_settings;
 mod causes;
 mod clients;
 mod deliveries;
+mod demo;
 #[path = "../outbound/support/dns.rs"]
 #[allow(dead_code)]
 mod dns;

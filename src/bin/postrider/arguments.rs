@@ -113,7 +113,7 @@ pub(super) enum Command {
     Migrate,
     /// Send deliveries, and serve the admin page, metrics and health over HTTP.
     Serve(Box<ServeArguments>),
-    /// Try Postrider with local receivers that work, fail and hang. Takes half a minute.
+    /// Try Postrider with local receivers that work, fail and hang. Takes about 15 seconds.
     Demo,
     /// List, explain, retry and cancel deliveries, and hold owners.
     #[command(subcommand)]

@@ -1,16 +1,13 @@
 //! `postrider demo`: runs the demo. No other command writes to stdout while it runs.
 
-use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 
-use postrider::host::subsystem::SetupError;
 use postrider::local::postgres::default_data_folder;
-use postrider::queue::pooler::SessionError;
 
 use crate::arguments::Global;
+use crate::connection::{Patience, connect};
 use crate::database::Database;
 use crate::demo;
-use crate::demo::{DemoError, DemoOptions};
 use crate::failure::{Exit, Failure};
 
 pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
@@ -19,19 +16,22 @@ pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
         global.data = Some(folder_of_its_own()?);
     }
     let database = Database::existing_or_new(&global).await?;
-    let options = DemoOptions {
-        redraws_status: stdout().is_terminal(),
-        database_arguments: arguments(&global),
-        program: std::env::args().next().unwrap_or_else(|| "postrider".into()),
-        ..DemoOptions::default()
-    };
-    let report = demo::run(database.options.clone(), &options, &mut stdout()).await;
-    let report = report.map_err(|error| Failure::of(exit(&error), &error))?;
+    let migrated = postrider::migrate(&mut connect(&database, &global, Patience::Once).await?).await;
+    migrated.map_err(|error| Failure::of(Exit::Failed, &error))?;
+    let connection = connect(&database, &global, Patience::Once).await?;
+    let as_expected =
+        demo::run(&database.options, connection).await.map_err(|error| Failure::of(Exit::Failed, &*error))?;
     database.close().await?;
-    if report.differs() {
+    if !as_expected {
         return Err(Failure::new(Exit::Failed, "the demo had unexpected results: see the lines marked DIFFERS"));
     }
-    Ok(String::new())
+    let program = std::env::args().next().unwrap_or_else(|| "postrider".into());
+    let data = global.data.map(|data| format!(" --data {}", data.display())).unwrap_or_default();
+    Ok(format!(
+        "\nEverything went as expected. The deliveries are still in the database:\n\
+         \x20 {program} deliveries list{data}\n\
+         \x20 {program} deliveries summary{data}\n"
+    ))
 }
 
 /// A folder beside that of `serve`, so that neither sees the other's deliveries.
@@ -39,20 +39,4 @@ fn folder_of_its_own() -> Result<PathBuf, Failure> {
     let mut folder = default_data_folder().map_err(|error| Failure::of(Exit::Failed, &error))?;
     folder.as_mut_os_string().push("-demo");
     Ok(folder)
-}
-
-fn exit(error: &DemoError) -> Exit {
-    match error {
-        DemoError::Session(SessionError::Pooler(_)) | DemoError::Subsystem(SetupError::Pooler(_)) => Exit::Usage,
-        DemoError::Unreachable(_) | DemoError::Session(_) => Exit::Unreachable,
-        _ => Exit::Failed,
-    }
-}
-
-/// The arguments that other commands need to find the demo's database.
-fn arguments(global: &Global) -> String {
-    match &global.data {
-        Some(data) => format!("--data {}", data.display()),
-        None => String::new(),
-    }
 }

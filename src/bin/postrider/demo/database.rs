@@ -1,145 +1,57 @@
-//! The demo's own database connection: it migrates the schema, clears what earlier demos left, and reads how this
-//! demo's deliveries ended.
+//! Makes sure that a database holds nothing but demos, and clears what earlier ones left.
 
-use postrider::channels::{BackchannelLogout, built_in};
 use postrider::queue::{Operator, cancel};
-use postrider_actors::{DeliveryId, Status};
-use sqlx::postgres::PgConnectOptions;
-use sqlx::{ConnectOptions, Connection, PgConnection};
+use postrider_actors::DeliveryId;
+use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::DemoError;
-use super::domain::CLIENT_PREFIX;
+use super::{PREFIX, Result};
 
-/// The advisory lock that a demo holds while it runs, so that two demos cannot send each other's deliveries ("demo" in
-/// ASCII).
+/// The advisory lock that keeps two demos from sending each other's deliveries ("demo" in ASCII).
 const LOCK: i64 = 0x6465_6d6f;
 
-/// Migrates the schema, on a connection that is closed afterwards.
-pub(super) async fn migrate(database: &PgConnectOptions) -> Result<(), DemoError> {
-    let mut connection = postrider::queue::pooler::connect_to_session(database).await?;
-    let migrated = postrider::queue::migrate(&mut connection).await;
-    let _ = connection.close().await; // if this fails, the server notices by itself
-    Ok(migrated?)
-}
-
-/// A connection that holds the demo's lock until it is closed.
-pub(super) async fn connect(database: &PgConnectOptions) -> Result<PgConnection, DemoError> {
-    let mut connection = database.connect().await.map_err(DemoError::Unreachable)?;
-    let locked: bool =
-        sqlx::query_scalar("select pg_try_advisory_lock($1)").bind(LOCK).fetch_one(&mut connection).await?;
-    if locked { Ok(connection) } else { Err(DemoError::AnotherRuns) }
-}
-
-/// Clears what earlier demos left: cancels their pending deliveries, because the receivers are gone, and closes or
-/// deletes their accounts. Returns how many deliveries it cancelled. Refuses a database that has other pending
-/// deliveries or active accounts: the demo's actors would send those deliveries, and its announcements go to every
-/// account.
-pub(super) async fn clear_leftovers(connection: &mut PgConnection) -> Result<usize, DemoError> {
-    let pending = pending(connection).await?;
-    let foreign = pending.iter().filter(|(_, own)| !own).count();
-    if foreign > 0 {
-        return Err(DemoError::NotItsOwn(foreign));
+/// Locks the database for this demo until the connection is closed. Cancels the pending deliveries of earlier demos,
+/// because their receivers are gone, and returns how many there were.
+pub(super) async fn take_over(connection: &mut PgConnection) -> Result<usize> {
+    let lock = sqlx::query_scalar::<_, bool>("select pg_try_advisory_lock($1)").bind(LOCK);
+    if !lock.fetch_one(&mut *connection).await? {
+        return Err("another demo is running on this database: wait until it ends, or use another database".into());
     }
-    let foreign = foreign_accounts(connection).await?;
-    if foreign > 0 {
-        return Err(DemoError::NotItsOwnAccounts(foreign));
+    let pending: Vec<(Uuid, bool)> = sqlx::query_as(
+        "select d.id, starts_with(coalesce(a.handle, e.owner, d.owner), $1)
+           from postrider.deliveries d
+           left join postrider_identity.accounts a on a.id::text = d.owner
+           left join postrider.webhook_endpoints e on e.id::text = d.owner
+          where d.status = 'pending'",
+    )
+    .bind(PREFIX)
+    .fetch_all(&mut *connection)
+    .await?;
+    let (accounts, endpoints): (bool, bool) = sqlx::query_as(
+        "select exists (select from postrider_identity.accounts where state = 'active' and not starts_with(handle, $1)),
+                exists (select from postrider.webhook_endpoints where not starts_with(owner, $1))",
+    )
+    .bind(PREFIX)
+    .fetch_one(&mut *connection)
+    .await?;
+    let deliveries = pending.iter().any(|(_, is_own)| !is_own);
+    let foreign = [(deliveries, "pending deliveries"), (accounts, "active accounts"), (endpoints, "webhook endpoints")];
+    if let Some((_, what)) = foreign.into_iter().find(|(is_there, _)| *is_there) {
+        let why = "and the demo would send their messages with its temporary keys";
+        return Err(format!("the database has {what} of other programs, {why}: use another database").into());
     }
-    if let Some(demo) = Operator::new("demo") {
-        for (id, _) in &pending {
-            cancel(&mut *connection, DeliveryId::from_uuid(*id), &demo).await?;
-        }
+    let demo = Operator::new("demo").ok_or("the operator's name is not valid")?;
+    for (id, _) in &pending {
+        cancel(&mut *connection, DeliveryId::from_uuid(*id), &demo).await?;
     }
-    end_accounts(connection).await?;
-    Ok(pending.len())
-}
-
-/// Closes the accounts of earlier demos, so that no announcement reaches them. Accounts that never had a session are
-/// the ones with addresses. They are deleted, so that this demo can use their handles again.
-async fn end_accounts(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-    for statement in [
+    // Only one account can have verified an address, and each demo uses the same addresses.
+    sqlx::query(
         "delete from postrider_identity.accounts a
           where starts_with(a.handle, $1)
             and not exists (select from postrider_identity.sessions s where s.account_id = a.id)",
-        "update postrider_identity.accounts a set state = 'closed'
-          where starts_with(a.handle, $1) and a.state = 'active'",
-    ] {
-        sqlx::query(statement).bind(CLIENT_PREFIX).execute(&mut *connection).await?;
-    }
-    Ok(())
-}
-
-/// The pending deliveries of the demo's channels, and whether each is for a client or an account of a demo.
-async fn pending(connection: &mut PgConnection) -> Result<Vec<(Uuid, bool)>, sqlx::Error> {
-    sqlx::query_as(
-        "select d.id, starts_with(d.owner, $2) or coalesce(starts_with(a.handle, $2), false)
-           from postrider.deliveries d
-           left join postrider_identity.accounts a on a.id::text = d.owner
-          where d.channel = any($1) and d.status = 'pending'",
     )
-    .bind(built_in().iter().map(|policy| policy.name.to_string()).collect::<Vec<_>>())
-    .bind(CLIENT_PREFIX)
-    .fetch_all(connection)
-    .await
-}
-
-/// Counts active accounts that no demo created.
-async fn foreign_accounts(connection: &mut PgConnection) -> Result<usize, sqlx::Error> {
-    let count: i64 = sqlx::query_scalar(
-        "select count(*) from postrider_identity.accounts a where a.state = 'active' and not starts_with(a.handle, $1)",
-    )
-    .bind(CLIENT_PREFIX)
-    .fetch_one(connection)
+    .bind(PREFIX)
+    .execute(connection)
     .await?;
-    Ok(usize::try_from(count).unwrap_or(usize::MAX))
-}
-
-/// One delivery as it stands in the queue.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Delivery {
-    pub(super) id: Uuid,
-    /// The receiver's position in the list of clients that was asked for.
-    pub(super) role: usize,
-    pub(super) sid: Option<Uuid>,
-    pub(super) status: Status,
-    pub(super) attempts: u32,
-    pub(super) last_error: Option<String>,
-}
-
-#[derive(sqlx::FromRow)]
-struct DeliveryRow {
-    id: Uuid,
-    role: i64,
-    sid: Option<String>,
-    status: String,
-    attempts: i32,
-    last_error: Option<String>,
-}
-
-impl DeliveryRow {
-    fn delivery(self) -> Result<Delivery, sqlx::Error> {
-        Ok(Delivery {
-            id: self.id,
-            role: usize::try_from(self.role).map_err(|error| sqlx::Error::Decode(Box::new(error)))?,
-            sid: self.sid.and_then(|sid| Uuid::try_parse(&sid).ok()),
-            status: self.status.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?,
-            attempts: self.attempts.unsigned_abs(),
-            last_error: self.last_error,
-        })
-    }
-}
-
-/// Every delivery of these clients.
-pub(super) async fn deliveries(connection: &mut PgConnection, clients: &[String]) -> Result<Vec<Delivery>, DemoError> {
-    let rows: Vec<DeliveryRow> = sqlx::query_as(
-        "select d.id, c.position - 1 as role, d.payload ->> 'sid' as sid, d.status, d.attempt as attempts, d.last_error
-           from unnest($2::text[]) with ordinality as c (id, position)
-           join postrider.deliveries d on d.owner = c.id and d.channel = $1
-          order by d.id",
-    )
-    .bind(BackchannelLogout::channel_name().as_str())
-    .bind(clients)
-    .fetch_all(connection)
-    .await?;
-    Ok(rows.into_iter().map(DeliveryRow::delivery).collect::<Result<_, _>>()?)
+    Ok(pending.len())
 }

@@ -1,80 +1,156 @@
-//! The demo: an identity provider ends sessions and tells a dozen receivers, good and bad ones; then it sends e-mail.
+//! The demo: an identity provider sends logout tokens, mail and webhooks to local receivers, some of which misbehave.
 //!
-//! Everything is real: a database, the subsystem, HTTPS receivers on this machine that check each logout token against
-//! the published keys, and a mail server that keeps each message. At the end the demo compares the results with its
-//! expectations.
-//!
-//! The demo leaves nothing running. Dropping its future ends the receivers and the actors too, as a crash would.
+//! The database, the actors, TLS and the signatures are real. Each part compares its results with the expected ones.
 
-mod authority;
-mod cast;
 mod database;
-mod domain;
-mod endings;
-mod error;
-mod facts;
-mod health;
+mod logout;
 mod mail;
-mod narrator;
-mod opening;
-mod pace;
-mod plan;
-mod receiver;
-mod report;
-#[cfg(test)]
-mod report_tests;
-mod script;
-mod stage;
-#[cfg(test)]
-mod tests;
-mod watch;
+mod results;
+mod webhooks;
 
-use std::io::Write;
-use std::time::Duration;
+use std::fmt::Display;
+use std::io::{Write, stdout};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use postrider::local::mailbox;
+use postrider::local::ca::Ca;
+use postrider::local::https::Receiver;
+use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
+use postrider::{Channels, Subsystem, SubsystemConfig};
+use postrider_actors::{Backoff, ChildId, EngineConfig};
+use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;
+use uuid::Uuid;
 
-pub use self::error::DemoError;
-pub use self::report::DemoReport;
+use self::logout::Logouts;
+use self::mail::Mail;
+use self::webhooks::Webhooks;
 
-/// The demo's timing and output.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DemoOptions {
-    /// The time limit of one attempt, 10 s by default. A hanging receiver uses all of it. All other times follow from
-    /// it.
-    pub send_timeout: Duration,
-    /// Whether the output is a terminal, so that its last line can be redrawn as a status line. Off by default.
-    pub redraws_status: bool,
-    /// The arguments that point other commands at the same database, for the hints at the end.
-    pub database_arguments: String,
-    /// The program's name in the hints at the end.
-    pub program: String,
-    /// For tests of the demo: makes the first receiver and the mailbox break the demo's expectations.
-    pub misbehaving: bool,
+/// Any error ends the demo.
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The start of the names of all demos' clients, accounts and customers.
+const PREFIX: &str = "postrider-demo-";
+const LOOPBACK: &str = "127.0.0.1";
+
+const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+const RECORDING_MARGIN: Duration = Duration::from_secs(3);
+const LEASE: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff { first: Duration::from_millis(500), cap: Duration::from_secs(2) };
+/// How long the demo waits for one step. It then goes on, and the results show what is missing.
+const STEP_TIMEOUT: Duration = Duration::from_secs(40);
+
+/// Runs the demo in a migrated database, and describes on stdout what happens. Returns whether all results are the
+/// expected ones.
+pub(crate) async fn run(options: &PgConnectOptions, mut connection: PgConnection) -> Result<bool> {
+    let leftovers = database::take_over(&mut connection).await?;
+    let narrator = Narrator { begun: Instant::now() };
+    print(format_args!(
+        "Postrider demo: an identity provider sends logout tokens, e-mail and webhooks.\n\
+         Only for the demo, never in production:\n\
+         \x20 - receivers may be on {LOOPBACK}, and keys and certificates are temporary;\n\
+         \x20 - times are short: send timeout {SEND_TIMEOUT:?} (default 10s), lease {LEASE:?} (60s), backoff up to {:?} (1h).",
+        BACKOFF.cap
+    ));
+    if leftovers > 0 {
+        print(format_args!("Cancelled the pending deliveries of an earlier demo: {leftovers}."));
+    }
+    let ca = Ca::try_new().map_err(|error| format!("cannot write a temporary file: {error}; check TMPDIR"))?;
+    let (logouts, mail, webhooks) = (Logouts::new()?, Mail::new(&ca).await?, Webhooks::new()?);
+    let channels = Channels::new(vec![
+        Arc::new(logouts.channel(client(&ca)?)),
+        Arc::new(mail.channel(&ca)?),
+        Arc::new(webhooks.channel(client(&ca)?)),
+    ])?;
+    let config = SubsystemConfig { engine: engine(), ..SubsystemConfig::default() };
+    let subsystem = Subsystem::spawn(options.clone(), channels, config).await?;
+    let run = Uuid::new_v4().simple().to_string()[..8].to_owned();
+    let mut demo = Demo { connection, subsystem, ca, narrator, receivers: Vec::new(), run };
+
+    let as_expected = [logouts.show(&mut demo).await?, mail.show(&mut demo).await?, webhooks.show(&mut demo).await?];
+    demo.subsystem.shut_down().await;
+    Ok(!as_expected.contains(&false))
 }
 
-impl Default for DemoOptions {
-    fn default() -> Self {
-        Self {
-            send_timeout: Duration::from_secs(10),
-            redraws_status: false,
-            database_arguments: String::new(),
-            program: "postrider".into(),
-            misbehaving: false,
-        }
+/// The state that all parts share.
+struct Demo {
+    connection: PgConnection,
+    subsystem: Subsystem,
+    ca: Ca,
+    narrator: Narrator,
+    /// Those of finished parts. A pending delivery keeps its error only while its receiver runs.
+    receivers: Vec<Receiver>,
+    /// Keeps this run's names apart from those of earlier runs.
+    run: String,
+}
+
+impl Demo {
+    /// The name of a client, an account or a customer in the database.
+    fn name(&self, short: &str) -> String {
+        format!("{PREFIX}{}-{short}", self.run)
     }
 }
 
-/// Runs the demo and describes on `output` what happens. The database must be empty or used by demos alone.
-///
-/// # Errors
-/// Returned if the demo could not run to its end. An unexpected result is not an error: see
-/// [`differs`](DemoReport::differs).
-pub async fn run(
-    database: PgConnectOptions,
-    options: &DemoOptions,
-    output: &mut (dyn Write + Send),
-) -> Result<DemoReport, DemoError> {
-    script::perform(&database, options, output).await
+impl Drop for Demo {
+    /// After an error or a signal, the actors must end before the private PostgreSQL does.
+    fn drop(&mut self) {
+        self.subsystem.kill(&ChildId::Supervisor);
+    }
+}
+
+fn engine() -> EngineConfig {
+    EngineConfig {
+        lease: LEASE,
+        send_timeout: SEND_TIMEOUT,
+        recording_margin: RECORDING_MARGIN,
+        queue_timeout: RECORDING_MARGIN,
+        shutdown_deadline: LEASE,
+        backoff: BACKOFF,
+        ..EngineConfig::default()
+    }
+}
+
+/// Allows this address, and no other that is not public.
+fn allowing(address: [u8; 4]) -> AddressPolicy {
+    AddressPolicy::allowing_networks_for_tests_and_demos(vec![IpAddr::from(address).into()])
+}
+
+fn client(ca: &Ca) -> Result<HttpsClient> {
+    Ok(HttpsClient::new(HttpsConfig {
+        policy: allowing([127, 0, 0, 1]),
+        extra_roots: Some(ca.path().to_owned()),
+        // Every destination is an address, so the demo also works on a machine without a name server.
+        name_server: Some(([127, 0, 0, 1], 9).into()),
+        total_timeout: SEND_TIMEOUT,
+        ..HttpsConfig::default()
+    })?)
+}
+
+/// Polls until `find` returns a value, for at most [`STEP_TIMEOUT`].
+async fn wait_for<T>(mut find: impl FnMut() -> Option<T>) -> Option<T> {
+    let begun = Instant::now();
+    loop {
+        let found = find();
+        if found.is_some() || begun.elapsed() > STEP_TIMEOUT {
+            return found;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// Prints events with the time since the start.
+#[derive(Clone, Copy)]
+struct Narrator {
+    begun: Instant,
+}
+
+impl Narrator {
+    fn say(self, event: impl Display) {
+        print(format_args!("{:5.1} s  {event}", self.begun.elapsed().as_secs_f64()));
+    }
+}
+
+fn print(line: impl Display) {
+    let _ = writeln!(stdout(), "{line}"); // `head` may have stopped reading
 }

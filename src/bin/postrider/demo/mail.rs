@@ -1,0 +1,107 @@
+//! Part 2: people add addresses, and verification links go to a mail server that misbehaves.
+
+use std::sync::Arc;
+
+use postrider::channels::Email;
+use postrider::channels::mail::content::{Letterhead, Renderer};
+use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
+use postrider::channels::mail::{self, EmailAddress, Mailer};
+use postrider::identity::{ReferenceDirectory, add_address, create_account, request_verification, verify_address};
+use postrider::local::ca::Ca;
+use postrider::local::mailbox::{Mailbox, Received};
+use sqlx::Connection;
+use tokio_rustls::TlsAcceptor;
+
+use super::results::{Expected, Results, settled};
+use super::{Demo, LOOPBACK, Result, SEND_TIMEOUT, print};
+
+const DOMAIN: &str = "id.example.com";
+const SERVICE: &str = "Example ID";
+
+/// Makes the mail server misbehave for an address.
+type Fault = fn(&Mailbox, &str);
+
+const PEOPLE: [(&str, &str, Fault, Expected); 4] = [
+    ("ada", "accepts the message", |_, _| (), Expected::succeeds(1)),
+    ("bob", "answers 450 once (greylisting)", |server, to| server.refuse_once(to, 450), Expected::succeeds(1)),
+    ("carol", "answers 550 (no such mailbox)", |server, to| server.refuse(to, 550), Expected::ends("failed: 550", 0)),
+    ("dan", "hangs up before it confirms, once", |server, _| server.lose_answers(1), Expected::succeeds(2)),
+];
+
+pub(super) struct Mail {
+    server: Mailbox,
+    links: Links,
+}
+
+impl Mail {
+    pub(super) async fn new(ca: &Ca) -> Result<Self> {
+        let server = Mailbox::start(Some(TlsAcceptor::from(Arc::new(ca.certify(&[LOOPBACK]).server_config())))).await?;
+        server.require_login("postrider", "demo");
+        let (pages, keys) = (Pages::new(&format!("https://{DOMAIN}/"))?, LinkKeys::new(&[LinkKey::generate()?])?);
+        Ok(Self { server, links: Links { pages, keys } })
+    }
+
+    pub(super) fn channel(&self, ca: &Ca) -> Result<Email> {
+        let relay = Relay::parse(&format!("smtps://postrider:demo@{}", self.server.address()))?;
+        let mut config = SmtpConfig::new(vec![relay], DOMAIN);
+        config.extra_roots = Some(ca.path().to_owned());
+        config.total_timeout = SEND_TIMEOUT * 19 / 20;
+        let from =
+            mail::Mailbox { name: Some(SERVICE.into()), address: EmailAddress::parse("no-reply@id.example.com")? };
+        let renderer = Renderer::new(&Letterhead { service: SERVICE.into(), home: self.links.pages.home() })?;
+        let mailer = Mailer::new(from, renderer, Some(Smtp::new(config)?));
+        Ok(Email::new(Arc::new(ReferenceDirectory), self.links.clone(), mailer))
+    }
+
+    pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {
+        print("\n2. E-mail: verification links go to a local mail server, over TLS and with a login.\n");
+        let mut results = Results::default();
+        for (name, behaviour, fault, expected) in PEOPLE {
+            let address = format!("{name}@example.com");
+            fault(&self.server, &address);
+            demo.narrator.say(format_args!("{name} adds an address; the server {behaviour}"));
+            let account = self.sign_up(demo, name, &address).await?;
+            let found = settled(&mut demo.connection, &account, expected.result).await?;
+            let messages = self.server.received_by(&address);
+            let ids: Vec<String> = messages.iter().filter_map(|message| message.field("Message-ID")).collect();
+            let arrivals = |delivery: &str| ids.iter().filter(|id| **id == format!("<{delivery}@{DOMAIN}>")).count();
+            results.delivery((name, behaviour), expected, &found, arrivals);
+        }
+        let mut is_verified = false;
+        if let Some(message) = self.server.received_by("ada@example.com").first() {
+            demo.narrator.say("ada opens the link in her message:");
+            let text = exhibit(message);
+            let token = text.split_once("/email/verify/").and_then(|(_, rest)| rest.split_whitespace().next());
+            let mut transaction = demo.connection.begin().await?;
+            is_verified = verify_address(&mut transaction, token.unwrap_or_default()).await.is_ok();
+            transaction.commit().await?;
+        }
+        results.check("ada's link verifies her address", is_verified);
+        Ok(results.print())
+    }
+
+    /// Creates an account with an address and requests its link, in one transaction. Returns the account's id.
+    async fn sign_up(&self, demo: &mut Demo, name: &str, address: &str) -> Result<String> {
+        let (handle, recorder) = (demo.name(name), demo.subsystem.recorder());
+        let mut transaction = demo.connection.begin().await?;
+        let account = create_account(&mut transaction, &handle).await?;
+        let added = add_address(&mut transaction, &recorder, account, address).await?;
+        let requested = request_verification(&mut transaction, &recorder, &self.links.keys, added.value).await?;
+        transaction.commit().await?;
+        added.committed();
+        requested.committed();
+        Ok(account.to_string())
+    }
+}
+
+/// Prints the message, and returns its plain text.
+fn exhibit(message: &Received) -> String {
+    let text = message.plain_text().unwrap_or_default();
+    let fields = ["From", "To", "Subject", "Message-ID"];
+    let fields = fields.map(|name| format!("{name}: {}", message.field(name).unwrap_or_default()));
+    for line in fields.iter().map(String::as_str).chain([""]).chain(text.trim_end().lines()) {
+        print(format!("         | {line}").trim_end());
+    }
+    text
+}

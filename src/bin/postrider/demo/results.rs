@@ -1,0 +1,97 @@
+//! Reads how deliveries ended, and prints that beside the expected results.
+
+use std::time::{Duration, Instant};
+
+use sqlx::PgConnection;
+
+use super::{Result, STEP_TIMEOUT, print};
+
+/// The result that a delivery must have.
+#[derive(Clone, Copy)]
+pub(super) struct Expected {
+    /// The status, and the last error unless it succeeded: `failed: 400`.
+    pub(super) result: &'static str,
+    /// How often its message reaches the receiver. More often is no fault, because delivery is at least once.
+    pub(super) arrivals: usize,
+}
+
+impl Expected {
+    pub(super) const fn succeeds(arrivals: usize) -> Self {
+        Self { result: "succeeded", arrivals }
+    }
+
+    pub(super) const fn ends(result: &'static str, arrivals: usize) -> Self {
+        Self { result, arrivals }
+    }
+}
+
+/// A delivery as it stands in the queue.
+#[derive(sqlx::FromRow)]
+pub(super) struct Delivery {
+    pub(super) id: String,
+    result: String,
+    attempts: i32,
+}
+
+/// Reads an owner's deliveries, in the order of recording. Waits until each has ended or has the `expected` result.
+pub(super) async fn settled(connection: &mut PgConnection, owner: &str, expected: &str) -> Result<Vec<Delivery>> {
+    let begun = Instant::now();
+    loop {
+        let found: Vec<Delivery> = sqlx::query_as(
+            "select d.id::text, d.attempt as attempts,
+                    concat_ws(': ', d.status, case when d.status <> 'succeeded' then d.last_error end) as result
+               from postrider.deliveries d
+              where d.owner = $1
+              order by d.ordinal, d.id",
+        )
+        .bind(owner)
+        .fetch_all(&mut *connection)
+        .await?;
+        let is_settled = |one: &Delivery| one.result == expected || !one.result.starts_with("pending");
+        if found.iter().all(is_settled) || begun.elapsed() > STEP_TIMEOUT {
+            return Ok(found);
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// The table at the end of a part.
+#[derive(Default)]
+pub(super) struct Results(Vec<(String, bool)>);
+
+impl Results {
+    /// Adds the line of a receiver that must have exactly one delivery. `arrivals` counts the messages with a
+    /// delivery's id.
+    pub(super) fn delivery(
+        &mut self,
+        (name, behaviour): (&str, &str),
+        expected: Expected,
+        found: &[Delivery],
+        arrivals: impl Fn(&str) -> usize,
+    ) {
+        let [Delivery { id, result, attempts }] = found else {
+            return self.check(&format!("{name} has {} deliveries instead of one", found.len()), false);
+        };
+        let arrivals = arrivals(id);
+        let has_arrived = if expected.arrivals == 0 { arrivals == 0 } else { arrivals >= expected.arrivals };
+        let is_expected = *result == expected.result && has_arrived;
+        self.check(&format!("{name:10}{behaviour:36}{attempts:>8}{arrivals:>9}  {result}"), is_expected);
+        if !is_expected {
+            self.check(&format!("{:10}{:44}{:>9}  {}", "", "expected:", expected.arrivals, expected.result), false);
+        }
+    }
+
+    /// Adds a statement that must be true.
+    pub(super) fn check(&mut self, statement: &str, holds: bool) {
+        self.0.push((statement.to_owned(), holds));
+    }
+
+    /// Prints the table, and returns whether all results are the expected ones.
+    pub(super) fn print(self) -> bool {
+        print(format_args!("\n{:46}attempts  arrived  result", ""));
+        for (line, is_expected) in &self.0 {
+            print(format_args!("{line:92} {}", if *is_expected { "ok" } else { "DIFFERS" }));
+        }
+        self.0.iter().all(|(_, is_expected)| *is_expected)
+    }
+}

@@ -1,0 +1,91 @@
+//! Part 3: three webhooks go to an ordered endpoint that fails at first.
+
+use aws_lc_rs::hmac;
+use axum::http::StatusCode;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use postrider::channels::Webhook;
+use postrider::channels::mail::links::LinkKey;
+use postrider::channels::webhook::{NewEndpoint, WebhookKey, add_endpoint, endpoint, send};
+use postrider::local::https::{Answer, Receiver, Request};
+use postrider::outbound::HttpsClient;
+use serde_json::{Value, json};
+use sqlx::Connection;
+
+use super::results::{Expected, Results, settled};
+use super::{Demo, LOOPBACK, Result, allowing, print};
+
+/// The types of the events, in the order of their recording.
+const EVENTS: [&str; 3] = ["user.created", "user.renamed", "user.deleted"];
+/// The number of requests that the endpoint answers with 500.
+const FAILURES: usize = 2;
+
+pub(super) struct Webhooks {
+    key: WebhookKey,
+}
+
+impl Webhooks {
+    pub(super) fn new() -> Result<Self> {
+        Ok(Self { key: WebhookKey::new(&LinkKey::generate()?) })
+    }
+
+    pub(super) fn channel(&self, client: HttpsClient) -> Webhook {
+        Webhook::new(client, self.key.clone())
+    }
+
+    pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {
+        print("\n3. Webhooks: a customer's endpoint wants its events in order, and fails at first.\n");
+        let (narrator, customer) = (demo.narrator, demo.name("acme"));
+        let receiver = Receiver::start(demo.ca.certify(&[LOOPBACK]), move |request, before| {
+            let status = if before < FAILURES { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NO_CONTENT };
+            narrator.say(format_args!("acme gets {} and answers {}", event_type(request), status.as_u16()));
+            Answer::with(status)
+        });
+        let receiver = receiver.await?;
+        let new = NewEndpoint {
+            owner: &customer,
+            url: &receiver.url("/events"),
+            event_types: &["user.*".to_owned()],
+            description: "",
+            is_ordered: true,
+            per_second: None,
+        };
+        let id = add_endpoint(&mut demo.connection, &new, &allowing([127, 0, 0, 1])).await?;
+        let added = endpoint(&mut demo.connection, id).await?.ok_or("the endpoint was removed")?;
+        let secret = self.key.secret(id, added.generation).to_text();
+
+        narrator.say(format_args!("one transaction records {}", EVENTS.join(", ")));
+        let mut transaction = demo.connection.begin().await?;
+        for event in EVENTS {
+            send(&mut transaction, &customer, event, &json!({ "user": "erin" })).await?;
+        }
+        transaction.commit().await?;
+
+        let found = settled(&mut demo.connection, &id.to_string(), "succeeded").await?;
+        let (requests, mut results) = (receiver.requests(), Results::default());
+        for (place, (event, delivery)) in EVENTS.into_iter().zip(found.chunks(1)).enumerate() {
+            let expected = Expected::succeeds(if place == 0 { FAILURES + 1 } else { 1 });
+            let arrivals = |id: &str| requests.iter().filter(|one| one.header("webhook-id") == Some(id)).count();
+            results.delivery(("acme", event), expected, delivery, arrivals);
+        }
+        let mut arrived: Vec<String> = requests.iter().map(event_type).collect();
+        arrived.dedup();
+        results.check("no event overtook an earlier one", arrived == EVENTS);
+        let are_signed = requests.iter().all(|request| verify(request, &secret).is_some());
+        results.check("each request is signed with the endpoint's secret", are_signed);
+        Ok(results.print())
+    }
+}
+
+fn event_type(request: &Request) -> String {
+    let message: Value = serde_json::from_slice(&request.body).unwrap_or_default();
+    message["type"].as_str().unwrap_or("an unreadable message").to_owned()
+}
+
+/// Checks the signature as Standard Webhooks describes.
+fn verify(request: &Request, secret: &str) -> Option<()> {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, &BASE64_STANDARD.decode(secret.strip_prefix("whsec_")?).ok()?);
+    let start = format!("{}.{}.", request.header("webhook-id")?, request.header("webhook-timestamp")?);
+    let signature = BASE64_STANDARD.decode(request.header("webhook-signature")?.strip_prefix("v1,")?).ok()?;
+    hmac::verify(&key, &[start.as_bytes(), &request.body].concat(), &signature).ok()
+}
