@@ -47,7 +47,7 @@ pub async fn replace_address(
     old: AddressId,
     new: &str,
 ) -> Result<Acted<AddressId>, ActError> {
-    let new = EmailAddress::parse(new)?;
+    let (_, new) = EmailAddress::parse_with_name(new)?;
     let found = lock_address(&mut *connection, old).await?;
     lock_active(&mut *connection, found.account_id).await?;
     let new = insert(&mut *connection, found.account_id, &new).await?;

@@ -47,7 +47,7 @@ pub async fn add_address(
     account: AccountId,
     address: &str,
 ) -> Result<Acted<AddressId>, ActError> {
-    let address = EmailAddress::parse(address)?;
+    let (_, address) = EmailAddress::parse_with_name(address)?;
     lock_active(&mut *connection, account).await?;
     let id = insert(&mut *connection, account, &address).await?;
     let has_primary = primary(&mut *connection, account).await?.is_some();

@@ -85,6 +85,24 @@ impl EmailAddress {
         Ok(Self { local_part, domain })
     }
 
+    /// Parses an address as people type it: perhaps with white space around it, or as `Name <address>`. Returns the name too.
+    ///
+    /// # Errors
+    /// Those of [`EmailAddress::parse`]. A list of addresses is an error.
+    pub fn parse_with_name(text: &str) -> Result<(Option<String>, Self), AddressError> {
+        let text = text.trim_matches([' ', '\t', '\r', '\n']);
+        let Some((name, address)) = text.strip_suffix('>').and_then(|rest| rest.rsplit_once('<')) else {
+            return Ok((None, Self::parse(text)?));
+        };
+        let name = name.trim_end_matches(' ');
+        let is_quoted = name.starts_with('"') && end_of_quotes(name) == Some(name.len());
+        if name.chars().any(breaks_a_line) || !is_quoted && name.contains(['@', '<', '>']) {
+            return Err(AddressError::Character);
+        }
+        let name = if is_quoted { unescaped(&name[1..name.len() - 1]) } else { name.to_owned() };
+        Ok((Some(name).filter(|name| !name.is_empty()), Self::parse(address)?))
+    }
+
     /// The part before the `@`.
     pub fn local_part(&self) -> &str {
         &self.local_part
@@ -128,6 +146,13 @@ fn end_of_quotes(text: &str) -> Option<usize> {
         }
     }
     None
+}
+
+/// The content of a quoted string without the backslashes that escape.
+fn unescaped(content: &str) -> String {
+    let mut characters = content.chars();
+    std::iter::from_fn(|| characters.next().and_then(|next| if next == '\\' { characters.next() } else { Some(next) }))
+        .collect()
 }
 
 /// The local part as it is sent.

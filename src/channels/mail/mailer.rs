@@ -93,7 +93,7 @@ impl Mailer {
     /// [`Reason::InvalidAddress`] or [`Reason::InvalidMessage`]; [`Reason::UnreadablePayload`] if the delivery's id
     /// contains no time; [`Reason::SigningKey`] if the DKIM key cannot sign.
     pub fn message(&self, delivery: DeliveryId, letter: &Letter) -> Result<Message, Reason> {
-        let to = EmailAddress::parse(&letter.to).map_err(|_| Reason::InvalidAddress)?;
+        let (_, to) = EmailAddress::parse_with_name(&letter.to).map_err(|_| Reason::InvalidAddress)?;
         let rendered = self.renderer.render(&letter.content).map_err(|_| Reason::InvalidMessage)?;
         let draft = Draft {
             delivery,
