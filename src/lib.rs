@@ -29,7 +29,7 @@ pub use model::delivery::{InvalidDelivery, NewDelivery, metadata};
 pub use model::event::{Event, Occurred};
 pub use model::limits::Limits;
 pub use queue::Connections;
-pub use queue::{check_schema, migrate};
+pub use queue::{check_schema, migrate, migrate_without_identity};
 pub use telemetry::metrics::HISTOGRAM_BUCKETS;
 
 pub use postrider_actors as actors;

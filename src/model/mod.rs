@@ -2,6 +2,7 @@
 
 pub mod delivery;
 pub mod event;
+pub(crate) mod functions;
 pub mod limits;
 pub(crate) mod names;
 pub mod policy;

@@ -54,7 +54,7 @@ pub(crate) use self::connection::reads::{READING_CONNECTIONS, UNTIL_READABLE};
 pub use self::connection::reads::{Reading, Reads};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
 pub(crate) use self::connection::rights::check_privileges;
-pub use self::connection::rights::{MissingRights, check_rights};
+pub use self::connection::rights::{MissingRights, check_function_privileges, check_rights};
 pub(crate) use self::connection::session::now;
 pub use self::connection::session::{connect, connect_options, pool_options};
 use self::inspect::activity::add_activity;
@@ -99,7 +99,10 @@ pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
 pub use self::owners::holds::{HeldOwner, held_owners, hold, release};
 pub(crate) use self::owners::holds::{forget_owner, set_owner_rate};
 pub(crate) use self::rows::interval;
-pub use self::upkeep::migrate::{MigrateError, SchemaError, check_schema, migrate, oldest_supported_server};
+pub use self::upkeep::migrate::{
+    MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity,
+    oldest_supported_server,
+};
 use self::watch::ProblemWatch;
 use crate::model::limits::Limits;
 use crate::telemetry::metrics::{Call, Meters};

@@ -67,5 +67,5 @@ async fn without_a_running_service_a_test_message_says_so() {
     let database = support::database().await;
     run(&["test", "email", "--to", "ada@rcpt.example", "--database-url", &database.url()])
         .await
-        .failed(2, &["there is no channel email", "Start the program that serves it"]);
+        .failed(2, &["no process has served the channel email", "start `postrider serve`"]);
 }

@@ -4,6 +4,8 @@
 
 mod addresses;
 mod announcements;
+#[path = "../outbound/support/captured.rs"]
+mod captured;
 mod directory;
 mod inboxes;
 mod link_key_files;

@@ -1,4 +1,5 @@
-//! The functions with which services in other languages record the common messages: what they store is what Rust stores.
+//! The functions with which services in other languages record the common messages. No process has served any channel
+//! in these tests.
 
 use postrider::channels::{EmailMessage, EmailPayload, LogoutPayload};
 use postrider::content::Content;
@@ -11,16 +12,8 @@ use serde_json::{Value, json};
 use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use crate::support::{TestDatabase, database};
-
-const CHANNELS: &str = "insert into postrider.channels (name, max_age, errors, declared_at)
-    select c, '1 day', '{}', now() from unnest('{backchannel_logout,email,ssf_push,ssf_poll}'::text[]) c";
-
-async fn declared() -> TestDatabase {
-    let database = database().await;
-    sqlx::query(CHANNELS).execute(database.pool()).await.unwrap();
-    database
-}
+use crate::captured::Captured;
+use crate::support::database;
 
 /// Channel, owner, destination, ordering key and payload of each delivery, in their order.
 async fn recorded(connection: &mut PgConnection) -> Vec<(String, String, String, Option<String>, Value)> {
@@ -43,7 +36,7 @@ async fn refused(connection: &mut PgConnection, calls: &[(&str, &str)]) {
 
 #[tokio::test]
 async fn a_subject_is_logged_out_at_each_client_in_the_way_that_it_needs() {
-    let database = declared().await;
+    let database = database().await;
     let mut connection = database.connect().await;
     for (id, uri) in
         [("shop", Some("https://shop.example/out")), ("wiki", Some("https://wiki.example/out")), ("cli", None)]
@@ -77,7 +70,7 @@ async fn a_subject_is_logged_out_at_each_client_in_the_way_that_it_needs() {
 
 #[tokio::test]
 async fn an_e_mail_from_each_template_is_stored_as_the_channel_reads_it() {
-    let database = declared().await;
+    let database = database().await;
     let mut connection = database.connect().await;
     let send = "select postrider.send_email('ada@example.com', $1, $2, account => 'user-7')";
     let notices = Content::samples().into_iter().filter(|content| {
@@ -109,6 +102,7 @@ async fn an_e_mail_from_each_template_is_stored_as_the_channel_reads_it() {
         &[
             ("send_email('a@b.example', 'recovery_link', '{}')", "there is no template recovery_link"),
             ("send_email('nobody', 'alert', '{}')", "not an e-mail address"),
+            ("send_email('a@b.example', 'alert', '{\"at\": \"infinity\"}')", "the field at"),
             ("send_email('a@b.example', 'alert', '[]')", "a JSON object"),
             ("send_email('a@b.example', 'passkey_added', '{\"handle\": \"a\", \"page\": \"/x\", \"passkey\": \"k\"}')", "an https URL"),
         ],
@@ -118,7 +112,7 @@ async fn an_e_mail_from_each_template_is_stored_as_the_channel_reads_it() {
 
 #[tokio::test]
 async fn streams_are_told_of_an_event_in_the_form_that_each_wants() {
-    let database = declared().await;
+    let database = database().await;
     let mut connection = database.connect().await;
     let push = StreamDelivery::Push { endpoint: "https://rp.example/events".to_owned() };
     let secret = "file:poll".parse().ok();
@@ -198,10 +192,65 @@ async fn streams_are_told_of_an_event_in_the_form_that_each_wants() {
 
 #[tokio::test]
 async fn the_calls_of_the_manual_work() {
-    let database = declared().await;
+    let database = database().await;
     let manual = include_str!("../../docs/sql.md");
     let calls = manual.split("```sql").find(|block| block.contains("log_out(")).unwrap().split("```").next().unwrap();
     sqlx::raw_sql(calls).execute(database.pool()).await.unwrap();
     let rows = recorded(&mut database.connect().await).await;
     assert_eq!(rows.iter().map(|row| row.0.as_str()).collect::<Vec<_>>(), ["email"], "there are no clients or streams");
+}
+
+#[tokio::test]
+async fn an_empty_argument_counts_as_absent_and_one_that_a_receiver_needs_is_asked_for() {
+    let database = database().await;
+    let connection = &mut database.connect().await;
+    let receivers = "insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri, backchannel_logout_session_required)
+                     values ('shop', 'shop', 'https://127.0.0.1', true);
+                     insert into postrider_identity.event_streams (id, receiver, audience, method, endpoint, events, subject_format)
+                     values (gen_random_uuid(), 'mailer', 'a', 'push', 'https://127.0.0.1', '{session-revoked}', 'email')";
+    sqlx::raw_sql(receivers).execute(&mut *connection).await.unwrap();
+    let reason = "/event/session_revoked/reason";
+    for (called, pointer, stored, warning) in [
+        ("log_out('ada', session => '')", "/sid", None, Some("the client shop requires a session")),
+        ("log_out('', session => 's1')", "/sub", None, None),
+        (
+            "tell_streams('session-revoked', 'ada', email => '')",
+            "/subject/user/iss_sub",
+            Some("ada"),
+            Some("stream of mailer"),
+        ),
+        (
+            "tell_streams('session-revoked', 'ada', email => 'Ada <a@b.example>')",
+            "/subject/user/email",
+            Some("a@b.example"),
+            None,
+        ),
+        (
+            r#"tell_streams('session-revoked', 'a', '{"reason": " "}', email => 'a@b')"#,
+            reason,
+            Some("the session was ended"),
+            None,
+        ),
+        (
+            r#"tell_streams('session-revoked', 'a', '{"reason": null}', email => 'a@b')"#,
+            reason,
+            Some("the session was ended"),
+            None,
+        ),
+        (
+            r#"send_email('Ada <a@b.example>', 'address_added', '{"handle": "a", "page": "https://b.example"}', account => '')"#,
+            "/message/address",
+            Some("a@b.example"),
+            None,
+        ),
+    ] {
+        let log = Captured::default();
+        let _capturing = log.everything_of_ours();
+        call(connection, called).await.unwrap();
+        let log = log.text();
+        let payload = recorded(connection).await.pop().unwrap().4;
+        assert_eq!(payload.pointer(pointer).map(|value| value.as_str().unwrap()), stored, "{called}");
+        assert!(warning.map_or(!log.contains("postrider: "), |words| log.contains(words)), "{called}: {log}");
+    }
+    refused(connection, &[("log_out('', '')", "a subject, a session or both")]).await;
 }

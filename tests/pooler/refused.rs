@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use postrider::host::subsystem::BuildError;
 use postrider::pooler::{PoolerError, SessionError, connect_to_session};
 use postrider::{SetupError, Subsystem, SubsystemConfig};
 use sqlx::Connection;
@@ -69,6 +70,17 @@ async fn a_statement_pool_is_refused_every_time() {
     for size in [1, 5] {
         is_refused(Settings::new(Mode::Statement, size)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_builder_refuses_a_transaction_pool_before_it_migrates() {
+    let database = support::empty_database().await;
+    let bouncer = Bouncer::start(&database, &Settings::new(Mode::Transaction, 5)).await;
+    let pool = sqlx::PgPool::connect_lazy_with(bouncer.options(&database));
+    let started = Subsystem::builder(&pool).start().await;
+    assert!(matches!(started, Err(BuildError::Setup(SetupError::Pooler(PoolerError::SharedSessions)))), "{started:?}");
+    let is_empty = sqlx::query_scalar::<_, bool>("select to_regnamespace('postrider') is null");
+    assert!(is_empty.fetch_one(database.pool()).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

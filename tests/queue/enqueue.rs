@@ -125,6 +125,9 @@ async fn a_mistake_is_named_with_the_way_out() {
         ("'laws', 'a', 'd', '{}', subject => ''", "1 to 500 bytes", "pass null"),
         ("'laws', 'a', 'd', '{}', ordering_key => 'k', dedup_key => 'k'", "not both", ""),
         ("'laws', 'a', 'd', to_jsonb(repeat('x', 300000))", "300002 bytes", "262144"),
+        ("'laws', 'a', repeat('x', 20000000), '{}'", "destination has 20000000 bytes", "8192"),
+        ("'laws', 'a', 'd', '{}', metadata => jsonb_build_object('a', repeat('x', 20000000))", "metadata has", "4096"),
+        ("'laws', 'a', 'd', '{}', metadata => '{\"n\": [-1e400]}'", "metadata is not", "double precision"),
     ] {
         let refused = sqlx::query(AssertSqlSafe(format!("select postrider.enqueue({call})"))).execute(&mut connection);
         let refused = refused.await.unwrap_err();
@@ -134,7 +137,7 @@ async fn a_mistake_is_named_with_the_way_out() {
 }
 
 #[tokio::test]
-async fn a_role_needs_no_right_but_to_execute_it_and_others_have_none() {
+async fn a_role_that_may_only_execute_it_records_in_channels_of_the_host_and_in_no_built_in_one() {
     let postgres = declared().await;
     let mut connection = postgres.connect().await;
     let role = format!("r_{}", postgres.database.name());
@@ -146,6 +149,17 @@ async fn a_role_needs_no_right_but_to_execute_it_and_others_have_none() {
     let grant = format!("reset role; grant execute on function postrider.enqueue to {role}; {as_role}");
     sqlx::raw_sql(AssertSqlSafe(grant)).execute(&mut connection).await.unwrap();
     let id = enqueue(&mut connection, "").await.unwrap();
+    // Built-in channels would sign its payload, and send a receiver's secret to its destination.
+    let chosen = "select postrider.enqueue($1, 'owner', 'https://127.0.0.1', '{}')";
+    let mut advice = String::new();
+    for channel in postrider::channels::built_in() {
+        let refused = sqlx::query(chosen).bind(channel.name.as_str()).execute(&mut connection).await.unwrap_err();
+        let refused = refused.as_database_error().unwrap().downcast_ref::<sqlx::postgres::PgDatabaseError>();
+        assert_eq!(refused.code(), "42501", "{refused}");
+        refused.hint().unwrap().split_once("owner: ").unwrap().1.clone_into(&mut advice);
+    }
+    sqlx::raw_sql(AssertSqlSafe(advice)).execute(postgres.database.pool()).await.unwrap();
+    sqlx::query(chosen).bind("ssf_push").execute(&mut connection).await.unwrap();
     let read = sqlx::query("select from postrider.deliveries").fetch_all(&mut connection).await;
     assert!(read.is_err(), "it may not read the table");
     let drop = format!("reset role; drop owned by {role}; drop role {role}; select 1 as one");
@@ -156,7 +170,7 @@ async fn a_role_needs_no_right_but_to_execute_it_and_others_have_none() {
 
 /// Transactions that notify commit one after another, so a busy channel is watched instead.
 #[tokio::test]
-async fn a_busy_channel_is_watched_and_needs_no_notifications() {
+async fn no_notification_is_sent_while_a_channel_is_watched_or_the_host_has_switched_them_off() {
     let postgres = declared().await;
     let mut connection = postgres.connect().await;
     let mut listener = PgListener::connect_with(postgres.database.pool()).await.unwrap();
@@ -183,4 +197,25 @@ async fn a_busy_channel_is_watched_and_needs_no_notifications() {
 
     postgres.let_pass(Duration::from_secs(9)).await;
     assert!(is_notified(&mut connection).await, "the promise has ended");
+
+    // A transaction that notifies cannot be prepared.
+    sqlx::query("set postrider.notify = off").execute(&mut connection).await.unwrap();
+    assert!(!is_notified(&mut connection).await);
+    sqlx::query("reset postrider.notify").execute(&mut connection).await.unwrap();
+    assert!(is_notified(&mut connection).await);
+}
+
+/// Earlier releases accepted any metadata from SQL.
+#[tokio::test]
+async fn metadata_that_rust_cannot_parse_is_listed_as_text() {
+    let postgres = declared().await;
+    let connection = &mut postgres.connect().await;
+    let id = DeliveryId::from_uuid(enqueue(connection, "").await.unwrap());
+    for stored in [r#"{"n": 1e400}"#.to_owned(), "[".repeat(200) + &"]".repeat(200)] {
+        let store = sqlx::query("update postrider.deliveries set metadata = $1::jsonb").bind(&stored);
+        store.execute(&mut *connection).await.unwrap();
+        let listed = queue::list(connection, &queue::Listing { status: None, channel: None, limit: 1 }).await.unwrap();
+        assert!(listed[0].metadata.as_ref().unwrap()["unreadable"].as_str().unwrap().starts_with(&stored[..7]));
+        assert_eq!(queue::get(connection, id).await.unwrap().as_ref(), listed.first());
+    }
 }

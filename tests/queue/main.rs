@@ -13,6 +13,7 @@ mod deadlocks;
 mod effects;
 mod embedding;
 mod enqueue;
+mod functions;
 mod handover;
 mod harness;
 mod history;

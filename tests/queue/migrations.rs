@@ -4,12 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use postrider::Subsystem;
 use postrider::queue::{self, Filter, Listing, MigrateError, PgQueue, Relocation, SchemaError};
 use postrider_actors::laws::{channel, wishes};
 use postrider_actors::{DeliveryId, Lease, Queue, Reason, Retention, Search, Settled, Status, Verdict};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use crate::harness::{Wished, operator, postgres, recorder};
+use crate::harness::{Wished, Wishing, operator, postgres, recorder};
 use crate::support;
 
 #[tokio::test]
@@ -143,7 +144,7 @@ async fn c41_all_migrations_run_fresh_in_one_transaction() {
     let database = support::empty_database().await;
     let mut transaction = database.pool().begin().await.unwrap();
     sqlx::raw_sql("create schema postrider").execute(&mut *transaction).await.unwrap();
-    for folder in ["queue", "identity"] {
+    for folder in ["queue", "identity", "functions"] {
         for (_, text) in sources(&format!("migrations/{folder}")) {
             sqlx::raw_sql(AssertSqlSafe(text)).execute(&mut *transaction).await.unwrap();
         }
@@ -156,7 +157,7 @@ async fn c41_all_migrations_run_fresh_in_one_transaction() {
 }
 
 /// Paths and texts of the files below a folder of the repository, sorted by path.
-fn sources(folder: &str) -> Vec<(String, String)> {
+pub fn sources(folder: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut folders = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)];
     while let Some(folder) = folders.pop() {
@@ -237,4 +238,26 @@ async fn the_migration_for_audits_rewrites_nothing_holds_nobody_up_and_lets_an_o
     assert_eq!(sqlx::query_scalar::<_, i64>(file).fetch_one(database.pool()).await.unwrap(), before, "rewritten");
     sqlx::query(older).execute(database.pool()).await.unwrap();
     sqlx::query(host).execute(database.pool()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_host_can_leave_out_the_identity_schema_and_add_it_later() {
+    let database = support::empty_database().await;
+    let connection = &mut database.connect().await;
+    let builder = Subsystem::builder(database.pool()).without_identity().channel(Wishing(channel().name));
+    let subsystem = builder.start().await.unwrap();
+    subsystem.recorder().record(connection, &Wished(wishes(1, Some("key")))).await.unwrap();
+    subsystem.shut_down().await;
+    let is_absent = "select to_regnamespace('postrider_identity') is null and to_regproc('postrider.log_out') is null";
+    assert!(sqlx::query_scalar::<_, bool>(is_absent).fetch_one(&mut *connection).await.unwrap());
+    assert!(!queue::has_identity_schema(connection).await.unwrap());
+
+    postrider::migrate(connection).await.unwrap();
+    assert!(queue::has_identity_schema(connection).await.unwrap());
+    // From now on, the identity schema is kept up to date in any case.
+    sqlx::query("update postrider.compatibility set identity_functions = 0").execute(&mut *connection).await.unwrap();
+    postrider::check_schema(connection).await.unwrap_err();
+    postrider::migrate_without_identity(connection).await.unwrap();
+    postrider::check_schema(connection).await.unwrap();
+    assert_eq!(queue::list(connection, &Listing { status: None, channel: None, limit: 9 }).await.unwrap().len(), 1);
 }

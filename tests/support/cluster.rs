@@ -17,8 +17,9 @@ pub async fn migrate(connection: &mut PgConnection) {
     postrider::migrate(connection).await.unwrap();
 }
 
-fn migrations() -> [PathBuf; 2] {
-    ["queue", "identity"].map(|folder| Path::new(env!("CARGO_MANIFEST_DIR")).join("migrations").join(folder))
+fn migrations() -> [PathBuf; 4] {
+    ["queue", "identity", "functions/queue", "functions/identity"]
+        .map(|folder| Path::new(env!("CARGO_MANIFEST_DIR")).join("migrations").join(folder))
 }
 
 /// The URL of one of the cluster's databases, as a superuser.

@@ -1,4 +1,4 @@
-//! Databases that were just filled: no table has statistics.
+//! Databases that were just restored or filled. They lack statistics, and perhaps privileges or rows.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,13 +7,14 @@ use std::time::Duration;
 use postrider::channels::Announcement;
 use postrider::identity::{AnnouncementDraft, ReferenceDirectory, draft_announcement, send_announcement};
 use postrider::private_postgres::Binaries;
+use postrider::queue::check_function_privileges;
 use postrider::{Channels, Recorder};
 use sqlx::Connection;
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::job::{greetings, work};
-use crate::support;
+use crate::support::{self, TestDatabase};
 
 async fn run(program: &str, arguments: &[&str]) {
     let program = Binaries::find(None).unwrap().folder().join(program);
@@ -30,12 +31,67 @@ async fn a_database_that_was_dumped_and_restored_is_worked_with_at_once() {
     let (original, copy) = (support::database().await, support::empty_database().await);
     greetings(&mut original.connect().await).await;
     work(original.options()).await;
-    let dump = std::env::temp_dir().join(format!("{}.dump", original.name()));
-    run("pg_dump", &["--format=custom", "--file", text(&dump), &original.url()]).await;
-    run("pg_restore", &["--exit-on-error", "--dbname", &copy.url(), text(&dump)]).await;
-    std::fs::remove_file(&dump).unwrap();
+    copy_between(&original, &copy, &[]).await;
     postrider::migrate(&mut copy.connect().await).await.unwrap();
     work(copy.options()).await;
+}
+
+/// Dumps a migrated database with this flag, and restores it into a new one.
+async fn restored_with(flag: &str) -> (TestDatabase, TestDatabase) {
+    let (original, copy) = (support::database().await, support::empty_database().await);
+    copy_between(&original, &copy, &[flag]).await;
+    (original, copy)
+}
+
+async fn copy_between(original: &TestDatabase, copy: &TestDatabase, flags: &[&str]) {
+    let dump = std::env::temp_dir().join(format!("{}.dump", original.name()));
+    run("pg_dump", &[&["--format=custom", "--file", text(&dump)], flags, &[&original.url()]].concat()).await;
+    run("pg_restore", &["--exit-on-error", "--dbname", &copy.url(), text(&dump)]).await;
+    std::fs::remove_file(&dump).unwrap();
+}
+
+#[tokio::test]
+async fn functions_that_a_restore_without_privileges_opened_to_all_are_named_and_closed_again() {
+    let (_, copy) = restored_with("--no-acl").await;
+    let connection = &mut copy.connect().await;
+    // Roles that every server has stand for a host that calls a function, and for `serve`.
+    let grants = "grant execute on function postrider.send_email to pg_signal_backend;
+                  grant insert on postrider.deliveries to pg_stat_scan_tables";
+    sqlx::raw_sql(grants).execute(&mut *connection).await.unwrap();
+    let callable = "select count(*) from pg_proc where pronamespace = 'postrider'::regnamespace and prosecdef
+                       and has_function_privilege($1, oid, 'execute')";
+    let callable = async |role| sqlx::query_scalar::<_, i64>(callable).bind(role).fetch_one(copy.pool()).await.unwrap();
+    assert_eq!(callable("pg_read_all_data").await, 6);
+    let named = check_function_privileges(connection).await.unwrap_err().to_string();
+    assert!(named.contains("send_email") && named.contains("postrider migrate"), "{named}");
+
+    postrider::migrate(connection).await.unwrap();
+    check_function_privileges(connection).await.unwrap();
+    assert_eq!(callable("pg_read_all_data").await, 0);
+    assert_eq!(callable("pg_signal_backend").await, 1);
+    assert_eq!(callable("pg_stat_scan_tables").await, 5);
+}
+
+#[tokio::test]
+async fn a_schema_without_its_rows_records_from_sql_and_migrate_names_both_repairs() {
+    let rows = ["--data-only", "--table", "postrider.*_migrations", "--table", "postrider.compatibility"];
+    let drop = "drop schema if exists postrider, postrider_identity cascade";
+    for copies in [true, false] {
+        let (original, copy) = restored_with("--schema-only").await;
+        let connection = &mut copy.connect().await;
+        let send = r#"select postrider.send_email('a@b.example', 'address_added', '{"handle": "a", "page": "https://b.example"}')"#;
+        sqlx::query(send).execute(&mut *connection).await.unwrap();
+        let refused = postrider::migrate(connection).await.unwrap_err();
+        let told = std::error::Error::source(&refused).unwrap().to_string().replace('\'', "");
+        assert!(told.contains("--schema-only") && told.contains(&rows.join(" ")) && told.contains(drop), "{told}");
+        if copies {
+            copy_between(&original, &copy, &rows).await;
+        } else {
+            sqlx::raw_sql(drop).execute(&mut *connection).await.unwrap();
+        }
+        postrider::migrate(connection).await.unwrap();
+        postrider::check_schema(connection).await.unwrap();
+    }
 }
 
 const ACCOUNTS: i64 = 20_000;

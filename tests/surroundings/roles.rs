@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::future::Future;
 
+use postrider::queue::{MissingRights, check_function_privileges};
 use postrider::{Subsystem, SubsystemConfig};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions};
@@ -95,6 +96,52 @@ async fn a_role_keeps_working_after_an_upgrade_that_adds_tables() {
     as_role(&database, "", &WORKS, async |options| {
         postrider::migrate(connection).await.unwrap();
         work(options).await;
+    })
+    .await;
+}
+
+/// Calls the functions as automatic holds, replays and test messages do.
+async fn calls_every_function(options: &PgConnectOptions) {
+    let connection = &mut options.connect().await.unwrap();
+    check_function_privileges(connection).await.unwrap();
+    let calls = r#"select postrider.send_webhook('a', 'b', '1'), postrider.enqueue('webhook', 'a', 'b', '1'), postrider.log_out('a'),
+                          postrider.tell_streams('account-enabled', 'a'),
+                          postrider.send_email('a@b.example', 'address_added', '{"handle": "a", "page": "https://b.example"}')"#;
+    sqlx::query(calls).execute(connection).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_grants_of_the_manual_cover_the_functions_and_a_missing_one_is_named() {
+    let database = database().await;
+    let manual = include_str!("../../docs/install.md");
+    let grants = manual.split("```sql").nth(1).unwrap().split("```").next().unwrap();
+    as_role(&database, "", &[], async |options| {
+        let role = options.get_username();
+        let grants = grants.replace(" to app;", &format!(" to {role};"));
+        sqlx::raw_sql(AssertSqlSafe(grants)).execute(database.pool()).await.unwrap();
+        calls_every_function(&options).await;
+
+        let revoke = format!("revoke execute on function postrider.send_webhook, postrider.log_out from {role}");
+        sqlx::raw_sql(AssertSqlSafe(revoke)).execute(database.pool()).await.unwrap();
+        let refused = check_function_privileges(&mut options.connect().await.unwrap()).await.unwrap_err();
+        let missing = MissingRights::of(&refused).unwrap();
+        assert!(missing.problem.contains("log_out, send_webhook"), "{missing}");
+        let grant = missing.fix.split_once("owner: ").unwrap().1;
+        sqlx::raw_sql(AssertSqlSafe(grant)).execute(database.pool()).await.unwrap();
+        calls_every_function(&options).await;
+    })
+    .await;
+}
+
+/// The manual of release 8fe1c16 granted only the tables.
+#[tokio::test]
+async fn an_upgrade_lets_a_role_that_may_insert_deliveries_call_the_functions() {
+    let database = support::empty_database().await;
+    let connection = &mut database.connect().await;
+    migrate_as_older_release(connection, (18, 10)).await.unwrap();
+    as_role(&database, "", &WORKS, async |options| {
+        postrider::migrate(connection).await.unwrap();
+        calls_every_function(&options).await;
     })
     .await;
 }

@@ -48,7 +48,7 @@ impl Receivers for Recipients {
 /// Records an e-mail to `address`, from the template `alert`.
 ///
 /// # Errors
-/// The address is malformed, no process has served the channel yet, or the database failed.
+/// The address is malformed, or the database failed.
 pub async fn send_test(connection: &mut PgConnection, address: &str, page: &str) -> Result<DeliveryId, sqlx::Error> {
     let fields = json!({
         "handle": SUBJECT,
@@ -68,7 +68,7 @@ pub async fn send_test(connection: &mut PgConnection, address: &str, page: &str)
 /// Records an e-mail that looks like an announcement, for one address. It enters no inbox.
 ///
 /// # Errors
-/// No process has served the channel yet, or the database failed.
+/// The database failed.
 pub async fn send_test_announcement(
     connection: &mut PgConnection,
     address: &str,

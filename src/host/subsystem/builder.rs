@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sqlx::postgres::PgConnectOptions;
-use sqlx::{Connection, PgConnection, PgPool};
+use sqlx::{Connection, PgPool};
 
 use super::{SetupError, Subsystem, SubsystemConfig};
 use crate::host::channel::{Channel, Channels};
-use crate::queue::{MigrateError, migrate};
+use crate::queue::pooler::{SessionError, connect_to_session};
+use crate::queue::{MigrateError, migrate, migrate_without_identity};
 
 /// The reason that [`SubsystemBuilder::start`] failed. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +33,7 @@ pub struct SubsystemBuilder {
     channels: Vec<Arc<dyn Channel>>,
     config: SubsystemConfig,
     keep_events: Option<Duration>,
+    adds_identity: bool,
 }
 
 impl Subsystem {
@@ -47,7 +49,8 @@ impl Subsystem {
     /// ```
     pub fn builder(pool: &PgPool) -> SubsystemBuilder {
         let database = pool.connect_options().as_ref().clone();
-        SubsystemBuilder { database, channels: Vec::new(), config: SubsystemConfig::default(), keep_events: None }
+        let config = SubsystemConfig::default();
+        SubsystemBuilder { database, channels: Vec::new(), config, keep_events: None, adds_identity: true }
     }
 }
 
@@ -68,6 +71,11 @@ impl SubsystemBuilder {
         Self { keep_events: Some(age), ..self }
     }
 
+    /// Does not create the schema of the reference domain: see [`migrate_without_identity`].
+    pub fn without_identity(self) -> Self {
+        Self { adds_identity: false, ..self }
+    }
+
     /// Migrates the database and starts the actors. Any number of replicas may do so at once. If your service must not
     /// migrate, use [`Subsystem::spawn`].
     ///
@@ -76,8 +84,15 @@ impl SubsystemBuilder {
     pub async fn start(self) -> Result<Subsystem, BuildError> {
         let channels = Channels::new(self.channels).map_err(SetupError::from)?;
         self.config.prove(&channels)?;
-        let mut connection = PgConnection::connect_with(&self.database).await?;
-        migrate(&mut connection).await?;
+        // The migration's lock and settings belong to a session, so a pooler that switches sessions is refused first.
+        let mut connection = connect_to_session(&self.database).await.map_err(|error| match error {
+            SessionError::Unreachable(source) => BuildError::Unreachable(source),
+            error => SetupError::from(error).into(),
+        })?;
+        match self.adds_identity {
+            true => migrate(&mut connection).await?,
+            false => migrate_without_identity(&mut connection).await?,
+        }
         connection.close().await?;
         Ok(Subsystem::spawn_with_event_retention(self.database, channels, self.config, self.keep_events).await?)
     }

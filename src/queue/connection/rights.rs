@@ -1,8 +1,10 @@
-//! Checks at start that the role has the rights that claims and recordings need.
+//! Checks at start that the role has the privileges on tables and functions that claims and recordings need.
 
 use sqlx::PgConnection;
 
-/// The database role lacks rights on a table of Postrider's. [`check_rights`] finds out, and every
+use crate::model::functions;
+
+/// The database role lacks rights on a table or function of Postrider's. [`check_rights`] finds out, and every
 /// [`Subsystem`](crate::Subsystem) does when it starts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}; {fix}")]
@@ -94,4 +96,71 @@ fn judge(Refused { name, role, hidden }: &Refused, others: usize, schemas: &str)
              grant select, insert, update, delete on all tables in schema {schemas} to {role};"
         ),
     }
+}
+
+/// One of Postrider's functions in the database.
+#[derive(sqlx::FromRow)]
+pub(in crate::queue) struct Installed {
+    pub(in crate::queue) name: String,
+    /// With its schema and the types of its arguments.
+    pub(in crate::queue) signature: String,
+    /// It runs with its owner's privileges.
+    pub(in crate::queue) is_definer: bool,
+    /// It runs so, and is no trigger.
+    pub(in crate::queue) is_for_hosts: bool,
+    /// It runs so, and still has PostgreSQL's default, which lets every role call it.
+    pub(in crate::queue) is_open: bool,
+    /// The current role may change it.
+    pub(in crate::queue) is_own: bool,
+    /// The current role may call it, or need not.
+    is_allowed: bool,
+}
+
+pub(in crate::queue) async fn installed_functions(
+    connection: &mut PgConnection,
+) -> Result<Vec<Installed>, sqlx::Error> {
+    sqlx::query_as(
+        "select p.proname::text as name,
+                pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
+                p.prosecdef as is_definer, p.prosecdef and p.prorettype <> 'pg_catalog.trigger'::pg_catalog.regtype as is_for_hosts,
+                -- The default comes first in the list. An operator's own grant to public comes after the owner's entry.
+                p.prosecdef and (p.proacl is null or p.proacl[1]::text like '=%') is true as is_open,
+                pg_catalog.pg_has_role(p.proowner, 'usage') as is_own,
+                p.prorettype = 'pg_catalog.trigger'::pg_catalog.regtype
+                    or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
+           from pg_catalog.pg_proc p
+           join pg_catalog.pg_namespace n on n.oid = p.pronamespace
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname = any ($1::text[]::name[])
+          order by 2",
+    )
+    .bind(functions::names())
+    .fetch_all(connection)
+    .await
+}
+
+/// Checks that the role of `connection` may call Postrider's SQL functions, and that roles without a grant may not record
+/// through them. Automatic holds of endpoints, replays and test messages call these functions.
+///
+/// # Errors
+/// [`MissingRights::of`] gives the problem and its repair. Any other error is the database's.
+pub async fn check_function_privileges(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+    let installed = installed_functions(&mut *connection).await?;
+    let open: Vec<&str> =
+        installed.iter().filter(|one| one.is_open && one.is_for_hosts).map(|one| one.name.as_str()).collect();
+    if !open.is_empty() {
+        let problem = format!("every role may call {}, as after a restore without privileges", open.join(", "));
+        let fix =
+            "as the functions' owner: run `postrider migrate`, then grant execute to the roles that record".into();
+        return Err(MissingRights { problem, fix }.into());
+    }
+    let refused: Vec<&Installed> = installed.iter().filter(|one| !one.is_allowed).collect();
+    if refused.is_empty() {
+        return Ok(());
+    }
+    let role: String = sqlx::query_scalar("select pg_catalog.quote_ident(current_user)").fetch_one(connection).await?;
+    let (names, signatures): (Vec<&str>, Vec<&str>) =
+        refused.iter().map(|one| (one.name.as_str(), one.signature.as_str())).unzip();
+    let problem = format!("{role} may not call {}, so automatic holds and test messages can fail", names.join(", "));
+    let fix = format!("as the functions' owner: grant execute on function {} to {role};", signatures.join(", "));
+    Err(MissingRights { problem, fix }.into())
 }

@@ -3,7 +3,9 @@
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId, Status};
 use serde::Serialize;
+use serde_json::{Value, json};
 use sqlx::postgres::PgArguments;
+use sqlx::types::{Json, JsonRawValue as RawValue};
 use sqlx::{Arguments, PgConnection};
 use uuid::Uuid;
 
@@ -64,7 +66,21 @@ pub struct DeliveryRow {
     /// While this delivery waits, no other is recorded with the same key.
     pub dedup_key: Option<String>,
     /// The host's notes for operators, as a JSON object.
-    pub metadata: Option<serde_json::Value>,
+    #[sqlx(try_from = "StoredMetadata")]
+    pub metadata: Option<Value>,
+}
+
+/// Metadata as its row has it. PostgreSQL stores numbers and depths that `serde_json` cannot read, and one such row must not
+/// break a list.
+#[derive(sqlx::Type)]
+#[sqlx(transparent, no_pg_array)]
+struct StoredMetadata(Option<Json<Box<RawValue>>>);
+
+impl From<StoredMetadata> for Option<Value> {
+    fn from(StoredMetadata(stored): StoredMetadata) -> Self {
+        let text = stored.as_ref()?.get();
+        Some(serde_json::from_str(text).unwrap_or_else(|_| json!({ "unreadable": text })))
+    }
 }
 
 /// The stored columns of a delivery `d` that the columns of a [`DeliveryRow`] are made from.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use postrider::channels::{logout, mail};
 use postrider::queue::messages::error_in_words;
+use postrider::queue::{self, Operator, declared};
 use postrider::receivers::{self, ReceiverError, Tested};
 use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
@@ -67,6 +68,7 @@ pub(crate) async fn first_attempt(
     delivery: DeliveryId,
     receiver: &str,
 ) -> Result<String, Failure> {
+    refuse_unserved(connection, delivery).await?;
     let tested = receivers::first_attempt(connection, delivery, ATTEMPT_TIMEOUT).await;
     let failure = match tested.map_err(failed("reading the attempt"))? {
         Tested::Accepted => return Ok(format!("{delivery} {receiver} accepted the message\n")),
@@ -78,4 +80,19 @@ pub(crate) async fn first_attempt(
             .advise("check that a `postrider serve` with this channel runs on this database"),
     };
     Err(failure.advise(format!("`postrider deliveries show {delivery}` says more")))
+}
+
+/// Fails at once if no process has ever served the message's channel.
+async fn refuse_unserved(connection: &mut PgConnection, delivery: DeliveryId) -> Result<(), Failure> {
+    let served = declared::policies(connection, &[]).await.map_err(failed("reading the channels"))?;
+    let row = queue::get(connection, delivery).await.map_err(failed("reading the message"))?;
+    let Some(row) = row.filter(|row| served.iter().all(|policy| policy.name.as_str() != row.channel)) else {
+        return Ok(());
+    };
+    // It must not arrive hours later.
+    if let Some(by) = Operator::new("postrider test") {
+        let _ = queue::cancel(connection, delivery, &by).await;
+    }
+    Err(Failure::new(Exit::Usage, format!("no process has served the channel {} on this database", row.channel))
+        .advise("start `postrider serve` with this channel"))
 }

@@ -1,20 +1,38 @@
-//! Applies the embedded migrations, and checks whether this release and a database fit each other.
+//! Applies the embedded migrations and functions, and checks whether this release and a database fit each other.
 
+mod functions;
 mod lock;
 mod settings;
 
-use sqlx::PgConnection;
 use sqlx::migrate::{MigrateError as SqlxMigrateError, Migrator};
+use sqlx::{AssertSqlSafe, PgConnection};
 
+use crate::model::functions::{Function, REVISION};
 use crate::queue::upkeep::migrate::lock::Locks;
 use crate::queue::upkeep::migrate::settings::Before;
 
-static QUEUE: Migrator = sqlx::migrate!("migrations/queue");
-static IDENTITY: Migrator = sqlx::migrate!("migrations/identity");
+/// A part of the schema, with migrations and functions of its own.
+struct Part {
+    migrator: Migrator,
+    /// The table that lists the applied migrations.
+    table: &'static str,
+    functions: &'static [Function],
+    /// The column with the revision of the installed functions.
+    revision: &'static str,
+}
 
-const QUEUE_TABLE: &str = "postrider.queue_migrations";
-const IDENTITY_TABLE: &str = "postrider.identity_migrations";
-const BOTH: [(&Migrator, &str); 2] = [(&QUEUE, QUEUE_TABLE), (&IDENTITY, IDENTITY_TABLE)];
+static QUEUE: Part = Part {
+    migrator: sqlx::migrate!("migrations/queue"),
+    table: "postrider.queue_migrations",
+    functions: crate::model::functions::QUEUE,
+    revision: "queue_functions",
+};
+static IDENTITY: Part = Part {
+    migrator: sqlx::migrate!("migrations/identity"),
+    table: "postrider.identity_migrations",
+    functions: crate::model::functions::IDENTITY,
+    revision: "identity_functions",
+};
 
 /// PostgreSQL 14, the oldest server that is supported, in the form of `server_version_num`.
 const OLDEST_SERVER: i64 = 140_000;
@@ -50,7 +68,7 @@ pub enum SchemaError {
         "the database is not migrated ({table} is at {found}, this release needs {needed}): run `postrider migrate`"
     )]
     Older {
-        /// The table that lists the applied migrations.
+        /// The table that lists the applied migrations, or the column with the revision of the functions.
         table: &'static str,
         /// The newest migration applied; 0 if there is none.
         found: i64,
@@ -73,9 +91,20 @@ pub enum MigrateError {
     Migration(#[from] SqlxMigrateError),
 }
 
-/// Brings the schema `postrider` up to this release, for the queue and the reference domain. Migrations are listed in
-/// tables of Postrider's own, so a host's migrations are never touched. Any number of replicas may start at once: one
-/// migrates, and the others wait. If there is nothing to do, this only reads, and needs no right to create anything.
+/// The tables are there, but the rows that say which migrations made them are not.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "Postrider's tables exist, but postrider.queue_migrations lists no migration, as after `pg_dump --schema-only` or a \
+     truncate. Copy the rows from the original database with `pg_dump --data-only --table 'postrider.*_migrations' --table \
+     postrider.compatibility`. Or, if the tables hold nothing that you need, run `drop schema if exists postrider, \
+     postrider_identity cascade`. Then migrate again"
+)]
+struct Unlisted;
+
+/// Brings the database up to this release: the tables and functions of the queue and of the reference domain. Migrations
+/// are listed in tables of Postrider's own, so a host's migrations are never touched. Any number of replicas may start at
+/// once: one migrates, and the others wait. If there is nothing to do, this only reads, and needs no right to create
+/// anything.
 ///
 /// Limits that the role or the database sets (`statement_timeout` and the like) do not apply during the migration.
 /// Afterwards the connection has its settings back. Call it outside a transaction.
@@ -84,53 +113,99 @@ pub enum MigrateError {
 /// The server is older than PostgreSQL 14, the schema is newer than this release, a migration failed, or another
 /// process has been migrating for half an hour.
 pub async fn migrate(connection: &mut PgConnection) -> Result<(), MigrateError> {
+    migrate_parts(connection, true).await
+}
+
+/// Like [`migrate`], for a host that needs only the queue, webhooks and channels of its own. It does not create the schema
+/// `postrider_identity` and the SQL functions that come with it. If the database has that schema, it is brought up to date
+/// too. [`migrate`] can add it at any time.
+///
+/// # Errors
+/// Those of [`migrate`].
+pub async fn migrate_without_identity(connection: &mut PgConnection) -> Result<(), MigrateError> {
+    migrate_parts(connection, false).await
+}
+
+/// Whether the database has the schema of the [reference domain](crate::identity). See [`migrate_without_identity`].
+///
+/// # Errors
+/// The database failed.
+pub async fn has_identity_schema(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    exists(connection, IDENTITY.table).await
+}
+
+/// The parts that the database has, and the one that this call adds.
+async fn parts(connection: &mut PgConnection, adds_identity: bool) -> Result<Vec<&'static Part>, SchemaError> {
+    Ok(if adds_identity || has_identity_schema(connection).await? { vec![&QUEUE, &IDENTITY] } else { vec![&QUEUE] })
+}
+
+async fn migrate_parts(connection: &mut PgConnection, adds_identity: bool) -> Result<(), MigrateError> {
     refuse_old_server(connection).await?;
-    if is_complete(connection).await? {
+    let parts = parts(connection, adds_identity).await?;
+    if is_complete(connection, &parts).await? && !functions::are_due(connection, &parts).await.map_err(failed)? {
         return Ok(());
     }
-    let before = Before::set(connection).await.map_err(SqlxMigrateError::from)?;
-    let migrated = migrate_locked(connection).await;
+    let before = Before::set(connection).await.map_err(failed)?;
+    let migrated = migrate_locked(connection, adds_identity).await;
     before.restore(connection).await;
     migrated
 }
 
-async fn migrate_locked(connection: &mut PgConnection) -> Result<(), MigrateError> {
-    let locks = Locks::take(connection).await.map_err(SqlxMigrateError::from)?;
-    let migrated = apply_all(connection).await;
+fn failed(error: sqlx::Error) -> MigrateError {
+    SqlxMigrateError::from(error).into()
+}
+
+async fn migrate_locked(connection: &mut PgConnection, adds_identity: bool) -> Result<(), MigrateError> {
+    let locks = Locks::take(connection).await.map_err(failed)?;
+    let migrated = async {
+        // The process that had the lock may have added the identity schema.
+        let parts = parts(connection, adds_identity).await?;
+        apply_all(connection, &parts).await?;
+        functions::install(connection, &parts).await.map_err(failed)
+    }
+    .await;
     locks.release(connection).await;
     migrated
 }
 
 /// Applies all migrations. An older release may apply the same migration at the same moment. Then the second one to
 /// commit fails, and finds the migration applied when it looks again.
-async fn apply_all(connection: &mut PgConnection) -> Result<(), MigrateError> {
+async fn apply_all(connection: &mut PgConnection, parts: &[&Part]) -> Result<(), MigrateError> {
     let mut before = count_applied(connection).await?;
     loop {
-        let Err(error) = apply(connection).await else { return Ok(()) };
+        let Err(error) = apply(connection, parts).await else { return Ok(()) };
         match count_applied(connection).await {
             Ok(now) if now > before => before = now,
+            Ok(0) if matches!(exists(connection, "postrider.compatibility").await, Ok(true)) => {
+                return Err(failed(sqlx::Error::Configuration(Box::new(Unlisted))));
+            }
             _ => return Err(error),
         }
     }
 }
 
-async fn apply(connection: &mut PgConnection) -> Result<(), MigrateError> {
-    if is_complete(connection).await? {
+async fn apply(connection: &mut PgConnection, parts: &[&Part]) -> Result<(), MigrateError> {
+    if is_complete(connection, parts).await? {
         return Ok(());
     }
-    for (migrator, table) in BOTH {
-        in_own_table(migrator, table).run_direct(None, connection, false).await?;
+    for part in parts {
+        let mut migrator = Migrator { migrations: part.migrator.migrations.clone(), ..Migrator::DEFAULT };
+        migrator.create_schema("postrider");
+        migrator.dangerous_set_table_name(part.table);
+        // The lock of sqlx is shared with every host that migrates with sqlx.
+        migrator.set_locking(false);
+        migrator.run_direct(None, connection, false).await?;
     }
     Ok(())
 }
 
 /// Whether every migration of this release is applied, with the same content.
-async fn is_complete(connection: &mut PgConnection) -> Result<bool, MigrateError> {
+async fn is_complete(connection: &mut PgConnection, parts: &[&Part]) -> Result<bool, MigrateError> {
     let mut complete = true;
-    for (migrator, table) in BOTH {
-        let applied = applied(connection, table).await?;
-        refuse_newer(migrator, table, newest_of(&applied))?;
-        for migration in migrator.iter() {
+    for part in parts {
+        let applied = applied(connection, part).await?;
+        refuse_newer(part, newest_of(&applied))?;
+        for migration in part.migrator.iter() {
             match applied.iter().find(|applied| applied.version == migration.version) {
                 Some(applied) if applied.checksum != *migration.checksum => {
                     return Err(SqlxMigrateError::VersionMismatch(migration.version).into());
@@ -144,35 +219,27 @@ async fn is_complete(connection: &mut PgConnection) -> Result<bool, MigrateError
 }
 
 async fn count_applied(connection: &mut PgConnection) -> Result<usize, SchemaError> {
-    Ok(applied(connection, QUEUE_TABLE).await?.len() + applied(connection, IDENTITY_TABLE).await?.len())
-}
-
-fn in_own_table(migrator: &'static Migrator, table: &'static str) -> Migrator {
-    let mut migrator = Migrator { migrations: migrator.migrations.clone(), ..Migrator::DEFAULT };
-    migrator.create_schema("postrider");
-    migrator.dangerous_set_table_name(table);
-    // The lock of sqlx is shared with every host that migrates with sqlx.
-    migrator.set_locking(false);
-    migrator
+    Ok(applied(connection, &QUEUE).await?.len() + applied(connection, &IDENTITY).await?.len())
 }
 
 /// Checks that this release can work with the database, and changes nothing. A database that a newer release has
 /// migrated is accepted, unless that release has said that it removed something. So replicas of an old release can
-/// still start while a new one replaces it.
+/// still start while a new one replaces it. The identity schema may be [absent](has_identity_schema).
 ///
 /// # Errors
 /// The reason why the database does not fit.
 pub async fn check_schema(connection: &mut PgConnection) -> Result<(), SchemaError> {
     refuse_old_server(connection).await?;
-    for (migrator, table) in BOTH {
-        let (found, needed) = (newest_of(&applied(connection, table).await?), newest(migrator));
-        if found < needed {
-            return Err(SchemaError::Older { table, found, needed });
-        }
+    let parts = parts(connection, false).await?;
+    for part in &parts {
+        refuse_older(part.table, newest_of(&applied(connection, part).await?), newest(part))?;
+    }
+    for part in &parts {
+        refuse_older(part.revision, functions::revision(connection, part).await?.into(), REVISION.into())?;
     }
     let oldest: i64 =
         sqlx::query_scalar("select c.oldest_migration from postrider.compatibility c").fetch_one(connection).await?;
-    refuse_newer(&QUEUE, QUEUE_TABLE, oldest)
+    refuse_newer(&QUEUE, oldest)
 }
 
 async fn refuse_old_server(connection: &mut PgConnection) -> Result<(), SchemaError> {
@@ -190,13 +257,17 @@ async fn refuse_old_server(connection: &mut PgConnection) -> Result<(), SchemaEr
     Ok(())
 }
 
-fn newest(migrator: &Migrator) -> i64 {
-    migrator.iter().map(|migration| migration.version).max().unwrap_or(0)
+fn newest(part: &Part) -> i64 {
+    part.migrator.iter().map(|migration| migration.version).max().unwrap_or(0)
 }
 
-fn refuse_newer(migrator: &Migrator, table: &'static str, found: i64) -> Result<(), SchemaError> {
-    let known = newest(migrator);
-    if found > known { Err(SchemaError::Newer { table, found, known }) } else { Ok(()) }
+fn refuse_older(table: &'static str, found: i64, needed: i64) -> Result<(), SchemaError> {
+    if found < needed { Err(SchemaError::Older { table, found, needed }) } else { Ok(()) }
+}
+
+fn refuse_newer(part: &Part, found: i64) -> Result<(), SchemaError> {
+    let known = newest(part);
+    if found > known { Err(SchemaError::Newer { table: part.table, found, known }) } else { Ok(()) }
 }
 
 /// A migration that the database has.
@@ -211,15 +282,14 @@ fn newest_of(applied: &[Applied]) -> i64 {
     applied.iter().map(|applied| applied.version).max().unwrap_or(0)
 }
 
-async fn applied(connection: &mut PgConnection, table: &'static str) -> Result<Vec<Applied>, SchemaError> {
-    let exists = sqlx::query_scalar("select pg_catalog.to_regclass($1) is not null").bind(table);
-    if !exists.fetch_one(&mut *connection).await? {
+async fn applied(connection: &mut PgConnection, part: &Part) -> Result<Vec<Applied>, SchemaError> {
+    if !exists(connection, part.table).await? {
         return Ok(Vec::new());
     }
-    let query = if table == QUEUE_TABLE {
-        "select m.version, m.checksum, m.success from postrider.queue_migrations m"
-    } else {
-        "select m.version, m.checksum, m.success from postrider.identity_migrations m"
-    };
-    Ok(sqlx::query_as(query).fetch_all(connection).await?)
+    let query = format!("select m.version, m.checksum, m.success from {} m", part.table);
+    Ok(sqlx::query_as(AssertSqlSafe(query)).fetch_all(connection).await?)
+}
+
+async fn exists(connection: &mut PgConnection, table: &str) -> Result<bool, sqlx::Error> {
+    sqlx::query_scalar("select pg_catalog.to_regclass($1) is not null").bind(table).fetch_one(connection).await
 }

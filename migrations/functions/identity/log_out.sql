@@ -1,0 +1,51 @@
+-- Tells all registered clients, or one, that a subject or one of its sessions has ended, and returns how many are told.
+-- docs/sql.md describes the arguments. src/channels/logout writes the same rows.
+create or replace function postrider.log_out(
+    subject     text,
+    session     text default null,
+    client      text default null,
+    traceparent text default null
+) returns bigint
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+#variable_conflict use_column
+declare
+    -- A token cannot have an empty claim, and some languages have no null.
+    sub      text := nullif(log_out.subject, '');
+    sid      text := nullif(log_out.session, '');
+    event_id uuid := postrider.new_id();
+    told     record;
+    recorded bigint := 0;
+begin
+    if coalesce(sub, sid) is null then
+        raise exception 'postrider: log_out needs a subject, a session or both'
+            using errcode = 'null_value_not_allowed',
+                  hint = 'They are the sub and the sid of the ID tokens that your service issued.';
+    end if;
+    for told in
+        select c.id, c.backchannel_logout_uri as uri, c.backchannel_logout_session_required as needs_sid,
+               jsonb_strip_nulls(jsonb_build_object(
+                   'client_id', c.id, 'sub', sub, 'sid', sid, 'algorithm', c.id_token_signed_response_alg,
+                   'options', nullif(jsonb_strip_nulls(jsonb_build_object(
+                       'jti_per_attempt', nullif(c.logout_jti_per_attempt, false),
+                       'omit_typ', nullif(c.logout_omit_typ, false),
+                       'retry_400', nullif(c.logout_retry_400, false))), '{}'))) as payload
+          from postrider_identity.oidc_clients c
+         where c.backchannel_logout_uri is not null and c.id = coalesce(log_out.client, c.id)
+         order by c.id
+    loop
+        if sid is null and told.needs_sid then
+            raise warning 'postrider: the client % requires a session, but this logout names only a subject', told.id
+                using hint = 'The client may refuse it. Call log_out once for each session, with session => its sid.';
+        end if;
+        perform postrider.record_delivery('backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid),
+                                          traceparent => log_out.traceparent, event_id => event_id);
+        recorded := recorded + 1;
+    end loop;
+    if recorded = 0 and log_out.client is not null then
+        raise exception 'postrider: there is no client % with a logout URI', log_out.client
+            using errcode = 'invalid_parameter_value', hint = 'See `postrider clients list`.';
+    end if;
+    return recorded;
+end
+$$;

@@ -1,0 +1,26 @@
+-- Draws the next ordinals of a key. The caller inserts their deliveries before it draws again. The key's row stays locked
+-- until the transaction ends, so the order of ordinals is commit order.
+--
+-- Each update leaves a version of the row that the next one has to walk past. So after 16 draws in one transaction the row
+-- is left alone, and the ordinals follow from the deliveries.
+create or replace function postrider.draw_ordinals(
+    of_channel text, of_key text, added bigint, out last_ordinal bigint, out waits boolean, out held_until timestamptz
+)
+    language plpgsql volatile
+as $$
+begin
+    insert into postrider.delivery_orderings as o (channel, ordering_key, last_ordinal, unfinished, drawn_in, draws)
+    values (of_channel, of_key, added, added, pg_catalog.now(), 1)
+        on conflict on constraint delivery_orderings_pkey do update
+       set last_ordinal = o.last_ordinal + added, unfinished = o.unfinished + added, drawn_in = excluded.drawn_in,
+           -- Triggers move deliveries out of the key of a whole receiver in mid-insert, so it must not lag (migration 12).
+           draws = case when of_channel in ('scim', 'ssf_push') and of_key not like '%/%' then 1
+                        when o.drawn_in = excluded.drawn_in then o.draws + 1 else 1 end
+     where o.draws < 16
+ returning o.last_ordinal, o.unfinished > added, nullif(o.held_until, '-infinity') into last_ordinal, waits, held_until;
+    if not found then
+        last_ordinal := postrider.last_unfinished_ordinal(of_channel, of_key) + added;
+        waits := true;
+    end if;
+end
+$$;

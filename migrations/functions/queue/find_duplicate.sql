@@ -1,0 +1,35 @@
+-- Returns the waiting delivery with a dedup key, and keeps it from being claimed until the transaction ends. If there is
+-- none, returns the dedup_after for a new one. The orders choose the index, as in last_unfinished_ordinal.
+create or replace function postrider.find_duplicate(of_channel text, of_key text, out waiting uuid, out free_token uuid)
+    language plpgsql volatile set enable_sort = off set enable_seqscan = off
+as $$
+declare
+    tokens uuid[];
+    taken  uuid[];
+begin
+    loop
+        select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
+          from (select d.claim_token, d.dedup_after
+                  from postrider.deliveries d
+                 where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
+                 order by d.dedup_after) p;
+        exit when pg_catalog.array_position(tokens, null) is null;
+        select d.id into waiting
+          from postrider.deliveries d
+         where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
+         order by d.dedup_after
+         limit 1
+           for share;
+        if found then
+            return;
+        end if;
+    end loop;
+    -- The first free token. There is always one: each delivery under way takes one and adds its own.
+    free_token := '00000000-0000-0000-0000-000000000000';
+    if free_token = any (taken) then
+        select pg_catalog.min(t.token::text collate "C") into free_token
+          from pg_catalog.unnest(tokens) as t (token)
+         where pg_catalog.array_position(taken, t.token) is null;
+    end if;
+end
+$$;

@@ -1,0 +1,107 @@
+-- The rules of recording for the functions that hosts call. NewDelivery and Recorder have the same rules in Rust, and
+-- tests/queue/same_rules.rs compares the two. The caller needs the privileges on the tables.
+create or replace function postrider.record_delivery(
+    channel       text,
+    owner         text,
+    destination   text,
+    payload       jsonb,
+    subject       text default null,
+    ordering_key  text default null,
+    dedup_key     text default null,
+    delay         interval default interval '0',
+    max_age       interval default null,
+    metadata      jsonb default null,
+    traceparent   text default null,
+    event_id      uuid default null
+) returns uuid
+    language plpgsql volatile
+as $$
+#variable_conflict use_variable
+declare
+    new_id  uuid := postrider.new_id();
+    waiting uuid;
+    token   uuid;
+    expires timestamptz;
+    due     timestamptz;
+    ordinal bigint;
+    waits   boolean := false;
+    held    timestamptz;
+begin
+    if owner is null or destination is null or payload is null or delay is null then
+        raise exception 'postrider: owner, destination, payload and delay cannot be null'
+            using errcode = 'null_value_not_allowed';
+    end if;
+    if least(octet_length(owner), octet_length(subject), octet_length(ordering_key), octet_length(dedup_key)) = 0
+       or greatest(octet_length(owner), octet_length(subject), octet_length(ordering_key), octet_length(dedup_key)) > 500 then
+        raise exception 'postrider: owner, subject, ordering_key and dedup_key have 1 to 500 bytes each'
+            using errcode = 'invalid_parameter_value',
+                  detail = format('They have %s, %s, %s and %s.', octet_length(owner), octet_length(subject),
+                                  octet_length(ordering_key), octet_length(dedup_key)),
+                  hint = 'Leave a key out, or pass null, if there is none.';
+    end if;
+    if octet_length(destination) not between 1 and 8192 then
+        raise exception 'postrider: the destination has % bytes', octet_length(destination)
+            using errcode = 'invalid_parameter_value', hint = 'Use 1 to 8192.';
+    end if;
+    if octet_length(payload::text) > 262144 then
+        perform postrider.check_size('payload', payload, 262144);
+    end if;
+    if metadata is not null then
+        -- Drivers often send a missing value as JSON's null.
+        metadata := nullif(metadata, 'null');
+        if octet_length(metadata::text) > 4096 then
+            perform postrider.check_size('metadata', metadata, 4096);
+        end if;
+        if jsonb_typeof(metadata) <> 'object'
+           or metadata @? 'strict $.** ? (@.type() == "number" && @.abs() > 1.7976931348623157e308)'
+           or metadata @? 'strict $.**{127} ? (@.type() == "object" || @.type() == "array")' then
+            raise exception 'postrider: the metadata is not a JSON object that other programs can read'
+                using errcode = 'invalid_parameter_value',
+                      hint = 'Pass an object with at most 127 levels, whose numbers fit double precision.';
+        end if;
+    end if;
+    if max_age is not null then
+        if max_age <= interval '0' then
+            raise exception 'postrider: max_age is not a positive interval'
+                using errcode = 'invalid_parameter_value', hint = 'Leave it out for the maximum age of the channel.';
+        end if;
+        expires := statement_timestamp() + least(max_age, interval '876000 hours');
+    end if;
+    due := postrider.schedule(channel, delay, max_age);
+    if ordering_key is not null then
+        if dedup_key is not null then
+            raise exception 'postrider: a delivery has an ordering key or a dedup key, not both'
+                using errcode = 'invalid_parameter_value';
+        end if;
+        select p.last_ordinal, p.waits, p.held_until into ordinal, waits, held
+          from postrider.draw_ordinals(channel, ordering_key, 1) p;
+        due := greatest(due, held);
+    end if;
+    traceparent := postrider.read_traceparent(traceparent);
+    if dedup_key is null then
+        insert into postrider.deliveries
+               (id, event_id, channel, owner, subject, ordering_key, destination, payload, ordinal, claimable, due_at, ready_at,
+                expires_at, metadata, traceparent)
+        values (new_id, coalesce(event_id, new_id), channel, owner, subject, ordering_key, destination, payload, ordinal,
+                not waits, due, due, expires, metadata, traceparent);
+        return new_id;
+    end if;
+    loop
+        select f.waiting, f.free_token into waiting, token from postrider.find_duplicate(channel, dedup_key) f;
+        if waiting is not null then
+            return waiting;
+        end if;
+        -- Another host may have committed a delivery with this key just now. Then nothing is inserted, and the next round
+        -- finds it.
+        insert into postrider.deliveries
+               (id, event_id, channel, owner, subject, destination, payload, dedup_key, dedup_after, due_at, ready_at, expires_at,
+                metadata, traceparent)
+        values (new_id, coalesce(event_id, new_id), channel, owner, subject, destination, payload, dedup_key, token, due, due,
+                expires, metadata, traceparent)
+            on conflict do nothing;
+        if found then
+            return new_id;
+        end if;
+    end loop;
+end
+$$;

@@ -1,0 +1,38 @@
+-- Returns when a new delivery is due, and wakes the claimers at the commit if that is now.
+create or replace function postrider.schedule(of_channel text, delay interval, max_age interval) returns timestamptz
+    language plpgsql volatile
+as $$
+declare
+    oldest  interval;
+    watched boolean;
+begin
+    select c.max_age, c.watched_until > statement_timestamp() + interval '1 second'
+      into oldest, watched
+      from postrider.channels c
+     where c.name = of_channel;
+    if not found then
+        oldest := postrider.built_in_max_age(of_channel);
+        if oldest is null then
+            raise exception 'postrider: there is no channel %', coalesce(of_channel, 'null')
+                using errcode = 'invalid_parameter_value',
+                      hint = 'Start the program that serves it once. These are known: '
+                             || coalesce((select string_agg(c.name, ', ' order by c.name) from postrider.channels c), 'none') || '.';
+        end if;
+    end if;
+    if delay > interval '0' then
+        oldest := least(schedule.max_age, oldest);
+        -- A delay of ten years is deliberate: the delivery waits to be fetched.
+        if delay >= oldest and delay < interval '3600 days' then
+            raise warning 'postrider: the delivery will fail unsent, because its delay (%) reaches its maximum age (%)', delay, oldest
+                using hint = 'The age counts from the recording. Record it later, or raise the maximum age.';
+        end if;
+        -- It is due at its maximum age at the latest, to fail then.
+        return statement_timestamp() + least(delay, oldest);
+    end if;
+    -- Transactions that notify commit one after another, so a busy channel is watched instead. They also cannot be prepared.
+    if watched is not true and coalesce(nullif(current_setting('postrider.notify', true), '')::boolean, true) then
+        perform pg_notify('postrider_wake', of_channel);
+    end if;
+    return statement_timestamp();
+end
+$$;

@@ -1,0 +1,55 @@
+-- Records an event for each endpoint of the owner that wants its type, and returns how many there are. Rust calls it too. It
+-- writes the rows that record_delivery would, but in one statement, because an owner can have many endpoints.
+create or replace function postrider.send_webhook(
+    owner       text,
+    type        text,
+    data        jsonb,
+    delay       interval default interval '0',
+    traceparent text default null
+) returns bigint
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+#variable_conflict use_column
+declare
+    event_id uuid := postrider.new_id();
+    trace    text := postrider.read_traceparent(send_webhook.traceparent);
+    message  jsonb;
+    recorded bigint;
+begin
+    if send_webhook.owner is null or send_webhook.data is null or send_webhook.delay is null
+       or coalesce(send_webhook.type, '') !~ '^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$' then
+        raise exception 'postrider: send_webhook needs an owner, data, and a type such as invoice.paid'
+            using errcode = 'invalid_parameter_value', hint = 'A type has letters, digits, _ and -, in parts separated by dots.';
+    end if;
+    message := jsonb_build_object('type', send_webhook.type, 'data', send_webhook.data, 'timestamp',
+                                  to_char(statement_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'));
+    if octet_length(message::text) > 262144 then
+        perform postrider.check_size('message', message, 262144);
+    end if;
+    with wanting as materialized (
+        select e.id, e.url, e.is_ordered
+          from postrider.webhook_endpoints e
+         where e.owner = send_webhook.owner
+           and exists (select from unnest(e.event_types) as t (wanted)
+                        where t.wanted in ('*', send_webhook.type)
+                           or (t.wanted like '%.*' and starts_with(send_webhook.type, left(t.wanted, -1))))),
+    due as materialized (
+        -- Runs once, and not at all if no endpoint wants the event.
+        select postrider.schedule('webhook', send_webhook.delay, null) as at),
+    place as materialized (
+        -- All sessions lock the keys in the same order.
+        select k.ordering_key, p.last_ordinal, p.waits, p.held_until
+          from (select w.id::text as ordering_key from wanting w where w.is_ordered order by w.id) k
+         cross join lateral postrider.draw_ordinals('webhook', k.ordering_key, 1) p)
+    insert into postrider.deliveries
+           (id, event_id, channel, owner, subject, ordering_key, destination, payload, ordinal, claimable, due_at, ready_at,
+            traceparent)
+    select postrider.new_id(), event_id, 'webhook', w.id::text, send_webhook.owner, p.ordering_key, w.url, message,
+           p.last_ordinal, p.waits is not true,
+           greatest((select due.at from due), p.held_until), greatest((select due.at from due), p.held_until), trace
+      from wanting w
+      left join place p on p.ordering_key = w.id::text;
+    get diagnostics recorded = row_count;
+    return recorded;
+end
+$$;
