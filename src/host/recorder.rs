@@ -1,18 +1,23 @@
 //! Records an event and all deliveries that it causes, in the caller's transaction.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use postrider_actors::{ChannelName, DeliveryId, TraceParent};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::host::channel::{ChannelPolicy, Channels};
+use crate::host::channel::{ChannelPolicy, Channels, Page};
 use crate::host::wake::Waker;
 use crate::model::delivery::{InvalidDelivery, NewDelivery, json_text};
 use crate::model::event::{Event, Occurred};
 use crate::queue::record::insert::{NewEvent, insert_event, insert_more};
+use crate::queue::record::savepoint::Savepoint;
 
 pub use crate::model::event::RecordError;
+
+/// A delivery with a delay of ten years is not meant to be sent. It waits to be fetched.
+const DELIBERATE_DELAY: Duration = Duration::from_secs(3600 * 86_400);
 
 /// Records events and makes deliveries for a set of channels. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -81,33 +86,76 @@ impl Recorder {
                 .extend(made.into_iter().map(|delivery| (policy.name().clone(), self.completed(delivery, policy))));
         }
         let new = NewEvent { id, kind: E::KIND, payload: &payload };
-        let ids = insert_event(&mut *connection, &new, &deliveries).await?;
+        // A later page can be refused after earlier rows are written, so an event with pages needs a savepoint. Most events
+        // have none, and save its two round trips.
+        for (nth, (channel, _)) in self.channels.registered().enumerate() {
+            let Some(page) = channel.page(&mut *connection, &occurred, None).await? else { continue };
+            let mut savepoint = Savepoint::set(connection).await?;
+            let recorded = async {
+                let mut recorded = self.insert(savepoint.connection(), &new, deliveries).await?;
+                self.insert_pages(savepoint.connection(), &occurred, (nth, page), &mut recorded, progress).await?;
+                Ok(recorded)
+            }
+            .await;
+            return savepoint.end(recorded).await;
+        }
+        self.insert(connection, &new, deliveries).await
+    }
+
+    async fn insert(
+        &self,
+        connection: &mut PgConnection,
+        event: &NewEvent<'_>,
+        deliveries: Vec<(ChannelName, NewDelivery)>,
+    ) -> Result<Recorded, RecordError> {
+        let ids = insert_event(connection, event, &deliveries).await?;
         for (delivery, (channel, _)) in ids.iter().zip(&deliveries) {
-            tracing::debug!(target: "postrider::delivery", %delivery, %channel, event = %id, kind = E::KIND, "recorded");
+            tracing::debug!(target: "postrider::delivery", %delivery, %channel, event = %event.id, kind = event.kind, "recorded");
         }
         // Wake claimers only for deliveries that are due now.
         let due = deliveries.into_iter().filter(|(_, delivery)| delivery.delay.is_zero());
-        let mut channels: BTreeSet<ChannelName> = due.map(|(channel, _)| channel).collect();
-        let mut paged = 0;
-        for (channel, policy) in self.channels.registered() {
-            let before = paged;
-            let mut after = None;
-            while let Some(page) = channel.page(&mut *connection, &occurred, after).await? {
-                let deliveries = page.deliveries.into_iter().map(|delivery| self.completed(delivery, policy)).collect();
-                paged += insert_page(&mut *connection, id, policy.name().clone(), deliveries).await?;
-                progress(paged);
-                after = Some(page.last);
-            }
-            if paged > before {
-                channels.insert(policy.name().clone());
-            }
-        }
-        Ok(Recorded { event: id, deliveries: ids, paged, channels, waker: self.waker.clone() })
+        let channels = due.map(|(channel, _)| channel).collect();
+        Ok(Recorded { event: event.id, deliveries: ids, paged: 0, channels, waker: self.waker.clone() })
     }
 
-    /// Due at its maximum age at the latest: it then fails, and nobody waits for it any longer.
+    /// Inserts all pages, beginning with the `first` one of the `nth` channel.
+    async fn insert_pages(
+        &self,
+        connection: &mut PgConnection,
+        event: &Occurred<'_>,
+        (nth, first): (usize, Page),
+        recorded: &mut Recorded,
+        progress: &mut (dyn FnMut(u64) + Send),
+    ) -> Result<(), RecordError> {
+        let mut next = Some(first);
+        for (channel, policy) in self.channels.registered().skip(nth) {
+            let before = recorded.paged;
+            if next.is_none() {
+                next = channel.page(&mut *connection, event, None).await?;
+            }
+            while let Some(Page { deliveries, last }) = next {
+                let deliveries = deliveries.into_iter().map(|delivery| self.completed(delivery, policy)).collect();
+                recorded.paged += insert_page(&mut *connection, event.id(), policy.name().clone(), deliveries).await?;
+                progress(recorded.paged);
+                next = channel.page(&mut *connection, event, Some(last)).await?;
+            }
+            if recorded.paged > before {
+                recorded.channels.insert(policy.name().clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// A delivery is due at its maximum age at the latest, to fail then. `postrider.schedule` does the same in SQL.
     fn completed(&self, mut delivery: NewDelivery, policy: &ChannelPolicy) -> NewDelivery {
-        delivery.delay = delivery.delay.min(policy.max_age());
+        let max_age = policy.max_age().min(delivery.max_age.unwrap_or(Duration::MAX));
+        if (max_age..DELIBERATE_DELAY).contains(&delivery.delay) {
+            tracing::warn!(
+                channel = %policy.name(), delay = ?delivery.delay, ?max_age,
+                "the delivery will fail unsent, because its delay reaches its maximum age; record it later, or raise the maximum age"
+            );
+        }
+        delivery.delay = delivery.delay.min(max_age);
         delivery.traceparent = self.traceparent;
         delivery
     }

@@ -17,6 +17,7 @@ mod migration;
 mod pages;
 mod purge;
 mod recoveries;
+mod same_messages;
 mod unsubscribe_tokens;
 mod world;
 

@@ -9,6 +9,8 @@ mod backlog;
 mod bulk;
 mod busy_hosts;
 mod by_owner;
+#[path = "../outbound/support/captured.rs"]
+mod captured;
 mod deadlocks;
 mod effects;
 mod embedding;
@@ -38,6 +40,7 @@ mod policies;
 mod preparing;
 mod problems;
 mod relocation;
+mod same_rules;
 mod scripted;
 mod subjects;
 mod supervision;

@@ -28,6 +28,8 @@ enum Key {
     Ordering,
     /// Every two deliveries share a key.
     Dedup,
+    /// Only the deliveries of the second page have an ordering key.
+    OrderingLater,
 }
 
 impl Event for Told {
@@ -71,7 +73,8 @@ impl Channel for Telling {
             let delivery = NewDelivery::new(owner.to_string(), "all", &())?;
             match told.by {
                 Key::None => Ok(delivery),
-                Key::Ordering => delivery.ordered_by("one"),
+                Key::OrderingLater if owner < 1000 => Ok(delivery),
+                Key::Ordering | Key::OrderingLater => delivery.ordered_by("one"),
                 Key::Dedup => delivery.deduplicated_by((owner / 2).to_string()),
             }
         };
@@ -121,12 +124,25 @@ async fn created_with_the_event_a_page_at_a_time_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn an_ordered_delivery_in_a_page_is_refused() {
+async fn an_ordered_delivery_in_any_page_is_refused_and_nothing_of_its_event_is_written() {
     let database = support::database().await;
     let (_, recorder) = telling();
-    let mut transaction = database.pool().begin().await.unwrap();
-    let refused = recorder.record(&mut transaction, &Told { many: 2, by: Key::Ordering }).await.unwrap_err();
-    assert!(matches!(refused, RecordError::InvalidDelivery(InvalidDelivery::OrderedInPage)), "{refused:?}");
+    let host = &mut database.connect().await;
+    let rows = "select (select count(*) from postrider.events), (select count(*) from postrider.deliveries)";
+    let mut kept = 0;
+    // The host has a transaction that sqlx does not know of, or none.
+    for (begin, commit) in [("begin", "commit"), ("", "")] {
+        for by in [Key::Ordering, Key::OrderingLater] {
+            sqlx::raw_sql(begin).execute(&mut *host).await.unwrap();
+            recorder.record(host, &Told { many: 1, by: Key::None }).await.unwrap();
+            let refused = recorder.record(host, &Told { many: 1002, by }).await.unwrap_err();
+            assert!(matches!(refused, RecordError::InvalidDelivery(InvalidDelivery::OrderedInPage)), "{refused:?}");
+            recorder.record(host, &Told { many: 1, by: Key::None }).await.unwrap();
+            sqlx::raw_sql(commit).execute(&mut *host).await.unwrap();
+            kept += 2;
+            assert_eq!(sqlx::query_as::<_, (i64, i64)>(rows).fetch_one(database.pool()).await.unwrap(), (kept, kept));
+        }
+    }
 }
 
 #[tokio::test]

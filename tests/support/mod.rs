@@ -20,6 +20,7 @@
 #![allow(dead_code, unused_imports)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod cases;
 mod cluster;
 mod database;
 pub mod relay;
@@ -27,6 +28,7 @@ pub mod rewriting;
 
 use std::time::{Duration, Instant};
 
+pub use cases::Cases;
 pub use cluster::migrate;
 pub use database::{TestDatabase, database, empty_database};
 

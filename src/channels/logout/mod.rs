@@ -89,7 +89,9 @@ impl Channel for BackchannelLogout {
         let clients = self.directory.session_clients_with_options(connection, revoked.session).await?;
         let mut deliveries = Vec::with_capacity(clients.len());
         for (client, options) in clients {
-            let (sub, sid, algorithm) = (client.sub, client.sid, client.algorithm);
+            // A token cannot have an empty claim.
+            let [sub, sid] = [client.sub, client.sid].map(|claim| claim.filter(|text| !text.is_empty()));
+            let algorithm = client.algorithm;
             let payload = LogoutPayload { client_id: client.client_id.clone(), sub, sid, algorithm };
             let payload = RecordedPayload { payload, options };
             let delivery = NewDelivery::new(client.client_id, client.backchannel_logout_uri, &payload)?;

@@ -133,7 +133,8 @@ async fn write(
 /// # Errors
 /// The client has no logout URI, or the database failed.
 pub async fn send_test(connection: &mut PgConnection, client: &str) -> Result<DeliveryId, sqlx::Error> {
-    let log_out = "select postrider.log_out($1, client => $2)";
+    let log_out = "select postrider.log_out($1, client => $2, session => (
+                       select $1 from postrider_identity.oidc_clients c where c.id = $2 and c.backchannel_logout_session_required))";
     sqlx::query(log_out).bind(TEST_SUBJECT).bind(client).execute(&mut *connection).await?;
     let id: Uuid = sqlx::query_scalar(
         "select d.id from postrider.deliveries d

@@ -22,8 +22,8 @@ use crate::model::event::RecordError;
 /// The content of a token, and the stream that it goes to.
 pub(crate) struct StreamMessage {
     pub(crate) stream: StreamId,
-    /// The account that the event is about; `None` if it is about the stream.
-    pub(crate) account: Option<AccountId>,
+    /// The account that the event is about, and its `sub` at this receiver; `None` if it is about the stream.
+    pub(crate) account: Option<(AccountId, String)>,
     destination: String,
     payload: StoredSet,
 }
@@ -32,7 +32,7 @@ impl StreamMessage {
     /// The delivery. The stream is the owner, and the subject is the account or the stream.
     pub(crate) fn delivery(&self) -> Result<NewDelivery, RecordError> {
         let owner = self.stream.to_string();
-        let subject = self.account.map_or_else(|| owner.clone(), |account| account.to_string());
+        let subject = self.account.as_ref().map_or_else(|| owner.clone(), |(account, _)| account.to_string());
         Ok(NewDelivery::new(owner, self.destination.as_str(), &self.payload)?.about(subject)?)
     }
 }
@@ -126,9 +126,9 @@ pub(crate) async fn told(
     if let Some(happened) = OfAccount::of(event) {
         let mut told = Vec::new();
         for StreamRecipient { stream, sub, email } in happened.recipients(directory, connection).await? {
-            let subject = subject(stream.subject_format, sub, email, happened.session);
+            let subject = subject(stream.subject_format, sub.clone(), email, happened.session);
             if let Some(mut one) = tell(&stream, subject, happened.event.clone()) {
-                one.account = Some(happened.account);
+                one.account = Some((happened.account, sub));
                 one.payload.subject_claim = directory.subject_claim(connection, stream.id).await?;
                 told.push(one);
             }

@@ -8,7 +8,7 @@ use sqlx::PgConnection;
 
 use super::fan_out::StreamMessage;
 use super::payload::StoredSet;
-use super::stream_events::{Earlier, HoldsUp, follows_stream_event, in_stream_order, is_preceded, waking};
+use super::stream_events::{Earlier, HoldsUp, follows_stream_event, is_preceded, waking};
 use crate::identity::directory::signals::StreamStatus;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::RecordError;
@@ -29,21 +29,26 @@ const LONGEST_ATTEMPT: Duration = Duration::from_secs(15);
 const PAUSED: &[Reason] = &[Reason::ReceiverPaused];
 const PAUSED_OR_EARLY: &[Reason] = &[Reason::ReceiverPaused, Reason::declared(&EARLIER_EVENT)];
 
-/// The deliveries of an event's tokens. Those about an account share an ordering key with earlier ones about it.
+/// The deliveries of an event's tokens. Those about an account share an ordering key with earlier ones about it, also with
+/// those that `postrider.tell_streams` records.
 pub(crate) async fn in_order(
     connection: &mut PgConnection,
     told: &[StreamMessage],
 ) -> Result<Vec<NewDelivery>, RecordError> {
-    let Some(account) = told.iter().find_map(|told| told.account) else {
+    let Some((account, _)) = told.iter().find_map(|told| told.account.as_ref()) else {
         return told.iter().map(StreamMessage::delivery).collect();
     };
-    let streams: Vec<String> = told.iter().map(|told| told.stream.to_string()).collect();
-    let in_stream_order = in_stream_order(connection, &streams, &account.to_string()).await?;
-    let ordered = |(told, stream): (&StreamMessage, String)| {
-        let key = if in_stream_order.contains(&stream) { stream } else { format!("{stream}/{account}") };
-        Ok(told.delivery()?.ordered_by(key)?)
-    };
-    told.iter().zip(streams).map(ordered).collect()
+    let keys: Vec<String> = sqlx::query_scalar(
+        "select postrider.key_of_subject(t.stream, $1, t.sub)
+           from unnest($2::text[], $3::text[]) with ordinality as t (stream, sub, nth)
+          order by t.nth",
+    )
+    .bind(account.to_string())
+    .bind(told.iter().map(|told| told.stream.to_string()).collect::<Vec<_>>())
+    .bind(told.iter().map(|told| told.account.as_ref().map(|(_, sub)| sub.as_str())).collect::<Vec<_>>())
+    .fetch_all(connection)
+    .await?;
+    told.iter().zip(keys).map(|(told, key)| Ok(told.delivery()?.ordered_by(key)?)).collect()
 }
 
 /// Decides whether a delivery must wait or end, because of its stream's status or of earlier events. Returns `None` if it

@@ -131,24 +131,3 @@ pub(crate) fn waking(owner: &str, reasons: &'static [Reason]) -> Effect {
         Box::pin(async move { Ok(wake(connection, &owner, reasons).await?) })
     })
 }
-
-/// Finds the streams that still have an unfinished delivery about `subject` in the order of the whole stream, which
-/// releases up to 0.1 kept. The ordering key is the stream's id there, and later events about `subject` must follow.
-///
-/// A trigger of queue migration 12 does the reverse for deliveries that such a release records later.
-pub(crate) async fn in_stream_order(
-    connection: &mut PgConnection,
-    streams: &[String],
-    subject: &str,
-) -> Result<Vec<String>, sqlx::Error> {
-    sqlx::query_scalar(
-        "select distinct d.owner
-           from postrider.deliveries d
-          where d.channel = 'ssf_push' and d.status in ('pending', 'failed') and (d.ordering_key = d.owner) is true
-            and d.owner = any ($1) and d.subject = $2",
-    )
-    .bind(streams)
-    .bind(subject)
-    .fetch_all(connection)
-    .await
-}

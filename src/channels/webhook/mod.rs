@@ -20,6 +20,6 @@ pub(crate) use self::failing::Failures;
 pub use self::key::{EndpointSecret, WebhookKey};
 pub use self::receivers::{EndpointSettings, Endpoints};
 pub use self::replay::{replay_accepted, replay_cancelled, replay_refused};
-pub use self::send::{send, send_test};
+pub use self::send::{WebhookEvent, send, send_test};
 pub(crate) use self::targets::{Target, Targets};
 pub use crate::identity::directory::ids::EndpointId;

@@ -1,12 +1,16 @@
 //! Records events for endpoints, through the same SQL functions that hosts in other languages call.
 
-use postrider_actors::DeliveryId;
+use std::time::Duration;
+
+use chrono::SecondsFormat;
+use postrider_actors::{DeliveryId, TraceParent};
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::Endpoint;
 use crate::model::names;
+use crate::queue::{interval, now};
 
 /// The type of test messages.
 const TEST: &str = "postrider.test";
@@ -22,21 +26,59 @@ pub async fn send(
     event_type: &str,
     data: &Value,
 ) -> Result<u64, sqlx::Error> {
-    let recorded: i64 = sqlx::query_scalar("select postrider.send_webhook($1, $2, $3)")
-        .bind(owner)
-        .bind(event_type)
-        .bind(data)
-        .fetch_one(connection)
-        .await?;
-    Ok(u64::try_from(recorded).unwrap_or_default())
+    WebhookEvent::new(owner, event_type, data).send(connection).await
+}
+
+/// An event for [`send`], with the optional arguments of `postrider.send_webhook`.
+#[derive(Clone, Copy)]
+pub struct WebhookEvent<'a> {
+    owner: &'a str,
+    event_type: &'a str,
+    data: &'a Value,
+    delay: Duration,
+    traceparent: Option<TraceParent>,
+}
+
+impl<'a> WebhookEvent<'a> {
+    /// Takes the arguments of [`send`].
+    pub fn new(owner: &'a str, event_type: &'a str, data: &'a Value) -> Self {
+        Self { owner, event_type, data, delay: Duration::ZERO, traceparent: None }
+    }
+
+    /// Delays the messages, as [`NewDelivery::after`](crate::NewDelivery::after) does.
+    pub fn after(self, delay: Duration) -> Self {
+        Self { delay, ..self }
+    }
+
+    /// Passes the host's trace on to the endpoints, as [`Recorder::within`](crate::Recorder::within) does.
+    pub fn within(self, traceparent: Option<TraceParent>) -> Self {
+        Self { traceparent, ..self }
+    }
+
+    /// Records the event, as [`send`] does.
+    ///
+    /// # Errors
+    /// Those of [`send`].
+    pub async fn send(self, connection: &mut PgConnection) -> Result<u64, sqlx::Error> {
+        let recorded: i64 = sqlx::query_scalar("select postrider.send_webhook($1, $2, $3, $4, $5)")
+            .bind(self.owner)
+            .bind(self.event_type)
+            .bind(self.data)
+            .bind(interval(self.delay))
+            .bind(self.traceparent.map(|parent| parent.to_string()))
+            .fetch_one(connection)
+            .await?;
+        Ok(u64::try_from(recorded).unwrap_or_default())
+    }
 }
 
 /// Records a test message of the type `postrider.test` for one endpoint, whatever types it wants.
 ///
 /// # Errors
-/// No process has served the channel yet, or the database failed.
+/// The database failed.
 pub async fn send_test(connection: &mut PgConnection, endpoint: &Endpoint) -> Result<DeliveryId, sqlx::Error> {
-    let message = json!({ "type": TEST, "timestamp": chrono::Utc::now().to_rfc3339(), "data": {} });
+    let at = now(connection).await?.to_rfc3339_opts(SecondsFormat::Millis, true);
+    let message = json!({ "type": TEST, "timestamp": at, "data": {} });
     let id: Uuid = sqlx::query_scalar("select postrider.enqueue($1, $2, $3, $4, subject => $5)")
         .bind(names::WEBHOOK)
         .bind(endpoint.id.to_string())

@@ -1,8 +1,9 @@
 //! Metadata that a host adds to a delivery for operators to read.
 
 use serde::Serialize;
+use serde_json::Value;
 
-use crate::model::delivery::{InvalidDelivery, json_text};
+use crate::model::delivery::{InvalidDelivery, category, json_text};
 
 /// The largest metadata, as JSON text: 4 KiB.
 pub const MAX_METADATA_BYTES: usize = 4096;
@@ -26,7 +27,7 @@ impl Metadata {
     /// Takes a value that serializes to a JSON object.
     ///
     /// # Errors
-    /// The value is not an object, is over 4 KiB or contains a NUL.
+    /// The value is not an object, is over 4 KiB, has more than 127 levels or contains a NUL.
     pub fn new(object: &impl Serialize) -> Result<Self, InvalidDelivery> {
         let text = json_text(FIELD, object)?;
         if !text.starts_with('{') {
@@ -35,6 +36,8 @@ impl Metadata {
         if text.len() > MAX_METADATA_BYTES {
             return Err(InvalidDelivery::TooLong { field: FIELD, got: text.len(), limit: MAX_METADATA_BYTES });
         }
+        // Lists of deliveries parse it again.
+        serde_json::from_str::<Value>(&text).map_err(|error| InvalidDelivery::PayloadNotJson(category(&error)))?;
         Ok(Self(text))
     }
 

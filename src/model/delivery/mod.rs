@@ -1,4 +1,5 @@
-//! The deliveries that a channel makes of an event, before they are recorded with it.
+//! The deliveries that a channel makes of an event, before they are recorded with it. The SQL function
+//! `postrider.record_delivery` has the same limits.
 
 pub mod metadata;
 
@@ -77,6 +78,7 @@ pub struct NewDelivery {
     pub(crate) ordering_key: Option<String>,
     pub(crate) destination: String,
     pub(crate) delay: Duration,
+    pub(crate) max_age: Option<Duration>,
     pub(crate) dedup_key: Option<String>,
     pub(crate) metadata: Option<Metadata>,
     /// The recorder sets this.
@@ -101,6 +103,7 @@ impl NewDelivery {
             ordering_key: None,
             destination: destination.into(),
             delay: Duration::ZERO,
+            max_age: None,
             dedup_key: None,
             metadata: None,
             traceparent: None,
@@ -163,9 +166,25 @@ impl NewDelivery {
     }
 
     /// Delays the send until at least `delay` after the recording, by the database's clock.
+    ///
+    /// The maximum age counts from the recording, so a delivery whose delay reaches it fails unsent. The recorder logs a
+    /// warning then, unless the delay is ten years or more, as for deliveries that wait to be [fetched](crate::queue::fetch).
     pub fn after(mut self, delay: Duration) -> Self {
         self.delay = delay;
         self
+    }
+
+    /// Lets the delivery fail unsent at this age, if the maximum age of its channel is not shorter. An operator's retry
+    /// removes this limit.
+    ///
+    /// # Errors
+    /// The age is shorter than a microsecond.
+    pub fn with_max_age(mut self, max_age: Duration) -> Result<Self, InvalidDelivery> {
+        if max_age < Duration::from_micros(1) {
+            return Err(InvalidDelivery::Empty { field: "maximum age" });
+        }
+        self.max_age = Some(max_age);
+        Ok(self)
     }
 
     /// Returns the payload as JSON text.

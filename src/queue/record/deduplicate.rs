@@ -81,19 +81,20 @@ async fn place(
     let found: Vec<(i64, Uuid, bool)> = sqlx::query_as(
         "with wanted as materialized (
              select w.nth, w.id, w.channel, w.dedup_key, w.owner, w.subject, w.destination, w.payload, w.metadata, w.delay,
-                    w.traceparent, f.waiting, f.free_token
+                    w.traceparent, w.max_age, f.waiting, f.free_token
                from unnest($2::uuid[], $3::text[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[],
-                           $9::text[], $10::interval[], $11::text[]) with ordinality
+                           $9::text[], $10::interval[], $11::text[], $12::interval[]) with ordinality
                     as w (id, channel, dedup_key, owner, subject, destination, payload, metadata, delay, traceparent,
-                          nth)
+                          max_age, nth)
               cross join lateral postrider.find_duplicate(w.channel, w.dedup_key) f),
          inserted as (
              insert into postrider.deliveries
                     (id, event_id, channel, owner, subject, destination, payload, metadata, dedup_key, dedup_after, due_at,
-                     ready_at, traceparent)
+                     ready_at, traceparent, expires_at)
              select w.id, $1, w.channel, w.owner, w.subject, w.destination, w.payload::jsonb, w.metadata::jsonb, w.dedup_key,
                     w.free_token,
-                    pg_catalog.statement_timestamp() + w.delay, pg_catalog.statement_timestamp() + w.delay, w.traceparent
+                    pg_catalog.statement_timestamp() + w.delay, pg_catalog.statement_timestamp() + w.delay, w.traceparent,
+                    pg_catalog.statement_timestamp() + w.max_age
                from wanted w
               where w.waiting is null
               order by w.nth
@@ -114,6 +115,7 @@ async fn place(
     .bind(rows.iter().map(|(_, row)| row.metadata.as_ref().map(Metadata::as_json)).collect::<Vec<_>>())
     .bind(rows.iter().map(|(_, row)| interval(row.delay)).collect::<Vec<_>>())
     .bind(rows.iter().map(|(_, row)| row.traceparent.map(|parent| parent.to_string())).collect::<Vec<_>>())
+    .bind(rows.iter().map(|(_, row)| row.max_age.map(interval)).collect::<Vec<_>>())
     // For a few rows, a cached plan is good enough.
     .persistent(rows.len() <= FEW)
     .fetch_all(connection)

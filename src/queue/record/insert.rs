@@ -135,15 +135,15 @@ const INSERT: &str = "
         select $1, $2, $3::jsonb where $2 is not null)
     insert into postrider.deliveries
            (id, event_id, channel, owner, subject, ordering_key, destination, payload, ordinal, claimable, due_at, ready_at,
-            metadata, traceparent)
+            metadata, traceparent, expires_at)
     select n.id, $1, n.channel, n.owner, n.subject, n.ordering_key, n.destination, n.payload::jsonb, n.ordinal, not n.waits,
            greatest(pg_catalog.statement_timestamp() + n.delay, n.held_until),
            greatest(pg_catalog.statement_timestamp() + n.delay, n.held_until),
-           n.metadata::jsonb, n.traceparent
+           n.metadata::jsonb, n.traceparent, pg_catalog.statement_timestamp() + n.max_age
       from ";
 const ROWS_OF: &str =
     " as n (id, channel, owner, subject, ordering_key, destination, payload, ordinal, waits, delay, held_until,
-                               metadata, traceparent)";
+                               metadata, traceparent, max_age)";
 
 /// Up to this many rows are passed one by one, which is a quarter less work for PostgreSQL than arrays. More rows are
 /// passed as arrays.
@@ -178,6 +178,7 @@ async fn insert_rows(
             one.push_bind(place.held_until);
             one.push_bind(row.metadata.as_ref().map(Metadata::as_json));
             one.push_bind(traceparent(row));
+            one.push_bind(row.max_age.map(interval));
         });
         insert.push(")");
     } else {
@@ -198,6 +199,7 @@ async fn insert_rows(
         all.push_bind(places.iter().map(|place| place.held_until).collect::<Vec<_>>());
         all.push_bind(optional(|row| row.metadata.as_ref().map(Metadata::as_json)));
         all.push_bind(rows.iter().map(|(_, row)| traceparent(row)).collect::<Vec<_>>());
+        all.push_bind(rows.iter().map(|(_, row)| row.max_age.map(interval)).collect::<Vec<_>>());
         all.push_unseparated(")");
     }
     insert.push(ROWS_OF).build().execute(connection).await?;

@@ -2,3 +2,4 @@
 
 pub(super) mod deduplicate;
 pub(crate) mod insert;
+pub(crate) mod savepoint;

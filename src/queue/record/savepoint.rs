@@ -1,0 +1,53 @@
+//! Undoes the rows of an event that is refused halfway, and leaves the host's transaction usable.
+
+use sqlx::{Connection, PgConnection, PgTransaction};
+
+use crate::model::event::RecordError;
+
+/// SQLSTATE `no_active_sql_transaction`.
+const NO_TRANSACTION: &str = "25P01";
+
+/// sqlx does not know of a transaction that the host began with a statement, and its `begin` and `commit` would end that
+/// one. So the server says whether there is one.
+pub(crate) enum Savepoint<'a> {
+    InHosts(&'a mut PgConnection),
+    Own(PgTransaction<'a>),
+}
+
+impl<'a> Savepoint<'a> {
+    pub(crate) async fn set(connection: &'a mut PgConnection) -> Result<Self, sqlx::Error> {
+        match sqlx::raw_sql("savepoint postrider_record").execute(&mut *connection).await {
+            Ok(_) => Ok(Self::InHosts(connection)),
+            Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(NO_TRANSACTION) => {
+                Ok(Self::Own(connection.begin().await?))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) fn connection(&mut self) -> &mut PgConnection {
+        match self {
+            Self::InHosts(connection) => connection,
+            Self::Own(transaction) => transaction,
+        }
+    }
+
+    /// Keeps the rows if `recorded` is no error.
+    pub(crate) async fn end<T>(self, recorded: Result<T, RecordError>) -> Result<T, RecordError> {
+        match (self, &recorded) {
+            (Self::Own(transaction), Ok(_)) => transaction.commit().await?,
+            // Dropping it rolls it back.
+            (Self::Own(_), Err(_)) => {}
+            // The host's transaction stays failed, so that its change cannot commit without the event.
+            (Self::InHosts(_), Err(RecordError::Database(sqlx::Error::Database(_)))) => {}
+            (Self::InHosts(connection), _) => {
+                let end = match recorded {
+                    Ok(_) => "release postrider_record",
+                    Err(_) => "rollback to postrider_record; release postrider_record",
+                };
+                sqlx::raw_sql(end).execute(connection).await?;
+            }
+        }
+        recorded
+    }
+}
