@@ -11,6 +11,9 @@ pub async fn owner_of_mail(
     connection: &mut PgConnection,
     address_or_handle: &str,
 ) -> Result<Option<String>, sqlx::Error> {
+    if !crate::queue::has_identity_schema(connection).await? {
+        return Ok(None);
+    }
     sqlx::query_scalar(
         "select coalesce(
              (select a.id::text from postrider_identity.accounts a where a.handle = $1),

@@ -28,6 +28,7 @@ mod migrate;
 mod monitoring;
 mod night;
 mod packages;
+mod parts;
 #[path = "../support/peer.rs"]
 mod peer;
 mod private_database;

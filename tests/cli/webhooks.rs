@@ -145,7 +145,7 @@ async fn an_event_reaches_each_endpoint_that_wants_it_and_the_libraries_of_recei
     assert_eq!(site.send("acme", "invoice.paid", json!({})).await, 0);
     site.webhooks(&["test", &paid]).await.failed(3, &["there is no endpoint", "postrider webhooks list"]);
     let said = serve.terminate().await;
-    assert!(said.contains("only webhooks are sent") && !said.contains(&secret), "{said}");
+    assert!(said.contains("channels: webhook\n") && !said.contains(&secret), "{said}");
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use postrider::queue::pooler::{PoolerError, SessionError, connect_to_session};
-use postrider::queue::{MissingRights, SchemaError};
+use postrider::queue::{MissingRights, SchemaError, has_identity_schema};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -82,7 +82,15 @@ pub(super) async fn ask_for<T>(
             let work = async {
                 let fits = postrider::check_schema(&mut connection).await;
                 fits.map_err(|error| schema_failure(&database, &error))?;
-                work(&mut connection).await
+                match work(&mut connection).await {
+                    Err(failure)
+                        if needs_identity(&failure)
+                            && matches!(has_identity_schema(&mut connection).await, Ok(false)) =>
+                    {
+                        Err(no_identity_schema(&database, "this command"))
+                    }
+                    done => done,
+                }
             };
             let no_answer = || {
                 Failure::new(Exit::Unreachable, format!("the {} did not answer", database.shown()))
@@ -98,6 +106,21 @@ pub(super) async fn ask_for<T>(
     };
     database.close().await?;
     done
+}
+
+/// Whether the database's error names a table or function of the identity schema. Names are the same in every language of
+/// the server.
+fn needs_identity(failure: &Failure) -> bool {
+    let (told, _) = failure.told();
+    ["postrider_identity", "postrider.log_out", "postrider.send_email", "postrider.tell_streams"]
+        .iter()
+        .any(|name| told.contains(name))
+}
+
+/// The failure for a database that was migrated without the identity schema, which `what` needs.
+pub(super) fn no_identity_schema(database: &Database, what: &str) -> Failure {
+    Failure::new(Exit::Usage, format!("{what} needs the identity schema, and the {} has none", database.shown()))
+        .advise("add it: run `postrider migrate` without --without-identity (POSTRIDER_WITHOUT_IDENTITY)")
 }
 
 /// For `map_err`. `doing` names the step that failed, as in "**listing deliveries** failed".

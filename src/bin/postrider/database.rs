@@ -3,14 +3,13 @@
 use std::path::PathBuf;
 
 use postrider::local::postgres::{self, Binaries, Error, Found, Options, PrivatePostgres, default_data_folder};
+use postrider::queue::check_rights;
+use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;
 use url::Url;
 
 use super::arguments::Global;
 use super::failure::{Exit, Failure};
-
-/// The schemas of the queue and of the reference domain.
-pub(super) const SCHEMAS: [&str; 2] = ["postrider", "postrider_identity"];
 
 /// The name of the database in a private PostgreSQL.
 const PRIVATE_DATABASE: &str = "postrider";
@@ -121,6 +120,18 @@ impl Database {
             None => Ok(()),
         }
     }
+}
+
+/// Checks the role's privileges on the tables of the queue, and on those of the identity schema if the database has it.
+pub(super) async fn check_table_privileges(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+    // Unlike `has_identity_schema`, this needs no privilege.
+    let has_identity = sqlx::query_scalar("select pg_catalog.to_regnamespace('postrider_identity') is not null");
+    let schemas: &[&str] = if has_identity.fetch_one(&mut *connection).await? {
+        &["postrider", "postrider_identity"]
+    } else {
+        &["postrider"]
+    };
+    check_rights(connection, schemas).await
 }
 
 fn named(global: &Global) -> Option<&str> {

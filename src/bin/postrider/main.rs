@@ -97,7 +97,7 @@ async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output
         // `serve` handles signals itself: the first one starts an orderly shutdown.
         Command::Serve(arguments) => serve::run(global, arguments, &mut signals).await.map(|()| String::new()),
         Command::Demo => unless_interrupted(&mut signals, commands::demo::run(global)).await,
-        Command::Migrate => unless_interrupted(&mut signals, migrate::run(global)).await,
+        Command::Migrate(arguments) => unless_interrupted(&mut signals, migrate::run(global, arguments)).await,
         Command::Deliveries(command) => deliveries::run(global, command, &mut signals).await,
         Command::Clients(command) => unless_interrupted(&mut signals, receivers::run(global, command)).await,
         Command::Streams(command) => unless_interrupted(&mut signals, streams::run(global, command)).await,

@@ -1,51 +1,69 @@
 //! `postrider migrate`, and the migration at the start of `serve`.
 
-use postrider::queue::MigrateError;
-use sqlx::Connection;
+use clap::Args;
+use clap::builder::BoolishValueParser;
+use postrider::queue::{MigrateError, has_identity_schema};
+use sqlx::{Connection, PgConnection};
 
 use crate::arguments::Global;
 use crate::connection::{Patience, connect, schema_failure};
 use crate::database::Database;
 use crate::failure::{Exit, Failure, exit_of};
 
+#[derive(Debug, Args)]
+pub(crate) struct MigrateArguments {
+    /// Do not create the schema postrider_identity. Webhooks and channels of your own need only the queue. A later
+    /// `postrider migrate` without this flag adds it.
+    #[arg(long, env = "POSTRIDER_WITHOUT_IDENTITY", value_parser = BoolishValueParser::new())]
+    pub(crate) without_identity: bool,
+}
+
 /// Migrates the existing database and prints its versions.
-pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
+pub(crate) async fn run(global: &Global, arguments: &MigrateArguments) -> Result<String, Failure> {
     let database = Database::existing(global).await?;
-    let migrated = migrate(&database, global).await;
+    let migrated = migrate(&database, global, arguments).await;
     let name = database.shown();
     database.close().await?;
-    let At { queue, identity } = migrated?;
+    let versions = migrated?;
     let release = env!("CARGO_PKG_VERSION");
-    Ok(format!("{name} is up to date for postrider {release}: queue {queue}, identity {identity}\n"))
+    Ok(format!("{name} is up to date for postrider {release}: {versions}\n"))
 }
 
-/// The newest migration of each schema.
-#[derive(Debug, sqlx::FromRow)]
-pub(crate) struct At {
-    queue: i64,
-    identity: i64,
-}
-
-pub(crate) async fn migrate(database: &Database, global: &Global) -> Result<At, Failure> {
+/// Returns the newest migration of each schema, in words.
+pub(crate) async fn migrate(
+    database: &Database,
+    global: &Global,
+    arguments: &MigrateArguments,
+) -> Result<String, Failure> {
     let mut connection = connect(database, global, Patience::UntilTimeout).await?;
-    postrider::migrate(&mut connection).await.map_err(|error| match &error {
+    let migrated = match arguments.without_identity {
+        true => postrider::migrate_without_identity(&mut connection).await,
+        false => postrider::migrate(&mut connection).await,
+    };
+    migrated.map_err(|error| match &error {
         MigrateError::Schema(error) => schema_failure(database, error),
         MigrateError::Migration(source) => {
             let exit = match source {
+                sqlx::migrate::MigrateError::Execute(sqlx::Error::Configuration(_)) => Exit::Usage,
                 sqlx::migrate::MigrateError::Execute(error) => exit_of(error),
                 _ => Exit::Failed,
             };
             Failure::new(exit, format!("cannot migrate {}", database.shown())).because(&error)
         }
     })?;
-    let at = sqlx::query_as(
-        "select (select max(version) from postrider.queue_migrations) as queue,
-                (select max(version) from postrider.identity_migrations) as identity",
-    )
-    .fetch_one(&mut connection)
-    .await
-    .map_err(|error| Failure::new(exit_of(&error), "migrated, but cannot read the versions").because(&error))?;
+    let versions = versions(&mut connection).await;
     // The migrations are committed, so an error while closing does not matter.
     let _ = connection.close().await;
-    Ok(at)
+    versions.map_err(|error| Failure::new(exit_of(&error), "migrated, but cannot read the versions").because(&error))
+}
+
+async fn versions(connection: &mut PgConnection) -> Result<String, sqlx::Error> {
+    let queue = sqlx::query_scalar("select max(version) from postrider.queue_migrations");
+    let queue: i64 = queue.fetch_one(&mut *connection).await?;
+    if !has_identity_schema(connection).await? {
+        return Ok(format!("queue {queue}, no identity schema"));
+    }
+    let identity = sqlx::query_scalar("select max(version) from postrider.identity_migrations");
+    let identity: i64 = identity.fetch_one(connection).await?;
+    Ok(format!("queue {queue}, identity {identity}"))
 }

@@ -15,11 +15,12 @@ use super::{activity, queue, receivers, server};
 use crate::arguments::Global;
 use crate::connection::{Patience, connect};
 use crate::database::Database;
+use crate::serve::ServeArguments;
 
 /// The time limit for each group of checks.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(super) async fn examine(global: &Global, secrets: &dyn Secrets) -> Vec<Check> {
+pub(super) async fn examine(global: &Global, serve: &ServeArguments) -> Vec<Check> {
     let database = match Database::existing(global).await {
         Ok(database) => database,
         Err(failure) => return vec![Check::failed("database", &failure)],
@@ -29,7 +30,7 @@ pub(super) async fn examine(global: &Global, secrets: &dyn Secrets) -> Vec<Check
         Err(failure) => vec![Check::failed("database", &failure)],
         Ok(mut connection) => {
             let mut checks = vec![Check::pass("database", format!("connected to {}", database.shown()))];
-            checks.extend(behind(&mut connection, &database, secrets).await);
+            checks.extend(behind(&mut connection, &database, serve).await);
             let _ = timeout(Duration::from_secs(1), connection.close()).await;
             checks
         }
@@ -40,17 +41,17 @@ pub(super) async fn examine(global: &Global, secrets: &dyn Secrets) -> Vec<Check
     checks
 }
 
-async fn behind(connection: &mut PgConnection, database: &Database, secrets: &dyn Secrets) -> Vec<Check> {
+async fn behind(connection: &mut PgConnection, database: &Database, serve: &ServeArguments) -> Vec<Check> {
     let mut checks = Vec::new();
     checks.extend(asked("server", server::examine(connection)).await);
     checks.extend(asked("clock", clock(connection)).await);
     checks.extend(asked("activity", activity::examine(connection)).await);
     checks.extend(asked("notifications", notifications(&database.options)).await);
-    let schema = queue::schema(connection, database).await;
+    let schema = queue::schema(connection, database, serve.needs_identity()).await;
     let fits = schema.is_well();
     checks.push(schema);
     if fits {
-        checks.extend(asked("secrets", receivers::examine(connection, secrets)).await);
+        checks.extend(asked("secrets", receivers::examine(connection, &serve.secrets())).await);
         checks.extend(asked("queue", queue::examine(connection)).await);
     }
     checks
@@ -59,6 +60,7 @@ async fn behind(connection: &mut PgConnection, database: &Database, secrets: &dy
 /// The quick checks for the start of `serve`. The database must be migrated.
 pub(super) async fn examine_start(connection: &mut PgConnection, secrets: &dyn Secrets) -> Vec<Check> {
     let mut checks = asked("server", server::examine(connection)).await;
+    checks.extend(asked("functions", async { Ok(vec![queue::functions(connection).await?]) }).await);
     checks.extend(asked("connections", async { Ok(vec![activity::room(connection).await?]) }).await);
     checks.extend(asked("secrets", receivers::examine(connection, secrets)).await);
     checks

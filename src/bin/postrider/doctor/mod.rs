@@ -44,9 +44,8 @@ struct DoctorJson<'a> {
 }
 
 pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<Output, Failure> {
-    let secrets = arguments.serve.secrets();
     let of_settings = examine(&arguments.serve, arguments.jwks_uri.as_deref());
-    let (mut checks, of_settings) = tokio::join!(database::examine(global, &secrets), of_settings);
+    let (mut checks, of_settings) = tokio::join!(database::examine(global, &arguments.serve), of_settings);
     checks.extend(of_settings);
     let is_migrated = checks.iter().any(|check| check.name == "migrations" && check.is_well());
     if let Some((keys, with_streams)) = arguments.serve.signing().filter(|_| is_migrated) {

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use postrider::channels::built_in;
 use postrider::queue::audit::audit;
-use postrider::queue::{HeldOwner, MissingRights, check_rights, declared, held_owners};
+use postrider::queue::{
+    HeldOwner, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema, held_owners,
+};
 use postrider_actors::AuditPolicy;
 use sqlx::PgConnection;
 
 use super::check::{Check, Verdict};
-use crate::connection::schema_failure;
-use crate::database::{Database, SCHEMAS};
+use crate::connection::{no_identity_schema, schema_failure};
+use crate::database::{Database, check_table_privileges};
 
 const MOST_OWNERS: u32 = 1000;
 const AUDITED_ROWS: NonZeroU32 = NonZeroU32::new(10_000).unwrap();
@@ -22,10 +24,18 @@ impl Check {
     }
 }
 
-pub(super) async fn schema(connection: &mut PgConnection, database: &Database) -> Check {
-    match postrider::check_schema(connection).await {
-        Ok(()) => Check::pass("migrations", "the schema fits this release"),
-        Err(error) => Check::failed("migrations", &schema_failure(database, &error)),
+/// `needs_identity` is the flag of a channel that needs the identity schema.
+pub(super) async fn schema(connection: &mut PgConnection, database: &Database, needs_identity: Option<&str>) -> Check {
+    const NAME: &str = "migrations";
+    let checked = async {
+        postrider::check_schema(connection).await?;
+        Ok::<_, SchemaError>(has_identity_schema(connection).await?)
+    };
+    match (checked.await, needs_identity) {
+        (Ok(true), _) => Check::pass(NAME, "the schema fits this release"),
+        (Ok(false), None) => Check::pass(NAME, "the queue's schema fits this release; there is no identity schema"),
+        (Ok(false), Some(flag)) => Check::failed(NAME, &no_identity_schema(database, flag)),
+        (Err(error), _) => Check::failed(NAME, &schema_failure(database, &error)),
     }
 }
 
@@ -37,7 +47,7 @@ pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>,
     let owners = judge_owners(&held_owners(&mut *connection, None, MOST_OWNERS).await?);
     let channels = declared::policies(&mut *connection, &built_in()).await?;
     let policy = AuditPolicy { channels, older_than: Duration::from_secs(60), rows: AUDITED_ROWS };
-    let findings = audit(connection, &policy, Duration::from_secs(5)).await?.findings;
+    let findings = audit(&mut *connection, &policy, Duration::from_secs(5)).await?.findings;
     let audited = match findings.is_empty() {
         true => Check::pass("audit", format!("no problem in the first {AUDITED_ROWS} rows of each kind")),
         false => {
@@ -50,17 +60,21 @@ pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>,
             )
         }
     };
-    Ok(vec![rights, owners, audited])
+    Ok(vec![rights, functions(connection).await?, owners, audited])
 }
 
 async fn rights(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
-    match check_rights(connection, &SCHEMAS).await {
-        Ok(()) => Ok(Check::pass("rights", "this role can read and write every table")),
-        Err(error) => match MissingRights::of(&error) {
-            Some(missing) => Ok(Check::fail("rights", &missing.problem, &missing.fix)),
-            None => Err(error),
-        },
-    }
+    judge_privileges("rights", check_table_privileges(connection).await, "this role can read and write every table")
+}
+
+pub(super) async fn functions(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
+    let well = "this role can call every function, and no role can record without a grant";
+    judge_privileges("functions", check_function_privileges(connection).await, well)
+}
+
+fn judge_privileges(name: &'static str, checked: Result<(), sqlx::Error>, well: &str) -> Result<Check, sqlx::Error> {
+    let Err(error) = checked else { return Ok(Check::pass(name, well)) };
+    MissingRights::of(&error).map(|missing| Check::fail(name, &missing.problem, &missing.fix)).ok_or(error)
 }
 
 /// Warns if any owner is held or its receiver asked for a wait. Deliveries of such an owner are not lost, but they are

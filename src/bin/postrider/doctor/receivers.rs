@@ -13,6 +13,9 @@ const NAMED: usize = 5;
 
 /// Reads the secret of each receiver that is switched on. A receiver without one gets nothing, and all others do.
 pub(super) async fn examine(connection: &mut PgConnection, secrets: &dyn Secrets) -> Result<Vec<Check>, sqlx::Error> {
+    if !postrider::queue::has_identity_schema(connection).await? {
+        return Ok(Vec::new());
+    }
     let destinations = destinations(&mut *connection).await?.into_iter().filter(|destination| !destination.is_paused);
     let mut used: Vec<(String, SecretRef)> = destinations
         .map(|destination| (format!("SCIM destination {}", destination.name), destination.secret))

@@ -16,18 +16,19 @@ use super::ssf::SsfArguments;
 use super::webhooks::WebhookArguments;
 use crate::arguments::addresses;
 use crate::arguments::networks::NetworkArguments;
+use crate::commands::migrate::MigrateArguments;
 use crate::systemd;
 
 #[derive(Debug, Args)]
 pub(crate) struct ServeArguments {
-    /// The issuer of your ID tokens, exactly as in their `iss`: an https URL. Required, unless `serve` sends webhooks
-    /// only: without both an issuer and a signing key.
+    /// The issuer of your ID tokens, exactly as in their `iss`: an https URL. With a signing key, it switches
+    /// logout on. Security events need both too.
     #[arg(long, env = "POSTRIDER_ISSUER", value_name = "URL", default_value = "", hide_default_value = true)]
     pub(super) issuer: String,
 
     /// The file with a private key that signs tokens, in PEM or as a JWK. FILE#KID names the id (kid) under which the
     /// issuer publishes the key. Repeat it for other keys; the first of each algorithm signs. In the environment,
-    /// separate files by commas. Required.
+    /// separate files by commas. Required with --issuer.
     #[arg(long = "signing-key", env = "POSTRIDER_SIGNING_KEYS", value_name = "FILE", value_delimiter = ',',
           value_parser = PathBufValueParser::new().try_map(KeyFile::parse))]
     pub(super) signing_keys: Vec<KeyFile>,
@@ -41,6 +42,9 @@ pub(crate) struct ServeArguments {
     /// Create or update the tables first, as `postrider migrate` does. For a private PostgreSQL this is always on.
     #[arg(long, env = "POSTRIDER_MIGRATE", value_parser = BoolishValueParser::new())]
     pub(super) migrate: bool,
+
+    #[command(flatten)]
+    pub(super) schema: MigrateArguments,
 
     /// A PEM file with root certificates, or certificates of single servers, to trust in addition to the system's.
     #[arg(long, env = "POSTRIDER_EXTRA_ROOTS", value_name = "FILE")]
@@ -84,6 +88,27 @@ pub(crate) struct ServeArguments {
 }
 
 impl ServeArguments {
+    /// Whether tokens are signed. One of these flags is enough, so that a forgotten other one is an error.
+    pub(super) fn signs(&self) -> bool {
+        !self.issuer.is_empty() || !self.signing_keys.is_empty() || self.ssf.ssf
+    }
+
+    /// The first flag that switches on a channel of the identity schema, if there is one.
+    pub(crate) fn needs_identity(&self) -> Option<&'static str> {
+        let flags = [
+            (self.ssf.ssf, "--ssf"),
+            (self.signs(), "--issuer"),
+            (self.mail.has_relay(), "--smtp-url"),
+            (self.scim.scim, "--scim"),
+        ];
+        flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
+    }
+
+    /// Whether any channel is switched on.
+    pub(super) fn has_channel(&self) -> bool {
+        self.needs_identity().is_some() || self.webhooks.webhook_key.is_some()
+    }
+
     /// The secrets of receivers: in the folder of --secrets, or else among the credentials that systemd passed.
     pub(crate) fn secrets(&self) -> LocalSecrets {
         match (&self.secrets, systemd::credentials_directory()) {

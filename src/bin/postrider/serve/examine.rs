@@ -13,11 +13,16 @@ const SETTINGS_OF_SERVE: &str = "pass `postrider doctor` the same flags or envir
 
 /// `jwks_uri` is where the issuer publishes its keys, if its metadata does not say so.
 pub(crate) async fn examine(arguments: &ServeArguments, jwks_uri: Option<&str>) -> Vec<Check> {
-    let mut checks = vec![timing(arguments), signing_keys(arguments)];
+    // Without any channel, the settings of `serve` were probably not passed, and each missing one gets a warning.
+    let is_login = arguments.signs() || !arguments.has_channel();
+    let mut checks = vec![timing(arguments)];
+    checks.extend(is_login.then(|| signing_keys(arguments)));
     checks.extend(link_keys(arguments));
     checks.extend(way_out(arguments).await);
     checks.extend(published_keys::examine(arguments, jwks_uri).await);
-    checks.extend(relays(arguments).await);
+    if is_login || arguments.mail.has_relay() {
+        checks.extend(relays(arguments).await);
+    }
     checks
 }
 

@@ -45,11 +45,12 @@ pub(super) struct MailArguments {
     )]
     smtp_urls: Vec<String>,
 
-    /// The address that all e-mail is from. Default: no-reply at the issuer's host.
+    /// The address that all e-mail is from, with or without a name. Default: no-reply at the host of the issuer, or
+    /// else of --pages.
     #[arg(long, env = "POSTRIDER_MAIL_FROM", value_name = "ADDRESS")]
     mail_from: Option<String>,
 
-    /// The name of your service in e-mails. Default: the issuer's host.
+    /// The name of your service in e-mails. Default: the host of the issuer, or else of --pages.
     #[arg(long, env = "POSTRIDER_SERVICE_NAME", value_name = "NAME")]
     service_name: Option<String>,
 
@@ -99,10 +100,17 @@ pub(super) struct MailPlan {
 impl MailPlan {
     pub(super) fn new(arguments: &ServeArguments, send_timeout: Duration) -> Result<Self, Failure> {
         let mail = &arguments.mail;
-        let host = host_of(&arguments.issuer);
-        let from = mail.from(&host)?;
         let base = mail.pages.as_deref().unwrap_or(&arguments.issuer);
+        if base.is_empty() {
+            return Err(Failure::new(
+                Exit::Usage,
+                "the address of your pages is missing: e-mail needs --pages (POSTRIDER_PAGES)",
+            )
+            .advise("set it to the URL that e-mails link to, such as https://example.com"));
+        }
         let pages = Pages::new(base).map_err(|error| refused("cannot use --pages (POSTRIDER_PAGES)", &error))?;
+        let host = mail.host(&arguments.issuer);
+        let from = mail.from(&host)?;
         let pages = match &mail.alerts_page {
             Some(path) => pages
                 .with_path(Page::Alerts, path)
@@ -139,9 +147,18 @@ pub(super) fn host_of(url: &str) -> String {
 }
 
 impl MailArguments {
+    pub(super) fn has_relay(&self) -> bool {
+        !self.smtp_urls.is_empty()
+    }
+
+    /// The host that the sender's address and the service's name default to.
+    fn host(&self, issuer: &str) -> String {
+        host_of(if issuer.is_empty() { self.pages.as_deref().unwrap_or_default() } else { issuer })
+    }
+
     /// The relays without the channels, for a test login. `None` if no relay is configured.
     pub(super) fn relays_alone(&self, arguments: &ServeArguments) -> Result<Option<Smtp>, Failure> {
-        let from = self.from(&host_of(&arguments.issuer))?;
+        let from = self.from(&self.host(&arguments.issuer))?;
         self.smtp(arguments, &from, arguments.engine.config().engine.send_timeout)
     }
 
@@ -152,10 +169,10 @@ impl MailArguments {
             false => format!("no-reply@{host}"),
         };
         let text = self.mail_from.clone().unwrap_or_else(default);
-        let address = EmailAddress::parse(&text).map_err(|error| {
+        let (name, address) = EmailAddress::parse_with_name(&text).map_err(|error| {
             refused(format!("--mail-from (POSTRIDER_MAIL_FROM) {text:?} is not an e-mail address"), &error)
         })?;
-        Ok(Mailbox { name: self.service_name.clone(), address })
+        Ok(Mailbox { name: name.or_else(|| self.service_name.clone()), address })
     }
 
     fn relays(&self) -> Result<Vec<Relay>, Failure> {

@@ -25,7 +25,7 @@ use crate::failure::{Exit, Failure};
 pub(super) struct Plan {
     pub(super) channels: Channels,
     pub(super) config: SubsystemConfig,
-    /// `None` if only webhooks are sent.
+    /// `None` if no channel signs tokens.
     pub(super) keys: Option<SigningKeys>,
     /// Always present if there is a mail relay.
     pub(super) link_keys: Option<LinkKeys>,
@@ -39,13 +39,15 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) fn new(arguments: &ServeArguments) -> Result<Self, Failure> {
-        let identity = if sends_webhooks_only(arguments) { None } else { Some(Identity::new(arguments)?) };
+        refuse_choice_of_channels(arguments)?;
+        let identity = arguments.signs().then(|| Identity::new(arguments)).transpose()?;
         secrets_folder(arguments)?;
         let admin = arguments.admin.access(arguments.listen)?;
         let config = arguments.engine.config();
         let send_timeout = config.engine.send_timeout;
         let mut channels: Vec<Arc<dyn Channel>> = Vec::new();
-        let (mut link_keys, mut ssf, mut mail) = (None, None, "only webhooks are sent, without --issuer".to_owned());
+        let (mut link_keys, mut ssf, mut mail) =
+            (None, None, "e-mail is left to other processes, because --smtp-url is not set".to_owned());
         if let Some(Identity { issuer, keys }) = &identity {
             let logout = BackchannelLogout::new(
                 Arc::new(ReferenceDirectory),
@@ -54,9 +56,13 @@ impl Plan {
                 keys.clone(),
             );
             channels.push(Arc::new(logout.with_limits(arguments.limits.limits(&arguments.engine))));
+        }
+        if identity.is_some() || arguments.mail.has_relay() {
             let mail_plan = MailPlan::new(arguments, send_timeout)?;
             channels.extend(mail_plan.channels);
             (link_keys, mail) = (mail_plan.link_keys, mail_plan.told);
+        }
+        if let Some(Identity { issuer, keys }) = &identity {
             ssf = SsfPlan::new(arguments, issuer, keys);
             if let Some(ssf) = &ssf {
                 channels.extend(ssf.channels(arguments, send_timeout)?);
@@ -83,16 +89,30 @@ impl Identity {
     }
 }
 
-/// A service without a login of its own may use Postrider for webhooks alone.
-fn sends_webhooks_only(arguments: &ServeArguments) -> bool {
-    arguments.webhooks.webhook_key.is_some() && arguments.issuer.is_empty() && arguments.signing_keys.is_empty()
+fn refuse_choice_of_channels(arguments: &ServeArguments) -> Result<(), Failure> {
+    if !arguments.has_channel() {
+        return Err(Failure::new(Exit::Usage, "no channel is switched on")
+            .advise("for logout, set --issuer (POSTRIDER_ISSUER) and --signing-key (POSTRIDER_SIGNING_KEYS)")
+            .advise("for e-mail, set --smtp-url; for webhooks, --webhook-key; for provisioning, --scim"));
+    }
+    match arguments.needs_identity() {
+        Some(flag) if arguments.schema.without_identity => Err(Failure::new(
+            Exit::Usage,
+            format!(
+                "{flag} needs the identity schema, but --without-identity (POSTRIDER_WITHOUT_IDENTITY) leaves it out"
+            ),
+        )
+        .advise("remove one of the two")),
+        _ => Ok(()),
+    }
 }
 
 /// Checks the issuer and returns it byte for byte. It must be an https URL with a host and without user, query and
 /// fragment (OpenID Connect Discovery 1.0, 3).
 pub(super) fn issuer(text: &str) -> Result<String, Failure> {
     if text.is_empty() {
-        return Err(Failure::new(Exit::Usage, "the issuer is missing: set --issuer (POSTRIDER_ISSUER)"));
+        let what = "the issuer is missing: logout and security events need --issuer (POSTRIDER_ISSUER)";
+        return Err(Failure::new(Exit::Usage, what));
     }
     let url = Url::parse(text).ok().filter(|url| {
         let bare = url.query().is_none() && url.fragment().is_none();
@@ -112,7 +132,8 @@ pub(super) fn signing_keys(arguments: &ServeArguments) -> Result<SigningKeys, Fa
             Exit::Usage,
             "the signing key is missing: set --signing-key (POSTRIDER_SIGNING_KEYS)",
         )
-        .advise("create one with `postrider keys generate signing.pem`, and pass --signing-key signing.pem"));
+        .advise("create one with `postrider keys generate signing.pem`, and pass --signing-key signing.pem")
+        .advise("or leave out --issuer, if you send neither logouts nor security events"));
     }
     SigningKeys::from_key_files(&arguments.signing_keys).map_err(|error| {
         Failure::new(Exit::Usage, "cannot use --signing-key (POSTRIDER_SIGNING_KEYS)")

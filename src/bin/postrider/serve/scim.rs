@@ -18,7 +18,7 @@ use crate::failure::Failure;
 pub(super) struct ScimArguments {
     /// Keep accounts and groups up to date in the destinations of `postrider scim` (channel scim).
     #[arg(long, env = "POSTRIDER_SCIM", value_parser = BoolishValueParser::new())]
-    scim: bool,
+    pub(super) scim: bool,
 }
 
 /// The channel, or `None` without `--scim`.

@@ -9,9 +9,8 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use postrider::channels::mail::unsubscribe::Unsubscribe;
 use postrider::host::subsystem::{SetupError, Subsystem};
 use postrider::identity::ReferenceDirectory;
-use postrider::keys::secrets::Secrets;
 use postrider::keys::signing::SigningKeys;
-use postrider::queue::{check_rights, connect_options, pool_options};
+use postrider::queue::{SchemaError, connect_options, has_identity_schema, pool_options};
 use sqlx::Connection;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -23,8 +22,8 @@ use super::starting::Starting;
 use super::{engine, examine, health::Readiness};
 use crate::arguments::Global;
 use crate::commands::migrate::migrate;
-use crate::connection::{NoAnswer, Patience, connect, pooler_failure, schema_failure};
-use crate::database::{Database, SCHEMAS};
+use crate::connection::{NoAnswer, Patience, connect, no_identity_schema, pooler_failure, schema_failure};
+use crate::database::{Database, check_table_privileges};
 use crate::doctor;
 use crate::failure::{Exit, Failure};
 use crate::tell::tell;
@@ -67,9 +66,9 @@ pub(super) async fn start(global: &Global, arguments: &ServeArguments, plan: Pla
     let starting = Starting::answer_on(&listener);
     let database = Database::existing_or_new(global).await?;
     if database.is_private() || arguments.migrate {
-        migrate(&database, global).await?;
+        migrate(&database, global, &arguments.schema).await?;
     }
-    check(&database, global, &arguments.secrets()).await?;
+    check(&database, global, arguments).await?;
     let metrics = super::http::install_metrics()?;
     let ground = Ground { database, listener, listen, metrics, timeout: global.database_timeout };
     let service = ground.launch(arguments, plan, Some(starting)).await?;
@@ -150,16 +149,18 @@ async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure>
 
 /// Checks that the database is reachable, new enough, migrated and open to this role, and that receivers' secrets can be
 /// read. This happens before the subsystem starts, because these messages can name flags.
-async fn check(database: &Database, global: &Global, secrets: &dyn Secrets) -> Result<(), Failure> {
+async fn check(database: &Database, global: &Global, arguments: &ServeArguments) -> Result<(), Failure> {
     let mut connection = connect(database, global, Patience::UntilTimeout).await?;
     let checked = async {
-        check_rights(&mut connection, &SCHEMAS).await?;
-        postrider::check_schema(&mut connection).await
+        check_table_privileges(&mut connection).await?;
+        postrider::check_schema(&mut connection).await?;
+        Ok::<_, SchemaError>(has_identity_schema(&mut connection).await?)
     }
     .await;
-    let checked = match checked {
-        Ok(()) => doctor::before_start(&mut connection, secrets).await,
-        Err(error) => Err(schema_failure(database, &error)),
+    let checked = match (checked, arguments.needs_identity()) {
+        (Ok(false), Some(flag)) => Err(no_identity_schema(database, flag)),
+        (Ok(_), _) => doctor::before_start(&mut connection, &arguments.secrets()).await,
+        (Err(error), _) => Err(schema_failure(database, &error)),
     };
     // The checks are done, so an error while closing does not matter.
     let _ = connection.close().await;
