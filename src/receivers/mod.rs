@@ -67,7 +67,7 @@ pub trait ReceiverKind: Receivers {
     /// Whether an attempt uses the receiver's current URL, so that waiting deliveries cannot keep an old one.
     const READS_URL_AT_SEND: bool = false;
 
-    /// Its settings besides the URL. Each is optional: a new receiver gets the default, and a change keeps the value.
+    /// The settings besides the URL. Each is optional: a new receiver gets the default, and a change keeps the value.
     type Settings: Default + PartialEq + Sync;
     /// One receiver with all its settings. It serializes to an object.
     type Details: Serialize + Send;

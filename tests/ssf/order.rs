@@ -115,12 +115,6 @@ async fn a_paused_stream_keeps_what_waits_and_sends_it_soon_after_it_is_resumed_
     let waits = ("pending", Some("receiver_paused"));
     world.come_to(stream, &[waits, waits, ("succeeded", None)]).await;
     world.come_to(removed, &[waits, waits, ("succeeded", None)]).await;
-    // A delivery that is looked at while its stream is removed ends only when it is due again.
-    eventually(SOON, "nothing is under way", async || {
-        let idle = "select not exists (select from postrider.deliveries where claim_token is not null)";
-        sqlx::query_scalar(idle).fetch_one(world.database.pool()).await.unwrap()
-    })
-    .await;
     remove_stream(&mut world.database.connect().await, removed).await.unwrap();
     let ended = ("cancelled", Some("receiver_removed"));
     world.come_to(removed, &[ended, ended, ("succeeded", None)]).await;

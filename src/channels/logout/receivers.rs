@@ -16,7 +16,7 @@ use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Clients;
 
-/// The settings of a client. Its URL is the back-channel logout URI.
+/// The settings of a client. The URL is the back-channel logout URI.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClientSettings {

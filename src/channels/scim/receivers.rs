@@ -20,13 +20,13 @@ use crate::outbound::AddressPolicy;
 use crate::queue::owner_state;
 use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
 
-/// The SCIM destinations. Their test message reads one user and writes nothing.
+/// The SCIM destinations. The test message reads one user and writes nothing.
 ///
 /// A new URL must lead to the same service, because the ids of its accounts and groups are kept.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Destinations;
 
-/// The settings of a destination. Its URL is the base URL of the SCIM API.
+/// The settings of a destination. The URL is the base URL of the SCIM API.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DestinationSettings {

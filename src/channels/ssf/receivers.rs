@@ -22,14 +22,14 @@ use crate::model::names;
 use crate::outbound::AddressPolicy;
 use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
 
-/// The streams of security events. Their test message is a verification event.
+/// The streams of security events. The test message is a verification event.
 ///
 /// A hold is invisible to the receiver. A stream's [status](crate::identity::set_stream_status) is part of the protocol,
 /// and the receiver is told of it.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Streams;
 
-/// The settings of a stream. Its URL is the endpoint that tokens are pushed to.
+/// The settings of a stream. The URL is the endpoint that tokens are pushed to.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StreamSettings {
@@ -55,7 +55,7 @@ pub struct StreamSettings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct StreamDetails {
-    /// Its status and most of its settings.
+    /// The status and most settings.
     #[serde(flatten)]
     pub stream: ListedStream,
     /// Where its tokens name the account.

@@ -92,7 +92,7 @@ pub(crate) enum Verb<F: Flags> {
         /// The receiver's id.
         id: String,
     },
-    /// Stop sending to a receiver. Its deliveries wait until `release` and do not expire meanwhile.
+    /// Stop sending to a receiver. Deliveries wait until `release` and do not expire meanwhile.
     #[command(aliases = F::HOLD_ALIASES.iter().copied())]
     Hold(Act),
     /// Send to a held receiver again, oldest deliveries first.
