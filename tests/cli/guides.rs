@@ -61,7 +61,7 @@ async fn the_test_of_a_sign_out_in_the_guide_finds_the_delivery() -> Anything<()
     let session = session_with_the_shop(&mut database.connect().await).await?;
     let channels = channels()?;
 
-    use postrider::testing::Expected;
+    use postrider::host::testing::Expected;
 
     let recorder = Recorder::new(channels); // the channels that your service registers
     let mut transaction = pool.begin().await?;
@@ -98,7 +98,7 @@ async fn the_test_with_a_receiver_that_is_down_makes_the_attempts_that_the_guide
     let session = session_with_the_shop(&mut connection).await?;
     sign_out(&mut connection, &Recorder::new(channels.clone()), session).await?;
 
-    use postrider::testing::{answer, deliver_all};
+    use postrider::host::testing::{answer, deliver_all};
 
     let attempts =
         deliver_all(&pool, &channels, |_delivery, attempt| answer(if attempt < 3 { 503 } else { 200 })).await?;
@@ -190,7 +190,7 @@ fn the_admin_page(database_options: PgConnectOptions, subsystem: Subsystem, site
         Some(Visitor { operator: Operator::new(&colleague.name)?, role: Role::Operator })
     };
     let admin = Admin::new(database_options, who)?.with_subsystem(subsystem);
-    let site = site.nest("/admin", postrider::admin::router(admin));
+    let site = site.nest("/admin", postrider::web::admin::router(admin));
     Ok(site)
 }
 
