@@ -25,16 +25,31 @@ groups:
 
       - alert: PostriderNoProgress
         expr: |
-          channel:postrider_deliveries_pending:max > 0
-            unless on (channel)
-          sum by (channel) (rate(postrider_claim_deliveries_count[5m])) > 0
+          (
+            channel:postrider_deliveries_pending:max > 0
+              unless on (channel)
+            sum by (channel) (rate(postrider_claim_deliveries_count[5m])) > 0
+          )
+            or on (channel)
+          max by (channel) (postrider_deliveries_in_trouble{state="unserved"}) > 0
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: No process serves channel {{ $labels.channel }}.
-          description: "{{ $value }} deliveries are pending, and no replica has claimed any for ten minutes."
+          description: "{{ $value }} deliveries are pending, and no replica has claimed any for five minutes or more."
           runbook_url: docs/runbooks/no-progress.md
+
+      # Replicas differ for a few minutes while a setting is changed on purpose.
+      - alert: PostriderReplicasDisagree
+        expr: max by (channel) (postrider_deliveries_in_trouble{state="disagreeing"}) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The replicas of channel {{ $labels.channel }} have different settings.
+          description: The younger ones may send nothing. `postrider deliveries summary` names the setting.
+          runbook_url: docs/runbooks/disagree.md
 
       - alert: PostriderActorDown
         expr: sum by (instance, actor) (postrider_actors{state=~"down|stopped"}) > 0

@@ -87,8 +87,32 @@ tests:
           - exp_labels: { severity: critical, channel: email }
             exp_annotations:
               summary: No process serves channel email.
-              description: 2 deliveries are pending, and no replica has claimed any for ten minutes.
+              description: 2 deliveries are pending, and no replica has claimed any for five minutes or more.
               runbook_url: docs/runbooks/no-progress.md
+
+  - name: no replica has a channel, and two disagree in another
+    interval: 1m
+    input_series:
+      - { series: 'postrider_deliveries_in_trouble{instance="a", channel="webhook", state="unserved"}', values: 3x30 }
+      - { series: 'postrider_deliveries_in_trouble{instance="a", channel="ssf_push", state="disagreeing"}', values: 1x30 }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: PostriderReplicasDisagree }
+      - eval_time: 10m
+        alertname: PostriderNoProgress
+        exp_alerts:
+          - exp_labels: { severity: critical, channel: webhook }
+            exp_annotations:
+              summary: No process serves channel webhook.
+              description: 3 deliveries are pending, and no replica has claimed any for five minutes or more.
+              runbook_url: docs/runbooks/no-progress.md
+      - eval_time: 20m
+        alertname: PostriderReplicasDisagree
+        exp_alerts:
+          - exp_labels: { severity: warning, channel: ssf_push }
+            exp_annotations:
+              summary: The replicas of channel ssf_push have different settings.
+              description: The younger ones may send nothing. `postrider deliveries summary` names the setting.
+              runbook_url: docs/runbooks/disagree.md
 
   - name: a sender keeps restarting
     interval: 1m

@@ -1,5 +1,6 @@
 //! The channels that Postrider ships.
 
+mod advice;
 pub mod logout;
 pub mod mail;
 mod receivers;
@@ -11,12 +12,15 @@ use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, Outcome, Reason};
 
+pub use self::advice::{how_to_serve, next_step};
 pub use self::logout::{BackchannelLogout, LogoutPayload};
 pub use self::mail::{Announcement, AnnouncementPayload, Email, EmailMessage, EmailPayload};
 pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of};
 pub use self::scim::{Scim, ScimPayload};
 pub use self::ssf::{SsfPoll, SsfPush};
 pub use self::webhook::Webhook;
+use crate::keys::signing::SigningKeys;
+use crate::model::service::SharedSetting;
 
 /// The names and maximum ages of all of them.
 pub fn built_in() -> Vec<ChannelPolicy> {
@@ -42,6 +46,12 @@ fn first_six() -> [ChannelPolicy; 6] {
         (Scim::channel_name(), Scim::MAX_AGE),
     ]
     .map(|(name, max_age)| ChannelPolicy { name, max_age })
+}
+
+/// The settings that all processes must share if they sign tokens for one issuer.
+fn signing_settings(issuer: &str, keys: &SigningKeys) -> [SharedSetting; 2] {
+    let kids = keys.iter().map(|key| key.kid());
+    [SharedSetting::binding("--issuer", issuer), SharedSetting::advised("--signing-key", kids)]
 }
 
 /// How long a delivery that this process cannot send is left to others.

@@ -6,3 +6,4 @@ pub(crate) mod functions;
 pub mod limits;
 pub(crate) mod names;
 pub mod policy;
+pub(crate) mod service;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use postrider_actors::{Backoff, ChannelName, ChannelTiming, ErrorKind};
 
 use crate::model::limits::Limits;
+use crate::model::service::{Service, SharedSetting};
 
 /// A channel's name and the rules that its deliveries follow.
 ///
@@ -26,7 +27,7 @@ pub struct ChannelPolicy {
     limits: Limits,
     timing: ChannelTiming,
     errors: &'static [ErrorKind],
-    sends: bool,
+    service: Service,
     default_slots_per_sender: NonZeroUsize,
     adapts: bool,
 }
@@ -45,7 +46,7 @@ impl ChannelPolicy {
             limits,
             timing,
             errors: &[],
-            sends: true,
+            service: Service::default(),
             default_slots_per_sender: NonZeroUsize::MIN,
             adapts: false,
         }
@@ -85,8 +86,26 @@ impl ChannelPolicy {
 
     /// Makes this process send nothing in the channel: its deliveries wait. For a copy of production that must not reach
     /// real people.
-    pub fn without_sending(self) -> Self {
-        Self { sends: false, ..self }
+    pub fn without_sending(mut self) -> Self {
+        self.service.is_off = true;
+        self
+    }
+
+    /// Names the thing without which this process cannot send. Once a process that can has run on the database, this one
+    /// claims nothing, unless it `drops` the deliveries.
+    pub(crate) fn lacking(mut self, what: &str, drops: bool) -> Self {
+        (self.service.lacks, self.service.drops) = (Some(what.to_owned()), drops);
+        self
+    }
+
+    /// Adds settings that other processes of the channel compare with theirs.
+    pub(crate) fn sharing(mut self, settings: impl IntoIterator<Item = SharedSetting>) -> Self {
+        self.service.settings.extend(settings);
+        self
+    }
+
+    pub(crate) fn service(&self) -> &Service {
+        &self.service
     }
 
     /// Declares the channel's own error kinds, so that operators read their meanings in `postrider deliveries explain`
@@ -129,7 +148,7 @@ impl ChannelPolicy {
 
     /// See [`ChannelPolicy::without_sending`].
     pub fn sends(&self) -> bool {
-        self.sends
+        !self.service.is_off
     }
 
     /// The channel's name in rows, metrics and the command line.

@@ -20,6 +20,7 @@ mod outcome;
 mod owners;
 pub mod pooler;
 pub(crate) mod record;
+mod replicas;
 mod rows;
 mod sql;
 mod upkeep;
@@ -27,7 +28,7 @@ mod watch;
 
 pub use self::upkeep::audit;
 
-use std::collections::HashSet;
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -68,7 +69,7 @@ pub use self::inspect::messages;
 pub use self::inspect::operator_acts::{OperatorAct, operator_acts};
 pub use self::inspect::overview::{ChannelOverview, overview};
 pub(crate) use self::inspect::problems::TEST_SUBJECT;
-pub use self::inspect::problems::{Problem, ProblemState, problems};
+pub use self::inspect::problems::{Problem, ProblemState, problems, problems_of_owner};
 pub use self::inspect::short_id::{ShortId, find_by_ending};
 use self::inspect::unregistered::Unregistered;
 pub use self::operate::bulk::{Operated, cancel_all, retry_all};
@@ -98,6 +99,9 @@ pub use self::owners::channel_holds::{hold_channel, is_held, release_channel};
 pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
 pub use self::owners::holds::{HeldOwner, held_owners, hold, release};
 pub(crate) use self::owners::holds::{forget_owner, set_owner_rate};
+use self::replicas::heartbeat::Membership;
+pub(crate) use self::replicas::heartbeat::was_served;
+pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::interval;
 pub use self::upkeep::migrate::{
     MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity,
@@ -105,6 +109,7 @@ pub use self::upkeep::migrate::{
 };
 use self::watch::ProblemWatch;
 use crate::model::limits::Limits;
+use crate::model::service::Service;
 use crate::telemetry::metrics::{Call, Meters};
 
 /// Applies to each statement of the actors' audit. One call runs several.
@@ -121,8 +126,7 @@ pub struct PgQueue {
     suspects: Arc<Suspects>,
     attention: Arc<Attention>,
     locked: Arc<LockedOutcomes>,
-    /// Channels in which this process claims nothing.
-    silent: Arc<HashSet<ChannelName>>,
+    membership: Arc<Membership>,
     standby: Standby,
     observers: ObserverQueues,
     unregistered: Arc<Unregistered>,
@@ -145,7 +149,7 @@ impl PgQueue {
             suspects: Arc::default(),
             attention: Arc::default(),
             locked: Arc::default(),
-            silent: Arc::default(),
+            membership: Arc::default(),
             observers: ObserverQueues::default(),
             unregistered: Arc::default(),
             meters: Arc::default(),
@@ -170,9 +174,9 @@ impl PgQueue {
         Self { keep_events, ..self }
     }
 
-    /// Claims nothing in these channels.
-    pub(crate) fn silent_in(self, channels: HashSet<ChannelName>) -> Self {
-        Self { silent: Arc::new(channels), ..self }
+    /// Sets how this process serves each channel, which decides whether it claims there.
+    pub(crate) fn serving(self, services: BTreeMap<String, Service>) -> Self {
+        Self { membership: Arc::new(Membership::new(services)), ..self }
     }
 
     /// Sets the observers of the outcomes that this queue records.
@@ -271,7 +275,7 @@ impl Queue for PgQueue {
         lease: Duration,
         search: Search,
     ) -> Result<Vec<Lease>, QueueError> {
-        if self.silent.contains(channel) {
+        if !self.membership.claims_in(channel) {
             return Ok(Vec::new());
         }
         attention::promise_if_busy(self, channel).await;

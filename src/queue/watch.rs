@@ -69,7 +69,8 @@ fn group(problem: &Problem, now: DateTime<Utc>) -> ProblemGroup {
         channel: problem.channel.clone(),
         state: problem.state.as_str(),
         error: problem.error.clone().unwrap_or_default(),
-        deliveries: problem.deliveries,
+        // A disagreement has no deliveries, and counts once.
+        deliveries: problem.deliveries.max(u64::from(problem.state == ProblemState::Disagreeing)),
         blocked: problem.blocked,
         age: (now - problem.since).to_std().unwrap_or_default(),
     }

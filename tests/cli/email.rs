@@ -115,7 +115,7 @@ async fn without_a_relay_it_says_that_mail_is_dropped_and_drops_it() {
     account_at(&database, "ada@rcpt.example").await;
     announce(&database).await;
     eventually(PATIENCE, "it was dropped", async || {
-        let ended = "select count(*) from postrider.deliveries where status = 'succeeded'";
+        let ended = "select count(*) from postrider.deliveries where status = 'failed' and last_error = 'no_relay'";
         sqlx::query_scalar::<_, i64>(ended).fetch_one(database.pool()).await.unwrap() == 1
     })
     .await;

@@ -38,6 +38,7 @@ mod program;
 mod receiver;
 mod receivers;
 mod reload;
+mod replicas;
 mod scim;
 mod serve;
 mod serve_ends;

@@ -77,7 +77,7 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
         assert!(docs.contains(&format!("| `{field}` |")), "docs/cli.md lacks {field}");
     }
     let told = deliveries(&["summary"]).await.ok();
-    for words in ["to A client: 1 tried again", "ssf_push to Okta: 1 failed", "2 more wait behind", "--error 535"] {
+    for words in ["to A client: 1 being retried", "ssf_push to Okta: 1 failed", "2 more wait behind", "--error 535"] {
         assert!(told.contains(words), "{words:?} is missing in {told}");
     }
     let (_, _, overview) = serve.get("/admin").await;

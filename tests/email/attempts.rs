@@ -75,7 +75,7 @@ async fn without_a_relay_every_delivery_is_dropped() {
     idp.settled().await;
     subsystem.shut_down().await;
     assert_eq!(idp.mailbox.connections(), 0);
-    assert_eq!((idp.counts("email").await["succeeded"], idp.counts("announcement").await["succeeded"]), (2, 1));
+    assert_eq!((idp.counts("email").await["failed"], idp.counts("announcement").await["failed"]), (2, 1));
 }
 
 /// A host can write an address to its own table that no mail system accepts.

@@ -273,7 +273,16 @@ async fn counting_and_cleanup_go_through_an_index() {
     let channels = [channel().name, postrider_actors::laws::channel_named("other").name];
     let counts = large.queue.count_pending(&channels).await.unwrap();
     assert_eq!(counts.iter().map(|count| count.pending).sum::<u64>(), 42_500);
-    walks_only_what_it_needs(&large.plans.take());
+    let has = |plan: &Value, text: &str| plan["Query Text"].as_str().unwrap().contains(text);
+    let of_deliveries = large.plans.take().into_iter().filter(|plan| has(plan, "postrider.deliveries"));
+    let (late, others): (Vec<_>, Vec<_>) = of_deliveries.partition(|plan| has(plan, " as behind"));
+    walks_only_what_it_needs(&others);
+    // The search for late deliveries may sort its two samples.
+    assert!(!late.is_empty());
+    for node in late.iter().flat_map(|plan| nodes(&plan["Plan"])).filter(|node| node["Relation Name"] == "deliveries") {
+        let read = node["Actual Rows"].as_f64().unwrap() + node["Rows Removed by Filter"].as_f64().unwrap_or(0.0);
+        assert!(read <= 10_001.0, "{node:#}");
+    }
     let cleaned = large.queue.clean_up(&Retention::default()).await.unwrap();
     assert_eq!(cleaned.deleted, 0);
     // A sort is allowed here, because no delivery is old enough to be sorted.

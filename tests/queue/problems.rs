@@ -39,7 +39,10 @@ async fn declared() -> Postgres {
     let postgres = postgres().await;
     let declare =
         "insert into postrider.channels (name, max_age, errors, declared_at) values ('laws', '1 hour', '{}', now())";
-    sqlx::query(declare).execute(&mut postgres.connect().await).await.unwrap();
+    let serve = r#"insert into postrider.replicas values ('a', '1', '{"laws": {}}', now(), 'infinity')"#;
+    for statement in [declare, serve] {
+        sqlx::query(statement).execute(&mut postgres.connect().await).await.unwrap();
+    }
     postgres
 }
 
@@ -100,6 +103,11 @@ async fn many_receivers_with_the_same_error_are_one_problem() {
     let found = problems(&postgres).await;
     let told: Vec<_> = found.iter().map(|one| (one.owner.as_deref(), one.deliveries)).collect();
     assert_eq!(told, [(None, 40), (Some("shop"), 1)]);
+    for (owner, errors) in [("account 39", &["535"][..]), ("shop", &["tls"]), ("healthy", &[])] {
+        let own = queue::problems_of_owner(&mut connection, "laws", owner).await.unwrap();
+        assert_eq!(own.iter().map(|one| one.error.as_deref().unwrap()).collect::<Vec<_>>(), errors, "{owner}");
+        assert!(own.iter().all(|one| one.deliveries == 1), "{own:?}");
+    }
 
     // Sent now, once the relay is fixed; what was delayed on purpose still waits.
     sqlx::query("select postrider.enqueue('laws', 'later', 'https://a.example', '{}', delay => '30 minutes')")
@@ -154,4 +162,33 @@ async fn nothing_of_a_held_channel_is_sent_or_grows_older() {
     let leases = claim().await;
     assert!(leases[0].age < MINUTE, "its maximum age starts over: {:?}", leases[0].age);
     assert_eq!(problems(&postgres).await, []);
+}
+
+#[tokio::test]
+async fn a_delivery_that_stays_due_is_a_problem_whatever_keeps_it_waiting() {
+    let postgres = declared().await;
+    let mut connection = postgres.connect().await;
+    for _ in 0..3 {
+        record(&mut connection, "slow", Some("key")).await;
+    }
+    let under_way = postgres.queue.claim(&name("laws"), 1.try_into().unwrap(), 10 * MINUTE, Search::All).await.unwrap();
+    assert_eq!(under_way.len(), 1);
+    record(&mut connection, "crowded out", None).await;
+    record(&mut connection, "held", None).await;
+    queue::hold(&mut connection, &name("laws"), "held", &Operator::new("kim").unwrap()).await.unwrap();
+    let later = "select postrider.enqueue('laws', 'later', 'https://a.example', '{}', delay => '30 minutes')";
+    sqlx::query(later).execute(&mut connection).await.unwrap();
+    let told = async || {
+        let mut found = problems(&postgres).await;
+        found.retain(|one| one.state != ProblemState::Held);
+        found.into_iter().map(|one| (one.state, one.owner, one.deliveries)).collect::<Vec<_>>()
+    };
+    assert_eq!(told().await, []);
+
+    postgres.let_pass(MINUTE).await;
+    let late = |owner: &str, deliveries| (ProblemState::Late, Some(owner.to_owned()), deliveries);
+    assert_eq!(told().await, [late("slow", 2), late("crowded out", 1)]);
+    let dies = "update postrider.replicas set seen_at = now() - interval '16 seconds'";
+    sqlx::query(dies).execute(&mut connection).await.unwrap();
+    assert_eq!(told().await, [(ProblemState::Unserved, None, 3)]);
 }

@@ -73,6 +73,8 @@ impl Host {
         self.deliver_while_a_key_is_recorded_to().await;
         self.operate(connection).await;
         self.leave_waiting(connection, ada, ben, staff).await;
+        let crashed = r#"insert into postrider.replicas values ('0badc0de', '0.1.0', '{"email": {}}', now(), now())"#;
+        sqlx::query(crashed).execute(&mut *connection).await.unwrap();
     }
 
     /// Claims a delivery as a process does that dies before it sends.

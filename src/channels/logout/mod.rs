@@ -24,6 +24,7 @@ pub use self::token::{
     BACKCHANNEL_LOGOUT_EVENT, InvalidSubject, LOGOUT_TOKEN_LIFETIME, LOGOUT_TOKEN_TYPE, LogoutSubject, LogoutToken,
 };
 use self::transport::{LogoutTransport, Signer};
+use crate::channels::signing_settings;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::SessionRevoked;
@@ -77,6 +78,7 @@ impl Channel for BackchannelLogout {
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(&[PROBABLY_LOGGED_OUT])
+            .sharing(signing_settings(&self.signer.issuer, &self.signer.keys))
     }
 
     /// One for each client that received tokens from the session and registered a logout URI.

@@ -74,10 +74,14 @@ impl Announcement {
 #[async_trait]
 impl Channel for Announcement {
     fn policy(&self) -> ChannelPolicy {
-        ChannelPolicy::new(Self::channel_name())
+        let policy = ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_max_age(Self::MAX_AGE)
-            .with_errors(ERRORS)
+            .with_errors(ERRORS);
+        match &self.sending {
+            Some((links, mailer)) => mailer.describe(policy, links),
+            None => policy.lacking("a mailer", false),
+        }
     }
 
     /// None: there are too many for one list.

@@ -7,10 +7,13 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId, Outcome, Reason};
 
 use super::dkim::DkimSigner;
+use super::links::Links;
 use super::message::{Draft, Mailbox, Message, compose};
-use super::smtp::{Patience, Smtp};
+use super::smtp::{NO_RELAY, Patience, Smtp};
 use crate::channels::mail::content::{Content, Renderer};
 use crate::identity::email_address::EmailAddress;
+use crate::model::policy::ChannelPolicy;
+use crate::model::service::SharedSetting;
 
 /// The recipient and the content of one message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,15 +35,34 @@ pub struct Mailer {
     smtp: Option<Smtp>,
     dkim: Option<Arc<DkimSigner>>,
     answer_timeout: Duration,
+    always_drops: bool,
 }
 
 /// RFC 5321 4.5.3.2.6.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl Mailer {
-    /// Sends as `from`. Without `smtp`, every letter is dropped and its delivery succeeds.
+    /// Sends as `from`. Without `smtp`, the channels leave their deliveries to other processes. If the database has never
+    /// been served with a relay, the deliveries fail with `no_relay` instead, so that none waits for ever.
     pub fn new(from: Mailbox, renderer: Renderer, smtp: Option<Smtp>) -> Self {
-        Self { from, renderer, smtp, dkim: None, answer_timeout: ANSWER_TIMEOUT }
+        Self { from, renderer, smtp, dkim: None, answer_timeout: ANSWER_TIMEOUT, always_drops: false }
+    }
+
+    /// Makes a mailer without a relay drop e-mail even if the database has been served with one.
+    pub fn always_dropping(self) -> Self {
+        Self { always_drops: true, ..self }
+    }
+
+    pub(super) fn always_drops(&self) -> bool {
+        self.always_drops
+    }
+
+    /// Adds to the `policy` of a channel what other processes must know about this mailer.
+    pub(super) fn describe(&self, policy: ChannelPolicy, links: &Links) -> ChannelPolicy {
+        match self.smtp {
+            Some(_) => policy.sharing([SharedSetting::advised("--link-key", links.keys.fingerprints())]),
+            None => policy.lacking("a mail relay (--smtp-url)", self.always_drops),
+        }
     }
 
     /// Signs every message with `dkim`, for relays that do not sign.
@@ -71,7 +93,7 @@ impl Mailer {
 
     /// Makes one attempt. It fails at once if no message can be made of the letter.
     pub async fn send(&self, delivery: DeliveryId, letter: &Letter) -> Outcome {
-        let Some(smtp) = &self.smtp else { return Outcome::Succeeded };
+        let Some(smtp) = &self.smtp else { return no_relay() };
         match self.message(delivery, letter) {
             Ok(message) => smtp.send(&message).await,
             Err(reason) => unmade(reason),
@@ -80,7 +102,7 @@ impl Mailer {
 
     /// Like [`send`](Self::send), in an attempt that can give a slow relay more time.
     pub(crate) async fn send_with(&self, delivery: DeliveryId, letter: &Letter, patience: &dyn Patience) -> Outcome {
-        let Some(smtp) = &self.smtp else { return Outcome::Succeeded };
+        let Some(smtp) = &self.smtp else { return no_relay() };
         match self.message(delivery, letter) {
             Ok(message) => smtp.send_with(&message, patience).await,
             Err(reason) => unmade(reason),
@@ -112,6 +134,10 @@ impl Mailer {
             None => Ok(message),
         }
     }
+}
+
+pub(super) fn no_relay() -> Outcome {
+    Outcome::failed(Reason::declared(&NO_RELAY))
 }
 
 /// The outcome if no message could be made. An operator can fix the key, so the delivery waits for that.

@@ -7,10 +7,14 @@ use postrider_actors::{Lease, Outcome, QueueError, Reason, RunningAttempt};
 use tokio::time::Instant;
 
 use crate::channels::mail::content::Content;
+use crate::channels::mail::mailer::no_relay;
 use crate::channels::mail::smtp::{NO_RELAY, Pace, Patience};
 use crate::channels::mail::{Letter, Mailer};
-use crate::queue::{Reads, TEST_SUBJECT, UNTIL_READABLE};
+use crate::queue::{Reads, UNTIL_READABLE, was_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
+
+/// By then, this process has usually stopped claiming.
+const UNTIL_HEARTBEAT: Duration = Duration::from_secs(3);
 
 /// The result of preparing a letter.
 pub(super) enum Prepared {
@@ -18,6 +22,10 @@ pub(super) enum Prepared {
     Letter(Letter),
     /// There is nothing to send any more.
     Moot,
+    /// This process has no relay, and no other is expected to send it.
+    Dropped,
+    /// This process has no relay, and another one has started with one since the last heartbeat.
+    LeftToOthers,
     /// It cannot be made.
     Impossible(Reason),
 }
@@ -65,28 +73,35 @@ impl Patience for Attempt<'_> {
     }
 }
 
-/// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent. Without a
-/// relay the delivery is dropped, so that none waits for ever.
+/// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent.
 pub(super) async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Result<Prepared, QueueError>>) -> Outcome {
     let Attempt { lease, mailer, .. } = attempt;
     let channel = &lease.delivery.channel;
-    if !mailer.has_relay() {
-        if lease.delivery.subject.as_deref() == Some(TEST_SUBJECT) {
-            return Outcome::failed(Reason::declared(&NO_RELAY));
-        }
-        count_unsent(channel, Unsent::NoRelay);
-        return Outcome::Succeeded;
-    }
+    let prepare = async { if mailer.has_relay() { prepare.await } else { without_relay(&attempt).await } };
     match prepare.await {
         Ok(Prepared::Letter(letter)) => mailer.send_with(lease.delivery.id, &letter, &attempt).await,
         Ok(Prepared::Moot) => {
             count_unsent(channel, Unsent::Moot);
             Outcome::Succeeded
         }
+        Ok(Prepared::Dropped) => {
+            count_unsent(channel, Unsent::NoRelay);
+            no_relay()
+        }
+        Ok(Prepared::LeftToOthers) => Outcome::Deferred { reason: Reason::declared(&NO_RELAY), wait: UNTIL_HEARTBEAT },
         Ok(Prepared::Impossible(reason)) => Outcome::failed(reason),
         Err(error) => {
             tracing::warn!(delivery = %lease.delivery.id, %channel, error = %error, "cannot read the e-mail's data; the delivery waits and is tried again");
             Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }
         }
     }
+}
+
+async fn without_relay(Attempt { lease, reads, mailer, .. }: &Attempt<'_>) -> Result<Prepared, QueueError> {
+    if mailer.always_drops() {
+        return Ok(Prepared::Dropped);
+    }
+    let mut reading = reads.connection().await?;
+    let was_served = was_served(reading.get()?, lease.delivery.channel.as_str()).await;
+    Ok(if reading.end(was_served)? { Prepared::LeftToOthers } else { Prepared::Dropped })
 }

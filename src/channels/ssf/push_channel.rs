@@ -9,8 +9,8 @@ use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reaso
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::channels::left_for_newer;
 use crate::channels::ssf::{EARLIER_EVENT, StoredSet, in_order, judge_push, sent, told, unsent};
+use crate::channels::{left_for_newer, signing_settings};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
@@ -90,6 +90,7 @@ impl Channel for SsfPush {
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(&[EARLIER_EVENT])
+            .sharing(self.sending.iter().flat_map(|sending| signing_settings(&sending.issuer, &sending.keys)))
     }
 
     /// One for each stream whose receiver asked for the event and has its tokens pushed.

@@ -83,6 +83,7 @@ impl Channel for Webhook {
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
+            .sharing([self.sending.key.setting()])
     }
 
     /// None: an event of another channel is no webhook.

@@ -7,9 +7,13 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use uuid::Uuid;
 
 use super::EndpointId;
-use crate::keys::link_key::{LinkKey, LinkKeyError};
+use crate::keys::link_key::{LinkKey, LinkKeyError, fingerprint};
+use crate::model::names;
+use crate::model::service::SharedSetting;
+use crate::queue::Replicas;
 
 /// The length of a secret, in bytes. Standard Webhooks allows 24 to 64.
 const SECRET_BYTES: usize = 32;
@@ -42,6 +46,17 @@ impl WebhookKey {
         let derived = self.0.expand(&info, Length(SECRET_BYTES)).and_then(|okm| okm.fill(&mut secret));
         derived.expect("32 bytes are within HKDF's limit");
         EndpointSecret(secret)
+    }
+
+    /// Whether the processes that send webhooks now have this key. `None` if none is running.
+    pub fn is_used_by(&self, replicas: &Replicas) -> Option<bool> {
+        let own = self.setting();
+        Some(replicas.setting(names::WEBHOOK, &own.flag)? == own.values)
+    }
+
+    /// No endpoint has the nil id, so the fingerprint is a part of no secret that is in use.
+    pub(super) fn setting(&self) -> SharedSetting {
+        SharedSetting::binding("--webhook-key", fingerprint(&self.secret(EndpointId(Uuid::nil()), 0).0))
     }
 }
 
@@ -86,8 +101,6 @@ impl fmt::Debug for EndpointSecret {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use uuid::Uuid;
-
     use super::*;
 
     /// The example of the specification of Standard Webhooks.

@@ -152,11 +152,6 @@ impl Channels {
         self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.errors())).collect()
     }
 
-    /// The channels in which this process sends nothing.
-    pub(crate) fn without_sending(&self) -> impl Iterator<Item = &ChannelName> {
-        self.0.iter().map(|registered| &registered.policy).filter(|policy| !policy.sends()).map(ChannelPolicy::name)
-    }
-
     /// Each channel's limits.
     pub(crate) fn limits(&self) -> Vec<(postrider_actors::ChannelPolicy, Limits)> {
         self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.limits())).collect()

@@ -216,7 +216,11 @@ impl Subsystem {
             })
             .collect();
         let (observer_queues, observer_tasks) = ObserverQueues::of(&config.observers);
-        let queue = queue.with_limits(channels.limits()).silent_in(channels.without_sending().cloned().collect());
+        let services = channels.registered().map(|(_, policy)| (policy.name().to_string(), policy.service().clone()));
+        let queue = queue.with_limits(channels.limits()).serving(services.collect());
+        if let Err(error) = queue.heartbeat().await {
+            tracing::warn!(%error, "could not register this process among the replicas; trying again soon");
+        }
         for (_, policy) in channels.registered().filter(|(_, policy)| policy.has_adaptive_limits()) {
             let each = policy.least_slots_per_sender().unwrap_or(config.engine.slots_per_sender);
             queue.adapt(
@@ -232,6 +236,8 @@ impl Subsystem {
 
         let (waker, tasks, end) = (Waker::silent(), TaskTracker::new(), CancellationToken::new());
         tasks.spawn(GaugePublisher::new(engine.clone(), Arc::clone(&queue)).publish_gauges(end.clone()));
+        let (registered, until) = (Arc::clone(&queue), end.clone());
+        tasks.spawn(async move { registered.stay_registered(until).await });
         if config.wake_ups {
             waker.attach(engine.clone());
             tasks.spawn(waker.clone().notify_others(pool.clone(), end.clone()));

@@ -16,7 +16,7 @@ use self::derived::Derived;
 pub use self::token::LinkToken;
 use crate::identity::directory::TokenDigest;
 use crate::identity::directory::ids::{AccountId, AddressId, RecoveryId};
-use crate::keys::link_key::{LinkKey, LinkKeyError, LinkKeyProblem};
+use crate::keys::link_key::{LinkKey, LinkKeyError, LinkKeyProblem, fingerprint};
 
 /// The list of keys is empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -40,6 +40,11 @@ pub struct NoLinkKeys;
 pub struct LinkKeys(Arc<[Derived]>);
 
 impl LinkKeys {
+    /// The tokens of links are derived from ids, never from a text.
+    pub(crate) fn fingerprints(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|key| fingerprint(hmac::sign(&key.verification, b"fingerprint").as_ref()))
+    }
+
     /// Reads files like [`LinkKey::from_file`]. The first file holds the key that makes new tokens. See [`LinkKeys`]
     /// for how to change it.
     ///

@@ -42,3 +42,8 @@ impl fmt::Debug for LinkKey {
         f.write_str("LinkKey")
     }
 }
+
+/// Names a key by the first bytes of a value that was derived from it for nothing else.
+pub(crate) fn fingerprint(derived: &[u8]) -> String {
+    derived.iter().take(6).map(|byte| format!("{byte:02x}")).collect()
+}

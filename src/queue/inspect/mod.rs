@@ -5,6 +5,7 @@ pub(super) mod bounded_count;
 pub(super) mod channels;
 pub(super) mod explain;
 pub(super) mod filter;
+mod late;
 pub(super) mod list;
 pub mod messages;
 pub(super) mod operator_acts;

@@ -1,12 +1,15 @@
-//! Lists what is wrong now: deliveries that are retried or have failed, grouped by receiver and error, and holds. The cost
-//! does not grow with the queue.
+//! Lists what is wrong now: deliveries that are retried, failed, held or late, grouped by receiver and error, and replicas
+//! that disagree. The cost does not grow with the queue.
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 use sqlx::PgConnection;
 
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
+use crate::queue::inspect::channels::channels_with_rows;
+use crate::queue::inspect::late::{LATE_AFTER, Late, late};
 use crate::queue::inspect::messages::error_in_words;
+use crate::queue::replicas::{Replicas, replicas};
 use crate::queue::sql::unfinished;
 
 /// If an error has more owners than this, they are one problem. Most likely something that they share is broken, such as the
@@ -31,10 +34,16 @@ pub enum ProblemState {
     Held,
     /// The owner is held automatically, because its receiver does not answer.
     HeldAutomatically,
+    /// Deliveries have been due for over 20 s, and no replica sends in their channel.
+    Unserved,
+    /// Deliveries have been due for over 20 s, although a replica sends in their channel.
+    Late,
+    /// Two replicas of the channel have different settings.
+    Disagreeing,
 }
 
 impl ProblemState {
-    /// All of them.
+    /// The states that the deliveries' own rows and holds show.
     pub const ALL: [Self; 4] = [Self::Retrying, Self::Failed, Self::Held, Self::HeldAutomatically];
 
     /// The word for it in metrics and JSON.
@@ -44,6 +53,9 @@ impl ProblemState {
             Self::Failed => "failed",
             Self::Held => "held",
             Self::HeldAutomatically => "held_automatically",
+            Self::Unserved => "unserved",
+            Self::Late => "late",
+            Self::Disagreeing => "disagreeing",
         }
     }
 }
@@ -79,6 +91,12 @@ impl Problem {
     pub fn count(&self) -> Counted {
         Counted::of(i64::try_from(self.deliveries).unwrap_or(i64::MAX))
     }
+
+    /// A problem of a whole channel, without deliveries.
+    fn new(channel: &str, state: ProblemState, cause: String, since: DateTime<Utc>) -> Self {
+        let (channel, owner, receiver, error) = (channel.to_owned(), None, None, None);
+        Self { channel, state, owner, receiver, error, cause, deliveries: 0, blocked: 0, since, next_attempt: None }
+    }
 }
 
 #[derive(sqlx::FromRow)]
@@ -102,10 +120,105 @@ struct Group {
 /// The database failed.
 pub async fn problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
     let mut groups = in_trouble(&mut *connection).await?;
-    groups.extend(held(connection).await?);
+    groups.extend(held(&mut *connection).await?);
     let mut problems: Vec<Problem> = groups.into_iter().map(Problem::from).collect();
+    let replicas = replicas(&mut *connection).await?;
+    for channel in channels_with_rows(&mut *connection).await? {
+        let late = late(&mut *connection, &channel).await?;
+        problems.extend(waiting(&channel, late, &problems, &replicas));
+    }
+    let disagreements = replicas.disagreements();
+    problems.extend(
+        disagreements
+            .map(|one| Problem::new(one.channel, ProblemState::Disagreeing, one.words, one.replica.started_at)),
+    );
     problems.sort_by_key(|problem| std::cmp::Reverse((problem.blocked + problem.deliveries, problem.since)));
     Ok(problems)
+}
+
+/// Lists the problems that concern one owner. If a problem has many owners, only this one's deliveries are counted.
+///
+/// # Errors
+/// The database failed.
+pub async fn problems_of_owner(
+    connection: &mut PgConnection,
+    channel: &str,
+    owner: &str,
+) -> Result<Vec<Problem>, sqlx::Error> {
+    let mut own = Vec::new();
+    for mut problem in problems(&mut *connection).await?.into_iter().filter(|problem| problem.channel == channel) {
+        if problem.owner.is_none() && (problem.error.is_some() || problem.state == ProblemState::Late) {
+            let deliveries = match &problem.error {
+                Some(error) => with_error(&mut *connection, &problem, error, owner).await?,
+                None => late(&mut *connection, channel)
+                    .await?
+                    .iter()
+                    .find(|one| one.owner == owner)
+                    .map_or(0, |one| one.deliveries),
+            };
+            if deliveries == 0 {
+                continue;
+            }
+            (problem.owner, problem.deliveries, problem.blocked) =
+                (Some(owner.to_owned()), deliveries.unsigned_abs(), 0);
+        }
+        if problem.owner.as_deref().is_none_or(|its| its == owner) {
+            own.push(problem);
+        }
+    }
+    Ok(own)
+}
+
+async fn with_error(
+    connection: &mut PgConnection,
+    problem: &Problem,
+    error: &str,
+    owner: &str,
+) -> Result<i64, sqlx::Error> {
+    sqlx::query_scalar(
+        "select pg_catalog.count(*)
+           from (select from postrider.deliveries d
+                  where d.last_error is not null and d.status in ('pending', 'failed')
+                    and d.channel = $1 and d.status = $2 and d.last_error = $3 and d.owner = $4
+                  limit $5) own",
+    )
+    .bind(&problem.channel)
+    .bind(if problem.state == ProblemState::Failed { "failed" } else { "pending" })
+    .bind(error)
+    .bind(owner)
+    .bind(COUNTED + 1)
+    .persistent(false)
+    .fetch_one(connection)
+    .await
+}
+
+/// Makes problems of a channel's late deliveries. If it is served, those that a `known` problem counts are left out.
+fn waiting(channel: &str, mut late: Vec<Late>, known: &[Problem], replicas: &Replicas) -> Vec<Problem> {
+    let unserved = replicas.why_unserved(channel);
+    if unserved.is_none() {
+        for one in &mut late {
+            let is_its = |problem: &&Problem| {
+                problem.channel == channel && problem.owner.as_ref().is_none_or(|owner| *owner == one.owner)
+            };
+            let has = |wanted: fn(&Problem) -> bool| i64::from(known.iter().filter(is_its).any(wanted));
+            one.deliveries -= one.behind * has(|problem| problem.blocked > 0);
+            one.deliveries -= one.retried * has(|problem| problem.state == ProblemState::Retrying);
+        }
+        late.retain(|one| one.deliveries > 0);
+    }
+    let together = unserved.is_some() || late.len() > OWNERS as usize;
+    let state = if unserved.is_some() { ProblemState::Unserved } else { ProblemState::Late };
+    let cause = unserved.unwrap_or_else(|| {
+        format!("due for over {} s: the receiver is slow or limited, or all slots are busy", LATE_AFTER.as_secs())
+    });
+    let problem = |owners: &[Late]| {
+        Some(Problem {
+            owner: owners.first().filter(|_| !together).map(|one| one.owner.clone()),
+            deliveries: owners.iter().map(|one| one.deliveries).sum::<i64>().min(COUNTED + 1).unsigned_abs(),
+            ..Problem::new(channel, state, cause.clone(), owners.iter().map(|one| one.since).min()?)
+        })
+    };
+    late.chunks(if together { usize::MAX } else { 1 }).filter_map(problem).collect()
 }
 
 impl From<Group> for Problem {

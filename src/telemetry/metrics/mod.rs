@@ -69,7 +69,7 @@ pub(crate) fn describe(channels: &[ChannelPolicy]) {
     );
     describe_counter!(
         UNSENT,
-        "E-mail deliveries that succeeded without a message: moot (nothing left to send), no_relay."
+        "E-mail deliveries that ended without a message: moot (nothing left to send), no_relay (dropped)."
     );
     describe_gauge!(PENDING, "Deliveries that wait or are being sent, over all replicas.");
     describe_gauge!(

@@ -12,7 +12,10 @@ const AGE: &str = "postrider_deliveries_in_trouble_age_seconds";
 const BLOCKED: &str = "postrider_deliveries_blocked";
 
 pub(super) fn describe() {
-    describe_gauge!(TROUBLED, "Deliveries that are retrying, failed, held or held_automatically, by the last error.");
+    describe_gauge!(
+        TROUBLED,
+        "Deliveries that are retrying, failed, held, held_automatically, unserved or late, by the last error."
+    );
     describe_gauge!(AGE, Unit::Seconds, "Seconds since the first of them was in trouble.");
     describe_gauge!(BLOCKED, "Deliveries that wait behind a retried or failed one with the same ordering key.");
 }

@@ -1,6 +1,7 @@
-//! The overview page: the state of each channel and the actors of this process.
+//! The overview page: the state of each channel, the replicas, and the actors of this process.
 
 use axum::response::Response;
+use chrono::{DateTime, Utc};
 use postrider_actors::{ActorHealth, ActorState, TreeHealth};
 use serde_json::{Value, json};
 
@@ -9,7 +10,7 @@ use super::view::time;
 use super::visit::Visit;
 use super::wrong_now::wrong_now;
 use crate::queue::inspect::messages::length;
-use crate::queue::{self, ChannelOverview};
+use crate::queue::{self, ChannelOverview, Replica, Replicas};
 
 pub(super) async fn show(visit: Visit) -> Response {
     let page = page(&visit).await;
@@ -22,6 +23,7 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     let channels = visit.channels(&mut connection).await?;
     let wrong = wrong_now(visit, &mut connection, now, None, None).await?;
     let overview = queue::overview(&mut connection, &channels).await?;
+    let replicas = queue::replicas(&mut connection).await?;
     let health = visit.admin.0.subsystem.as_ref().map(|subsystem| subsystem.health().tree);
     let channels = overview.iter().map(|one| {
         json!({
@@ -43,6 +45,7 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         "now": time(now, now),
         "channels": channels.collect::<Value>(),
         "wrong": wrong,
+        "replicas": replicas.iter().map(|one| replica(&replicas, one, now)).collect::<Value>(),
         "actors_well": actors_well,
         "replica": visit.admin.0.subsystem.as_ref().map(|subsystem| subsystem.replica().to_owned()),
         "actors": health.map(|tree| tree.actors.iter().map(actor).collect::<Value>()),
@@ -54,6 +57,19 @@ fn state(tree: &TreeHealth, channel: &ChannelOverview) -> Value {
     let known = tree.channels.iter().find(|one| one.channel.as_str() == channel.channel);
     let state = known.map_or("not served here", |one| one.state.as_str());
     json!({ "word": state.replace('_', " "), "well": known.is_some_and(|one| one.state == ActorState::Running) })
+}
+
+fn replica(replicas: &Replicas, replica: &Replica, now: DateTime<Utc>) -> Value {
+    let (sends, idle): (Vec<&str>, Vec<&str>) =
+        replica.channels().partition(|channel| replicas.why_idle(replica, channel).is_none());
+    let idle = idle.iter().map(|channel| json!({ "channel": channel, "why": replicas.why_idle(replica, channel) }));
+    json!({
+        "id": replica.id,
+        "release": replica.release,
+        "started": time(replica.started_at, now),
+        "sends": sends.join(", "),
+        "idle": idle.collect::<Value>(),
+    })
 }
 
 fn actor(actor: &ActorHealth) -> Value {

@@ -9,6 +9,7 @@ use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
 use crate::channels::name_receivers;
+use crate::channels::next_step;
 use crate::queue::{self, ProblemState};
 
 /// The problems of all channels, or of one channel, or of one of its owners.
@@ -19,9 +20,11 @@ pub(super) async fn wrong_now(
     channel: Option<&str>,
     owner: Option<&str>,
 ) -> Result<Value, Problem> {
-    let mut problems = queue::problems(&mut *connection).await?;
+    let mut problems = match channel.zip(owner) {
+        Some((channel, owner)) => queue::problems_of_owner(&mut *connection, channel, owner).await?,
+        None => queue::problems(&mut *connection).await?,
+    };
     problems.retain(|problem| channel.is_none_or(|channel| problem.channel == channel));
-    problems.retain(|problem| owner.is_none() || problem.owner.is_none() || problem.owner.as_deref() == owner);
     if let Err(error) = name_receivers(connection, &mut problems).await {
         tracing::debug!(%error, "the names of receivers cannot be read");
     }
@@ -54,6 +57,7 @@ fn shown(visit: &Visit, problem: &queue::Problem, now: DateTime<Utc>) -> Value {
         "retry": query(&fields, &[("act", "retry-all")]),
         "retries": problem.state == ProblemState::Retrying,
         "failed": problem.state == ProblemState::Failed,
+        "step": next_step(problem),
         "whole_channel": owner.is_none(),
     })
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use postrider::channels::how_to_serve;
 use postrider::channels::{logout, mail};
 use postrider::queue::messages::error_in_words;
 use postrider::queue::{self, Operator, declared};
@@ -76,8 +77,7 @@ pub(crate) async fn first_attempt(
             Exit::Failed,
             meaning.unwrap_or_else(|| format!("{receiver} did not accept the message: {}", error_in_words(&error))),
         ),
-        Tested::NotSent => Failure::new(Exit::Unreachable, format!("nothing was sent within {ATTEMPT_TIMEOUT:?}"))
-            .advise("check that a `postrider serve` with this channel runs on this database"),
+        Tested::NotSent => not_sent(connection, delivery).await.map_err(failed("reading the replicas"))?,
     };
     Err(failure.advise(format!("`postrider deliveries show {delivery}` says more")))
 }
@@ -94,5 +94,14 @@ async fn refuse_unserved(connection: &mut PgConnection, delivery: DeliveryId) ->
         let _ = queue::cancel(connection, delivery, &by).await;
     }
     Err(Failure::new(Exit::Usage, format!("no process has served the channel {} on this database", row.channel))
-        .advise("start `postrider serve` with this channel"))
+        .advise(how_to_serve(&row.channel)))
+}
+
+async fn not_sent(connection: &mut PgConnection, delivery: DeliveryId) -> Result<Failure, sqlx::Error> {
+    let what = format!("nothing was sent within {ATTEMPT_TIMEOUT:?}");
+    let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
+    Ok(match queue::replicas(connection).await?.why_unserved(&channel) {
+        Some(why) => Failure::new(Exit::Unreachable, format!("{what}: {why}")).advise(how_to_serve(&channel)),
+        None => Failure::new(Exit::Unreachable, what).advise("`postrider deliveries summary` lists what is wrong now"),
+    })
 }

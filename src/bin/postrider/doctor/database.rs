@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::check::Check;
-use super::{activity, queue, receivers, server};
+use super::{activity, queue, receivers, replicas, server};
 use crate::arguments::Global;
 use crate::connection::{Patience, connect};
 use crate::database::Database;
@@ -53,6 +53,9 @@ async fn behind(connection: &mut PgConnection, database: &Database, serve: &Serv
     if fits {
         checks.extend(asked("secrets", receivers::examine(connection, &serve.secrets())).await);
         checks.extend(asked("queue", queue::examine(connection)).await);
+        if !checks.iter().any(|check| check.name == "rights" && !check.is_well()) {
+            checks.extend(asked("replicas", replicas::examine(connection)).await);
+        }
     }
     checks
 }

@@ -5,6 +5,7 @@ mod check;
 mod database;
 mod queue;
 mod receivers;
+mod replicas;
 mod server;
 
 use clap::Args;

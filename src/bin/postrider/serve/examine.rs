@@ -18,6 +18,7 @@ pub(crate) async fn examine(arguments: &ServeArguments, jwks_uri: Option<&str>) 
     let mut checks = vec![timing(arguments)];
     checks.extend(is_login.then(|| signing_keys(arguments)));
     checks.extend(link_keys(arguments));
+    checks.extend(webhook_key(arguments));
     checks.extend(way_out(arguments).await);
     checks.extend(published_keys::examine(arguments, jwks_uri).await);
     if is_login || arguments.mail.has_relay() {
@@ -60,6 +61,14 @@ fn link_keys(arguments: &ServeArguments) -> Option<Check> {
         Ok(keys) => keys.map(|_| Check::pass("link keys", "can be read")),
         Err(failure) => Some(Check::failed("link keys", &failure)),
     }
+}
+
+/// `None` if no webhooks are sent.
+fn webhook_key(arguments: &ServeArguments) -> Option<Check> {
+    Some(match crate::commands::webhooks::key(arguments.webhooks.webhook_key.as_ref()?) {
+        Ok(_) => Check::pass("webhook key", "can be read"),
+        Err(failure) => Check::failed("webhook key", &failure),
+    })
 }
 
 /// Checks the root certificates and the name servers.
@@ -113,7 +122,7 @@ async fn relays(arguments: &ServeArguments) -> Vec<Check> {
         Ok(None) => {
             return vec![Check::warn(
                 NAME,
-                "not checked, because none was given; without one, `serve` drops all e-mail",
+                "not checked, because none was given; without one, `serve` sends no e-mail",
                 SETTINGS_OF_SERVE,
             )];
         }

@@ -35,7 +35,7 @@ pub(super) struct MailArguments {
     /// %2C. The password can also be in a file: smtps://user@host?password-file=PATH. An access token
     /// (XOAUTH2, for Microsoft 365 and Google) is always in a file, which another program renews:
     /// smtp://user@host?token-file=PATH. Repeat it for relays to try next; in the environment, separate them by commas.
-    /// Without a relay, e-mail is dropped.
+    /// Without a relay, e-mail is left to other processes, or dropped if the database has never been served with one.
     #[arg(
         long = "smtp-url",
         env = "POSTRIDER_SMTP_URLS",
@@ -44,6 +44,10 @@ pub(super) struct MailArguments {
         value_delimiter = ','
     )]
     smtp_urls: Vec<String>,
+
+    /// Without a relay, drop e-mail even if the database has been served with one.
+    #[arg(long, env = "POSTRIDER_DROP_MAIL", value_parser = BoolishValueParser::new())]
+    drop_mail: bool,
 
     /// The address that all e-mail is from, with or without a name. Default: no-reply at the host of the issuer, or
     /// else of --pages.
@@ -127,6 +131,7 @@ impl MailPlan {
         let dkim = mail.dkim(&from)?;
         let mailer = || {
             let mailer = Mailer::new(from.clone(), renderer()?, mail.smtp(arguments, &from, send_timeout)?);
+            let mailer = if mail.drop_mail { mailer.always_dropping() } else { mailer };
             Ok::<_, Failure>(match &dkim {
                 Some(dkim) => mailer.signing(Arc::clone(dkim)),
                 None => mailer,
@@ -185,7 +190,8 @@ impl MailArguments {
     fn told(&self, from: &Mailbox) -> Result<String, Failure> {
         let relays: Vec<String> = self.relays()?.iter().map(Relay::to_string).collect();
         if relays.is_empty() {
-            return Ok("e-mail is dropped, because --smtp-url is not set".to_owned());
+            let unless = if self.drop_mail { "" } else { ", unless the database has been served with a relay" };
+            return Ok(format!("--smtp-url is not set, so e-mail is dropped{unless}"));
         }
         Ok(format!("e-mail from {} through {}", from.address, relays.join(", else ")))
     }

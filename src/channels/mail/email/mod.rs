@@ -58,10 +58,11 @@ impl Email {
 #[async_trait]
 impl Channel for Email {
     fn policy(&self) -> ChannelPolicy {
-        ChannelPolicy::new(Self::channel_name())
+        let policy = ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_max_age(Self::MAX_AGE)
-            .with_errors(ERRORS)
+            .with_errors(ERRORS);
+        self.mailer.describe(policy, &self.links)
     }
 
     async fn deliveries(

@@ -22,7 +22,6 @@ const SENDING_LIMIT: ErrorKind = ErrorKind::new("sending_limit", "the mail relay
 const SENDER_REFUSED: ErrorKind =
     ErrorKind::new("sender_refused", "the mail relay does not let this login, address or machine send");
 
-/// For test messages. All others are dropped without a relay.
 pub(crate) const NO_RELAY: ErrorKind = ErrorKind::new("no_relay", "there is no mail relay, so e-mail is dropped");
 
 /// The error kinds that the e-mail channels declare.

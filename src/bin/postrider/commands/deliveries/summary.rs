@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use chrono::{DateTime, Utc};
 use postrider::channels::name_receivers;
+use postrider::channels::next_step;
 use postrider::queue::{self, Problem, ProblemState, messages::ago};
 use serde::Serialize;
 use sqlx::PgConnection;
@@ -37,7 +38,7 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
         );
     }
     if problems.is_empty() {
-        tell("nothing is wrong: no delivery is retried, failed or held");
+        tell("nothing is wrong: no delivery is retried, failed, held or late");
     }
     Ok(problems.iter().map(|problem| lines(problem, now)).collect())
 }
@@ -50,6 +51,8 @@ fn command(problem: &Problem) -> String {
     let (act, whose) = match state {
         ProblemState::Retrying => ("make-due", owner.unwrap_or_default()),
         ProblemState::Failed => ("retry", owner.unwrap_or_default()),
+        ProblemState::Late | ProblemState::Unserved => ("list --status pending", owner.unwrap_or_default()),
+        ProblemState::Disagreeing => return "postrider doctor".to_owned(),
         _ => ("release", owner.unwrap_or_else(|| " --all".to_owned())),
     };
     format!("postrider deliveries {act} --channel {channel}{whose}{error}")
@@ -64,7 +67,9 @@ fn lines(problem: &Problem, now: DateTime<Utc>) -> String {
     };
     let (count, since) = (problem.count(), ago(*since, now));
     let stands = match state {
-        ProblemState::Retrying => format!("{count} tried again and again, since {since}"),
+        ProblemState::Retrying => format!("{count} being retried, the first attempt {since}"),
+        ProblemState::Late | ProblemState::Unserved => format!("{count} waiting, the first due {since}"),
+        ProblemState::Disagreeing => "replicas disagree".to_owned(),
         ProblemState::Failed => format!("{count} failed, the first {since}"),
         _ => format!("{count} held, since {since}"),
     };
@@ -75,6 +80,9 @@ fn lines(problem: &Problem, now: DateTime<Utc>) -> String {
     if let Some(next) = next_attempt.filter(|next| *next > now) {
         let _ = writeln!(text, "  next attempt {}", ago(next, now));
     }
-    let _ = writeln!(text, "  then: {}", command(problem));
+    let _ = match next_step(problem) {
+        Some(step) => writeln!(text, "  next: {step}"),
+        None => writeln!(text, "  then: {}", command(problem)),
+    };
     text
 }

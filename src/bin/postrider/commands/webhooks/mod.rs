@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use postrider::channels::webhook::{
     Endpoint, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, rotate_secret,
 };
+use postrider::queue::replicas;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -38,6 +39,9 @@ pub(crate) struct SecretArguments {
     /// The file with the key that `serve` has too.
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE")]
     webhook_key: PathBuf,
+    /// Print the secret even if the running replicas have another key, to prepare a change of the key.
+    #[arg(long)]
+    new_key: bool,
 }
 
 #[derive(Debug, Args)]
@@ -94,6 +98,12 @@ pub(crate) async fn run(global: &Global, command: &WebhooksCommand) -> Result<St
     let secret = async |connection: &mut PgConnection, arguments: &SecretArguments, rotate: bool| {
         let key = key(&arguments.webhook_key)?;
         let Endpoint { id, mut generation, .. } = known(connection, arguments.id).await?;
+        let replicas = replicas(connection).await.map_err(failed("reading the replicas"))?;
+        if key.is_used_by(&replicas) == Some(false) && !arguments.new_key {
+            let what = "the running replicas sign with another --webhook-key, so this secret would verify nothing";
+            return Err(Failure::new(Exit::Usage, what)
+                .advise("pass the file that `serve` has, or add --new-key if you are about to change the key"));
+        }
         if rotate {
             let rotated = rotate_secret(connection, id).await.map_err(failed("changing the secret"))?;
             generation = rotated.ok_or_else(|| unknown::<EndpointFlags>(&id.to_string()))?;

@@ -1,0 +1,29 @@
+//! Checks that the running replicas agree with each other, and that they send what is due.
+
+use postrider::channels::next_step;
+use postrider::queue::{ProblemState, problems, replicas};
+use sqlx::PgConnection;
+
+use super::check::Check;
+
+const NAME: &str = "replicas";
+
+pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::Error> {
+    let replicas = replicas(&mut *connection).await?;
+    let running: Vec<String> = replicas.iter().map(|one| format!("{} ({})", one.id, one.release)).collect();
+    let mut checks = Vec::new();
+    for problem in problems(connection).await? {
+        let Some(step) = next_step(&problem) else { continue };
+        let (channel, cause, count) = (&problem.channel, &problem.cause, problem.count());
+        // Waiting deliveries only warn, because `doctor` is also run before the first start.
+        checks.push(match problem.state {
+            ProblemState::Disagreeing => Check::fail(NAME, format!("{channel}: {cause}"), step),
+            _ => Check::warn(NAME, format!("{channel} has {count} waiting: {cause}"), step),
+        });
+    }
+    if checks.is_empty() {
+        let running = if running.is_empty() { "none".to_owned() } else { running.join(", ") };
+        checks.push(Check::pass(NAME, format!("running: {running}; no delivery is late")));
+    }
+    Ok(checks)
+}

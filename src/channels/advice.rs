@@ -1,0 +1,31 @@
+//! Tells operators the next step for problems of replicas, with the flags of the built-in channels.
+
+use crate::model::names;
+use crate::queue::{Problem, ProblemState};
+
+/// Says how to start a process that sends in `channel`.
+pub fn how_to_serve(channel: &str) -> String {
+    let flags = match channel {
+        names::BACKCHANNEL_LOGOUT => "--issuer and --signing-key",
+        names::EMAIL | names::ANNOUNCEMENT => "--smtp-url",
+        names::SSF_PUSH | names::SSF_POLL => "--ssf",
+        names::SCIM => "--scim",
+        names::WEBHOOK => "--webhook-key",
+        _ => return "start the program that registers this channel".to_owned(),
+    };
+    format!("start `postrider serve` with {flags}")
+}
+
+/// The next step for a problem that no command of an operator ends.
+pub fn next_step(problem: &Problem) -> Option<String> {
+    Some(match problem.state {
+        ProblemState::Unserved => how_to_serve(&problem.channel),
+        ProblemState::Late => {
+            "check how long the receiver takes, its limits, and the health of the replicas".to_owned()
+        }
+        ProblemState::Disagreeing => {
+            "give both the same setting, or end the older replica if you are changing it".to_owned()
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,54 @@
+//! Describes how one process serves a channel, so that other processes and operators can compare it with theirs.
+
+use serde::{Deserialize, Serialize};
+
+/// One process's service in one channel. Other releases read it from the database.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Service {
+    /// The operator has switched sending off.
+    pub(crate) is_off: bool,
+    /// The thing without which the process cannot send, and the flag that supplies it.
+    pub(crate) lacks: Option<String>,
+    /// It claims deliveries although it lacks something, and fails them.
+    pub(crate) drops: bool,
+    pub(crate) settings: Vec<SharedSetting>,
+}
+
+impl Service {
+    pub(crate) fn can_send(&self) -> bool {
+        !self.is_off && self.lacks.is_none()
+    }
+
+    /// The settings in which both have no value in common, each with the counterpart of `other`.
+    pub(crate) fn differences<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = (&'a SharedSetting, &'a SharedSetting)> {
+        self.settings.iter().filter_map(|own| {
+            let theirs = other.settings.iter().find(|theirs| theirs.flag == own.flag)?;
+            (!own.values.iter().any(|value| theirs.values.contains(value))).then_some((own, theirs))
+        })
+    }
+}
+
+/// A setting that all processes of a channel should share. One value in common is enough, so keys can be rotated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SharedSetting {
+    /// The flag of `postrider serve` that sets it.
+    pub(crate) flag: String,
+    /// Never a secret: a key appears as its fingerprint.
+    pub(crate) values: Vec<String>,
+    /// Receivers would refuse the messages of one side, so the process that started later waits.
+    pub(crate) is_binding: bool,
+}
+
+impl SharedSetting {
+    pub(crate) fn binding(flag: &str, value: impl Into<String>) -> Self {
+        Self { flag: flag.to_owned(), values: vec![value.into()], is_binding: true }
+    }
+
+    pub(crate) fn advised(flag: &str, values: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { flag: flag.to_owned(), values: values.into_iter().map(Into::into).collect(), is_binding: false }
+    }
+}

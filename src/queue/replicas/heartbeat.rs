@@ -1,0 +1,158 @@
+//! Keeps this process in the list of replicas, and learns from the list in which channels it must not claim.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{PoisonError, RwLock};
+use std::time::Duration;
+
+use postrider_actors::{ChannelName, QueueError};
+use sqlx::types::Json;
+use sqlx::{Connection, PgConnection};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::{GONE_AFTER, Replica, Replicas};
+use crate::model::service::Service;
+use crate::queue::PgQueue;
+use crate::queue::rows::interval;
+
+const INTERVAL: Duration = Duration::from_secs(3);
+/// If the row cannot be deleted in this time, it runs out by itself.
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// This process's entry in the list.
+#[derive(Debug, Default)]
+pub(in crate::queue) struct Membership {
+    services: BTreeMap<String, Service>,
+    is_registered: AtomicBool,
+    /// The channels that it leaves to others, as of the last heartbeat.
+    left: RwLock<HashSet<String>>,
+}
+
+impl Membership {
+    pub(in crate::queue) fn new(services: BTreeMap<String, Service>) -> Self {
+        Self { services, ..Self::default() }
+    }
+
+    pub(in crate::queue) fn claims_in(&self, channel: &ChannelName) -> bool {
+        self.services.get(channel.as_str()).is_none_or(|service| !service.is_off)
+            && !self.left.read().unwrap_or_else(PoisonError::into_inner).contains(channel.as_str())
+    }
+
+    async fn renew(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+        let replicas = match self.is_registered.load(Ordering::Relaxed) {
+            true => self.beat(&mut *connection, id).await?,
+            false => self.register(&mut *connection, id).await?,
+        };
+        self.is_registered.store(true, Ordering::Relaxed);
+        let Some(own) = replicas.iter().find(|replica| replica.id == id) else { return Ok(()) };
+        let mut left = BTreeMap::new();
+        for (channel, service) in self.services.iter().filter(|(_, service)| !service.is_off && !service.drops) {
+            if let Some(why) = replicas.why_idle(own, channel)
+                && (service.lacks.is_none() || was_served(&mut *connection, channel).await?)
+            {
+                left.insert(channel.clone(), why);
+            }
+        }
+        let mut before = self.left.write().unwrap_or_else(PoisonError::into_inner);
+        for (channel, why) in left.iter().filter(|(channel, _)| !before.contains(*channel)) {
+            tracing::warn!(%channel, "this process leaves the channel to others: {why}");
+        }
+        for channel in before.iter().filter(|channel| !left.contains_key(*channel)) {
+            tracing::info!(%channel, "this process sends in the channel now");
+        }
+        *before = left.into_keys().collect();
+        Ok(())
+    }
+
+    /// Processes register one at a time, so each sees all that are older.
+    async fn register(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
+        let served =
+            self.services.iter().filter(|(_, service)| service.can_send()).map(|(channel, _)| channel.as_str());
+        let mut transaction = connection.begin().await?;
+        sqlx::query("select pg_advisory_xact_lock(hashtextextended('postrider.replicas', 0))")
+            .execute(&mut *transaction)
+            .await?;
+        sqlx::query(
+            "with ended as (delete from postrider.replicas r where r.seen_at < statement_timestamp() - interval '1 day')
+             update postrider.channels c
+                set first_served_at = statement_timestamp()
+              where c.name = any (array(select n.name from postrider.channels n
+                                         where n.name = any ($1) and n.first_served_at is null
+                                         order by n.name
+                                           for no key update))",
+        )
+        .bind(served.collect::<Vec<_>>())
+        .execute(&mut *transaction)
+        .await?;
+        let replicas = self.beat(&mut transaction, id).await?;
+        transaction.commit().await?;
+        Ok(replicas)
+    }
+
+    /// The others are judged at the time of this process's last heartbeat, because an outage of the database silences all.
+    async fn beat(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
+        let running: Vec<Replica> = sqlx::query_as(
+            "with own as (
+                 insert into postrider.replicas (id, release, channels, started_at, seen_at)
+                 values ($1, $2, $3, statement_timestamp(), statement_timestamp())
+                     on conflict (id) do update set seen_at = excluded.seen_at
+              returning id, release, started_at, channels)
+             select own.id, own.release, own.started_at, own.channels from own
+              union all
+             select r.id, r.release, r.started_at, r.channels
+               from postrider.replicas r
+              where r.id <> $1
+                and r.seen_at > coalesce((select last.seen_at from postrider.replicas last where last.id = $1),
+                                         statement_timestamp()) - $4
+              order by started_at, id",
+        )
+        .bind(id)
+        .bind(env!("CARGO_PKG_VERSION"))
+        .bind(Json(&self.services))
+        .bind(interval(GONE_AFTER))
+        .fetch_all(connection)
+        .await?;
+        Ok(Replicas(running))
+    }
+}
+
+/// Whether a process that could send in `channel` has ever run on this database.
+pub(crate) async fn was_served(connection: &mut PgConnection, channel: &str) -> Result<bool, sqlx::Error> {
+    sqlx::query_scalar(
+        "select exists (select from postrider.channels c where c.name = $1 and c.first_served_at is not null)",
+    )
+    .bind(channel)
+    .fetch_one(connection)
+    .await
+}
+
+impl PgQueue {
+    /// Makes one heartbeat. Call it once before the first claim.
+    pub(crate) async fn heartbeat(&self) -> Result<(), QueueError> {
+        let mut held = self.connection("registering this process").await?;
+        let answer = self.membership.renew(held.get()?, &self.replica).await;
+        held.end(answer)
+    }
+
+    /// Makes heartbeats until the `end`, and then leaves the list.
+    pub(crate) async fn stay_registered(&self, end: CancellationToken) {
+        let beating = async {
+            loop {
+                sleep(INTERVAL).await;
+                // The actors report an unreachable database.
+                if let Ok(Err(error)) = timeout(GONE_AFTER, self.heartbeat()).await {
+                    tracing::debug!(%error, "cannot renew this process's entry among the replicas");
+                }
+            }
+        };
+        end.run_until_cancelled(beating).await;
+        let leaving = async {
+            let mut held = self.connection("leaving the replicas").await?;
+            let delete = sqlx::query("delete from postrider.replicas r where r.id = $1").bind(&*self.replica);
+            let answer = delete.execute(held.get()?).await;
+            held.end(answer)
+        };
+        let _ = timeout(LEAVE_TIMEOUT, leaving).await;
+    }
+}

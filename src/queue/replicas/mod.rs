@@ -1,0 +1,120 @@
+//! Lists the processes that deliver, and judges which of them send in a channel.
+//!
+//! The list decides nothing about leases or order. If it is out of date, a process at worst waits a few seconds, or sends as
+//! it would without the list.
+
+pub(super) mod heartbeat;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use sqlx::PgConnection;
+
+use crate::model::service::Service;
+use crate::queue::rows::interval;
+
+/// A process without a heartbeat for this long has ended.
+const GONE_AFTER: Duration = Duration::from_secs(15);
+
+/// A process that delivers, or one set of actors in it.
+#[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
+pub struct Replica {
+    /// The name that it has in its log and in the history of attempts.
+    pub id: String,
+    /// The version of Postrider that it runs.
+    pub release: String,
+    /// When it started.
+    pub started_at: DateTime<Utc>,
+    #[sqlx(json)]
+    channels: BTreeMap<String, Service>,
+}
+
+impl Replica {
+    /// The channels that it has registered.
+    pub fn channels(&self) -> impl Iterator<Item = &str> {
+        self.channels.keys().map(String::as_str)
+    }
+}
+
+/// The running replicas, the oldest first. Release 0.1.0 does not register, so its processes are missing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replicas(Vec<Replica>);
+
+/// Reads the running replicas.
+///
+/// # Errors
+/// The database failed.
+pub async fn replicas(connection: &mut PgConnection) -> Result<Replicas, sqlx::Error> {
+    let running = sqlx::query_as(
+        "select r.id, r.release, r.started_at, r.channels
+           from postrider.replicas r
+          where r.seen_at > pg_catalog.statement_timestamp() - $1
+          order by r.started_at, r.id",
+    );
+    Ok(Replicas(running.bind(interval(GONE_AFTER)).fetch_all(connection).await?))
+}
+
+/// A replica whose settings for a channel differ from those of the oldest one that can send there.
+pub(in crate::queue) struct Disagreement<'a> {
+    pub(in crate::queue) replica: &'a Replica,
+    pub(in crate::queue) channel: &'a str,
+    /// The younger replica sends nothing in the channel.
+    waits: bool,
+    pub(in crate::queue) words: String,
+}
+
+impl Replicas {
+    /// Iterates over them, the oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = &Replica> {
+        self.0.iter()
+    }
+
+    /// Says why `replica` sends nothing in one of its channels. `None` if it sends.
+    pub fn why_idle(&self, replica: &Replica, channel: &str) -> Option<String> {
+        let service = replica.channels.get(channel)?;
+        match &service.lacks {
+            _ if service.is_off => Some(format!("replica {} runs with --send off", replica.id)),
+            Some(lacks) => Some(format!("replica {} lacks {lacks}", replica.id)),
+            None => self.disagreement(replica, channel).filter(|one| one.waits).map(|one| one.words),
+        }
+    }
+
+    /// Says why no replica sends in `channel`. `None` if one does.
+    pub fn why_unserved(&self, channel: &str) -> Option<String> {
+        let registered = self.iter().filter(|replica| replica.channels.contains_key(channel));
+        let reasons: Vec<String> = registered.map(|replica| self.why_idle(replica, channel)).collect::<Option<_>>()?;
+        Some(match (self.0.is_empty(), reasons.is_empty()) {
+            (true, _) => "no replica is running".to_owned(),
+            (false, true) => "no running replica has this channel".to_owned(),
+            (false, false) => format!("no replica sends in this channel: {}", reasons.join("; ")),
+        })
+    }
+
+    /// The values of the setting `flag` in the replica that the others of `channel` must agree with.
+    pub(crate) fn setting(&self, channel: &str, flag: &str) -> Option<&[String]> {
+        let (_, service) = self.oldest_sender(channel)?;
+        service.settings.iter().find(|setting| setting.flag == flag).map(|setting| setting.values.as_slice())
+    }
+
+    pub(in crate::queue) fn disagreements(&self) -> impl Iterator<Item = Disagreement<'_>> {
+        self.iter().flat_map(|replica| replica.channels().filter_map(|channel| self.disagreement(replica, channel)))
+    }
+
+    fn oldest_sender(&self, channel: &str) -> Option<(&Replica, &Service)> {
+        self.iter().find_map(|replica| Some((replica, replica.channels.get(channel).filter(|one| one.can_send())?)))
+    }
+
+    fn disagreement<'a>(&self, replica: &'a Replica, channel: &'a str) -> Option<Disagreement<'a>> {
+        let service = replica.channels.get(channel).filter(|service| service.can_send())?;
+        let (oldest, standard) = self.oldest_sender(channel)?;
+        let (own, theirs) = service.differences(standard).max_by_key(|(own, _)| own.is_binding)?;
+        let (id, flag, waits) = (&replica.id, &own.flag, own.is_binding);
+        let (own, theirs) = (own.values.join(", "), theirs.values.join(", "));
+        let mut words = format!("{flag} is {own} in replica {id}, but {theirs} in the older replica {}", oldest.id);
+        if waits {
+            words += &format!(", so {id} sends nothing here until that one ends");
+        }
+        Some(Disagreement { replica, channel, waits, words })
+    }
+}
