@@ -35,7 +35,8 @@ use std::time::Duration;
 
 use postrider_actors::{
     AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DatabaseFault, DeliveryId, Ended, ErrorKind,
-    FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, Retention, Search, Successor,
+    FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, Retention, Search, Settled,
+    Successor,
 };
 use sqlx::{PgConnection, PgPool};
 use uuid::Uuid;
@@ -299,8 +300,10 @@ impl Queue for PgQueue {
         let over = if options.instead_of_claim { Use::SecondRecordings } else { Use::Recordings };
         let recording = Recording { queue: self, channel, over, lease: options.hand_over };
         let channel = &channel.name;
-        self.attempts_ended(channel, ended.iter().map(|one| one.token));
         let (recorded, successors) = self.meters.time(Call::Record, outcome::record(recording, ended)).await?;
+        // No sooner, because the next suspect may end this process before the outcome is written.
+        let written = ended.iter().zip(&recorded.settled).filter(|(_, settled)| **settled != Settled::Unrecorded);
+        self.attempts_ended(channel, written.map(|(one, _)| one.token));
         self.observers.tell_of(channel, ended, &recorded.settled);
         if !successors.is_empty() {
             self.note_claimed(channel, successors.len());

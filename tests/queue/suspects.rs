@@ -7,6 +7,7 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{Lease, Queue, Search, Settled, Status, Verdict};
 
 use crate::harness::{Postgres, postgres};
+use crate::support::eventually;
 
 const LEASE: Duration = Duration::from_secs(60);
 
@@ -42,6 +43,23 @@ async fn after_two_crashes_in_a_row_suspects_are_sent_one_at_a_time() {
         assert_eq!(queue.next_look(&channel().name), Some(Duration::ZERO));
     }
     assert_eq!(claim(queue).await, []);
+}
+
+#[tokio::test]
+async fn the_next_suspect_waits_until_the_outcome_of_the_last_one_is_written() {
+    let postgres = postgres().await;
+    postgres.record(wishes(2, None)).await;
+    claimed_in_vain(&postgres).await;
+    claimed_in_vain(&postgres).await;
+    let (queue, mut host) = (&postgres.queue, postgres.database.pool().begin().await.unwrap());
+    let harmless = claim(queue).await.remove(0);
+    let lock = sqlx::query("select from postrider.deliveries where id = $1 for update");
+    lock.bind(harmless.delivery.id.as_uuid()).execute(&mut *host).await.unwrap();
+    let recorded = queue.record(&channel(), &[harmless.ended(Verdict::Succeeded)]).await.unwrap();
+    assert_eq!(recorded.settled, [Settled::Unrecorded]);
+    assert_eq!(claim(queue).await, []);
+    host.rollback().await.unwrap();
+    eventually(LEASE, "the next one follows", async || claim(queue).await.len() == 1).await;
 }
 
 /// One delivery ends each process that sends it. The others are still delivered.
