@@ -1,11 +1,11 @@
 //! Folders, ports, certificates and an unprivileged user for the servers, and whether their processes have ended.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
 /// The user that the servers run as if the tests run as root. Every system has it.
 pub const NOBODY: u32 = 65534;
@@ -67,13 +67,16 @@ impl Drop for Folder {
     }
 }
 
-/// A loopback port that was free a moment ago, and a different one at each call. If another process takes it before the
-/// server starts, the caller tries again with the next one.
+/// A loopback port that was free a moment ago, and that no other test gets while this process runs. If another program
+/// takes it before the server starts, the caller tries again with the next one.
+///
+/// Postfix listens with SO_REUSEPORT. Two tests with the same port would both start, and get each other's connections.
 pub fn free_port() -> u16 {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     loop {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        if GIVEN.lock().unwrap().insert(port) {
+        let name = SocketAddr::from_abstract_name(format!("postrider-test-port-{port}")).unwrap();
+        if let Ok(reservation) = UnixDatagram::bind_addr(&name) {
+            std::mem::forget(reservation);
             return port;
         }
     }
