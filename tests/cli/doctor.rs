@@ -168,3 +168,13 @@ async fn a_key_set_that_cannot_be_read_is_a_warning_with_the_next_step() {
         assert!(check.starts_with(result) && check.contains(words), "{words:?} is missing in {check}");
     }
 }
+
+#[tokio::test]
+async fn a_proxy_in_the_environment_is_named_as_unused_without_its_password() {
+    let database = support::database().await;
+    let mut doctor =
+        crate::program::command(&["doctor", "--database-url", &database.url(), "--name-server", "127.0.0.1:9"]);
+    doctor.env("https_proxy", "http://kim:hunter2@127.0.0.1:9");
+    let told = crate::program::run_command(doctor).await.stdout;
+    assert!(told.contains("https_proxy is set, but Postrider uses no proxy") && !told.contains("hunter2"), "{told}");
+}

@@ -83,6 +83,9 @@ pub fn command(arguments: &[&str]) -> Command {
             command.env_remove(name);
         }
     }
+    for proxy in ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"] {
+        command.env_remove(proxy);
+    }
     command.env_remove("DATABASE_URL").args(arguments).stdin(Stdio::null()).kill_on_drop(true);
     command
 }

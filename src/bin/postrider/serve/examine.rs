@@ -19,6 +19,7 @@ pub(crate) async fn examine(arguments: &ServeArguments, jwks_uri: Option<&str>) 
     checks.extend(is_login.then(|| signing_keys(arguments)));
     checks.extend(link_keys(arguments));
     checks.extend(webhook_key(arguments));
+    checks.extend(proxy());
     checks.extend(way_out(arguments).await);
     checks.extend(published_keys::examine(arguments, jwks_uri).await);
     if is_login || arguments.mail.has_relay() {
@@ -69,6 +70,17 @@ fn webhook_key(arguments: &ServeArguments) -> Option<Check> {
         Ok(_) => Check::pass("webhook key", "can be read"),
         Err(failure) => Check::failed("webhook key", &failure),
     })
+}
+
+/// A proxy would look up the receivers' names itself, so their addresses could not be checked.
+fn proxy() -> Option<Check> {
+    let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let name = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"].into_iter().find(is_set)?;
+    Some(Check::warn(
+        "proxy",
+        format!("{name} is set, but Postrider uses no proxy, because it checks each receiver's address itself"),
+        "allow direct connections from this machine to the receivers",
+    ))
 }
 
 /// Checks the root certificates and the name servers.
