@@ -7,6 +7,7 @@ mod audit;
 mod bad_settings;
 mod causes;
 mod clients;
+mod database_url;
 mod deliveries;
 mod demo;
 #[path = "../outbound/support/dns.rs"]

@@ -6,35 +6,13 @@ use postrider::local::postgres::{self, Binaries, Error, Found, Options, PrivateP
 use postrider::queue::check_rights;
 use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;
-use url::Url;
 
 use super::arguments::Global;
+use super::database_url;
 use super::failure::{Exit, Failure};
 
 /// The name of the database in a private PostgreSQL.
 const PRIVATE_DATABASE: &str = "postrider";
-
-/// The query parameters of a database URL that sqlx understands.
-const PARAMETERS: [&str; 18] = [
-    "sslmode",
-    "ssl-mode",
-    "sslrootcert",
-    "ssl-root-cert",
-    "ssl-ca",
-    "sslcert",
-    "ssl-cert",
-    "sslkey",
-    "ssl-key",
-    "statement-cache-capacity",
-    "host",
-    "hostaddr",
-    "port",
-    "dbname",
-    "user",
-    "password",
-    "application_name",
-    "options",
-];
 
 /// A database, and its server if this process runs it.
 pub(super) struct Database {
@@ -49,7 +27,7 @@ impl Database {
     /// The named database, or else the existing private PostgreSQL, started if it does not run. Never creates one.
     pub(super) async fn existing(global: &Global) -> Result<Self, Failure> {
         if let Some(url) = named(global) {
-            return Self::at(url);
+            return Self::at(url, global).await;
         }
         let data = data_folder(global)?;
         match postgres::look(&data).map_err(|error| failure(&error))? {
@@ -69,7 +47,7 @@ impl Database {
     /// The named database, or else the private PostgreSQL, created if there is none.
     pub(super) async fn existing_or_new(global: &Global) -> Result<Self, Failure> {
         match named(global) {
-            Some(url) => Self::at(url),
+            Some(url) => Self::at(url, global).await,
             None => {
                 let data = data_folder(global)?;
                 if std::env::var_os("DATABASE_URL").is_some_and(|url| url.is_empty()) {
@@ -81,8 +59,8 @@ impl Database {
         }
     }
 
-    fn at(url: &str) -> Result<Self, Failure> {
-        Ok(Self { options: parse(url)?, server: None, private: false })
+    async fn at(url: &str, global: &Global) -> Result<Self, Failure> {
+        Ok(Self { options: database_url::resolve(url, global.database_timeout).await?, server: None, private: false })
     }
 
     async fn start(global: &Global, data: PathBuf) -> Result<Self, Failure> {
@@ -145,38 +123,6 @@ fn data_folder(global: &Global) -> Result<PathBuf, Failure> {
     }
 }
 
-/// Parses the URL. It may hold a password, so a message repeats nothing of it but the name of a parameter.
-fn parse(text: &str) -> Result<PgConnectOptions, Failure> {
-    let refused = |why: &str| {
-        Failure::new(Exit::Usage, format!("--database-url (DATABASE_URL) {why}"))
-            .advise("write it as postgresql://user:password@host:5432/database, special characters percent-encoded")
-    };
-    let mut url = Url::parse(text).map_err(|error| refused("is not a URL").because(&error))?;
-    if !matches!(url.scheme(), "postgresql" | "postgres") {
-        return Err(refused("is not a postgresql:// URL"));
-    }
-    if is_cut_by_password(&url) {
-        return Err(refused("has a special character in the password, which cuts the URL off")
-            .advise("in the password, write # as %23, / as %2F, ? as %3F, @ as %40 and % as %25"));
-    }
-    let pairs: Vec<(String, String)> = url.query_pairs().into_owned().collect();
-    let (known, unknown): (Vec<_>, Vec<_>) =
-        pairs.into_iter().partition(|(key, _)| PARAMETERS.contains(&key.as_str()) || key.starts_with("options["));
-    for (key, _) in &unknown {
-        tracing::warn!(parameter = %key, "ignoring an unknown parameter of the database URL");
-    }
-    if !unknown.is_empty() {
-        url.query_pairs_mut().clear().extend_pairs(known);
-    }
-    url.as_str().parse().map_err(|error: sqlx::Error| refused("cannot be used").because(&error))
-}
-
-/// Whether the password has a character that ends the host's part of a URL. The rest of the password, the `@` and the
-/// real host are then behind it, and a part of the password would be looked up as a host.
-fn is_cut_by_password(url: &Url) -> bool {
-    url.fragment().is_some() || url.path().contains('@') || url.query_pairs().any(|(key, _)| key.contains('@'))
-}
-
 /// The failure for an error of the private PostgreSQL, with an exit code that tells a wrong setting from an unreachable
 /// server.
 pub(super) fn failure(error: &Error) -> Failure {
@@ -198,24 +144,5 @@ pub(super) fn failure(error: &Error) -> Failure {
             failure.advise("stop that process, choose another folder with --data, or set DATABASE_URL")
         }
         _ => failure,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_password_that_is_not_encoded_is_refused_before_any_look_up_and_never_shown() {
-        for password in ["p@ss#word", "#word", "12/word", "12?word", "p%zz/word"] {
-            let refused = parse(&format!("postgresql://app:{password}@localhost/x")).err();
-            let (text, next) = refused.map(|failure| failure.told()).unwrap_or_default();
-            let text = text + &next.unwrap_or_default();
-            assert!(text.contains("%23") || text.contains("percent-encoded"), "{text}");
-            assert!(!text.contains("word") || text.contains("password") && !text.contains(password), "{text}");
-        }
-        for url in ["postgresql://app:p%40ss%23w@localhost/x", "postgres:///x?host=/run/db&user=a%40b"] {
-            assert!(parse(url).is_ok(), "{url}");
-        }
     }
 }

@@ -8,6 +8,7 @@ mod commands;
 mod connection;
 mod credentials;
 mod database;
+mod database_url;
 mod demo;
 mod doctor;
 mod duration;

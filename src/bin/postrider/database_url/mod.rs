@@ -1,0 +1,221 @@
+//! Reads a database URL as libpq does. The URL may hold a password, so a message repeats nothing of it but the name of a
+//! parameter.
+
+mod security;
+
+use std::time::Duration;
+
+use postrider::queue::pooler::connect_to_session;
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{Connection, Row};
+use url::Url;
+
+use self::security::Security;
+use super::failure::{Exit, Failure};
+
+/// The query parameters that are passed on to sqlx as they are.
+const PARAMETERS: [&str; 10] = [
+    "sslcert",
+    "ssl-cert",
+    "sslkey",
+    "ssl-key",
+    "statement-cache-capacity",
+    "dbname",
+    "user",
+    "password",
+    "application_name",
+    "options",
+];
+
+type Parameters = Vec<(String, String)>;
+
+/// The options for the URL's server. Of several hosts, that is the first primary that answers within its share of
+/// `timeout`.
+pub(super) async fn resolve(url: &str, timeout: Duration) -> Result<PgConnectOptions, Failure> {
+    let mut hosts = parse(url, |name| std::env::var(name).ok().filter(|value| !value.is_empty()))?;
+    if hosts.len() == 1 {
+        return Ok(hosts.remove(0));
+    }
+    let share = timeout / u32::try_from(hosts.len()).unwrap_or(u32::MAX);
+    let what = "cannot connect to a primary among the hosts of --database-url (DATABASE_URL)";
+    let mut failure = Failure::new(Exit::Unreachable, what).advise("check that the primary runs and is in the list");
+    for options in hosts {
+        let why = match tokio::time::timeout(share, is_primary(&options)).await {
+            Ok(Ok(true)) => return Ok(options),
+            Ok(Ok(false)) => "is a replica".to_owned(),
+            Ok(Err(error)) => format!("failed: {}", Failure::of(Exit::Unreachable, &*error).told().0),
+            Err(_) => format!("did not answer within {share:?}"),
+        };
+        failure =
+            failure.because(&std::io::Error::other(format!("{}:{} {why}", options.get_host(), options.get_port())));
+    }
+    Err(failure)
+}
+
+async fn is_primary(options: &PgConnectOptions) -> Result<bool, Box<dyn std::error::Error + Send + Sync>> {
+    let mut connection = connect_to_session(options).await?;
+    let shown = sqlx::raw_sql("show in_hot_standby").fetch_one(&mut connection).await?;
+    connection.close().await?;
+    Ok(shown.try_get::<&str, _>(0)? == "off")
+}
+
+/// The options for each host of the URL. `variable` reads the environment.
+fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Vec<PgConnectOptions>, Failure> {
+    let malformed = |why: &str| {
+        refused(why)
+            .advise("write it as postgresql://user:password@host:5432/database, special characters percent-encoded")
+    };
+    let urls: Result<Vec<Url>, _> = with_one_host_each(text).iter().map(|text| Url::parse(text)).collect();
+    let urls = urls.map_err(|error| malformed("is not a URL").because(&error))?;
+    if !matches!(urls[0].scheme(), "postgresql" | "postgres") {
+        return Err(malformed("is not a postgresql:// URL"));
+    }
+    if is_cut_by_password(&urls[0]) {
+        return Err(malformed("has a special character in the password, which cuts the URL off")
+            .advise("in the password, write # as %23, / as %2F, ? as %3F, @ as %40 and % as %25"));
+    }
+    let mut parameters: Parameters = urls[0].query_pairs().into_owned().collect();
+    let security = Security::take(&mut parameters, variable)?;
+    if security.checks_only_issuer() {
+        tracing::warn!("the database's name is not checked, so any public certificate passes; use sslmode=verify-full");
+    }
+    // sqlx lets the last of these count, so the address follows the name.
+    let lists = ["host", "hostaddr", "port"].map(|name| (name, last(&parameters, name).map(str::to_owned)));
+    let has_name = lists[0].1.is_some() || urls[0].has_host();
+    if security.checks_name() && has_name && lists[1].1.is_some() {
+        return Err(refused("has hostaddr and a host, so the host's name cannot be checked").advise("remove hostaddr"));
+    }
+    parameters.retain(|(key, _)| {
+        let is_passed_on = PARAMETERS.contains(&key.as_str()) || key.starts_with("options[");
+        if !is_passed_on && lists.iter().all(|(name, _)| name != key) {
+            tracing::warn!(parameter = %key, "ignoring an unknown parameter of the database URL");
+        }
+        is_passed_on
+    });
+    let lists: Vec<(&str, Vec<&str>)> =
+        lists.iter().filter_map(|(name, list)| Some((*name, list.as_ref()?.split(',').collect()))).collect();
+    let count = lists.iter().map(|(_, list)| list.len()).fold(urls.len(), usize::max);
+    let uneven = || malformed("has lists of hosts and ports that differ in length");
+    let of_host = |place: usize| {
+        let mut url = nth(&urls, place, count).ok_or_else(uneven)?.clone();
+        url.query_pairs_mut().clear().extend_pairs(&parameters);
+        for (name, list) in &lists {
+            match *nth(list, place, count).ok_or_else(uneven)? {
+                "" => {}
+                value => _ = url.query_pairs_mut().append_pair(name, value),
+            }
+        }
+        let options = url.as_str().parse().map_err(|error: sqlx::Error| malformed("cannot be used").because(&error))?;
+        Ok(security.apply(options))
+    };
+    (0..count).map(of_host).collect()
+}
+
+/// Splits a URL such as `postgresql://a:5432,b:5433/app` into one for each host. Returns at least one.
+fn with_one_host_each(text: &str) -> Vec<String> {
+    let Some(start) = text.find("://").map(|scheme| scheme + 3) else { return vec![text.to_owned()] };
+    let end = text[start..].find(['/', '?', '#']).map_or(text.len(), |length| start + length);
+    let start = text[start..end].rfind('@').map_or(start, |login| start + login + 1);
+    text[start..end].split(',').map(|host| format!("{}{host}{}", &text[..start], &text[end..])).collect()
+}
+
+/// The entry for one of `count` hosts. A single entry is for all of them.
+fn nth<T>(list: &[T], place: usize, count: usize) -> Option<&T> {
+    if list.len() == 1 { list.first() } else { list.get(place).filter(|_| list.len() == count) }
+}
+
+fn last<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a str> {
+    parameters.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
+}
+
+fn refused(why: &str) -> Failure {
+    Failure::new(Exit::Usage, format!("--database-url (DATABASE_URL) {why}"))
+}
+
+/// Whether the password has a character that ends the host's part of a URL. The rest of the password, the `@` and the
+/// real host are then behind it, and a part of the password would be looked up as a host.
+fn is_cut_by_password(url: &Url) -> bool {
+    url.fragment().is_some() || url.path().contains('@') || url.query_pairs().any(|(key, _)| key.contains('@'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Vec<PgConnectOptions>, Failure> {
+        super::parse(text, |_| None)
+    }
+
+    /// The mode that a query and a variable lead to, or the refusal.
+    fn mode(query: &str, (name, value): (&str, &str)) -> String {
+        let variable = |asked: &str| (asked == name && !value.is_empty()).then(|| value.to_owned());
+        match super::parse(&format!("postgresql://db.example/app?{query}"), variable) {
+            Ok(hosts) => format!("{:?}", hosts[0].get_ssl_mode()),
+            Err(failure) => failure.told().0,
+        }
+    }
+
+    #[test]
+    fn a_parameter_about_security_is_obeyed_or_refused_by_its_name() {
+        for (query, expected) in [
+            ("", "Prefer"),
+            ("ssl=true", "Require"),
+            ("requiressl=1", "Require"),
+            ("sslmode=verify-full&ssl=true", "VerifyFull"),
+            ("sslmode=require&sslrootcert=ca.pem", "VerifyCa"),
+            ("sslrootcert=system", "VerifyFull"),
+            ("channel_binding=prefer&gssencmode=disable&ssl_min_protocol_version=TLSv1.2&sslcrl=", "Prefer"),
+            ("sslrootcert=system&sslmode=require", "weak sslmode"),
+            ("sslmode=verify-full&hostaddr=127.0.0.1", "hostaddr"),
+            ("sslmode=hunter2", "unknown sslmode"),
+            ("ssl=hunter2", "parameter ssl,"),
+            ("sslMode=require", "parameter sslMode,"),
+            ("channel_binding=require", "sets channel_binding"),
+            ("gssencmode=require", "sets gssencmode"),
+            ("require_auth=scram-sha-256", "sets require_auth"),
+            ("requirepeer=postgres", "sets requirepeer"),
+            ("sslcrl=revoked.pem", "sets sslcrl"),
+            ("sslpassword=hunter2", "sets sslpassword"),
+            ("ssl_min_protocol_version=TLSv1.3", "sets ssl_min_protocol_version"),
+            ("target_session_attrs=standby", "sets target_session_attrs"),
+        ] {
+            let found = mode(query, ("", ""));
+            assert!(found.contains(expected) && !found.contains("hunter2"), "{query}: {found}");
+        }
+        assert_eq!(mode("", ("PGREQUIRESSL", "1")), "Require");
+        assert_eq!(mode("sslmode=disable", ("PGSSLMODE", "require")), "Disable");
+        assert!(mode("", ("PGSSLMODE", "verify_full")).contains("unknown sslmode"));
+        assert!(mode("", ("PGCHANNELBINDING", "require")).contains("PGCHANNELBINDING"));
+    }
+
+    #[test]
+    fn hosts_are_listed_before_the_path_or_in_parameters() {
+        let hosts = |url: &str| {
+            let shown = |one: &PgConnectOptions| format!("{}:{}", one.get_host(), one.get_port());
+            parse(url).ok().map(|hosts| hosts.iter().map(shown).collect::<Vec<_>>().join(" "))
+        };
+        for (url, expected) in [
+            ("postgresql://app:a,b@one:1,two:2/app?target_session_attrs=read-write", Some("one:1 two:2")),
+            ("postgresql:///app?host=one,two&port=1,2", Some("one:1 two:2")),
+            ("postgresql://one,two/app?port=7", Some("one:7 two:7")),
+            ("postgresql:///app?hostaddr=127.0.0.1&host=one&port=1", Some("127.0.0.1:1")),
+            ("postgresql:///app?host=one,two,three&port=1,2", None),
+        ] {
+            assert_eq!(hosts(url).as_deref(), expected, "{url}");
+        }
+    }
+
+    #[test]
+    fn a_password_that_is_not_encoded_is_refused_before_any_look_up_and_never_shown() {
+        for password in ["p@ss#word", "#word", "12/word", "12?word", "p%zz/word"] {
+            let refused = parse(&format!("postgresql://app:{password}@localhost/x")).err();
+            let (text, next) = refused.map(|failure| failure.told()).unwrap_or_default();
+            let text = text + &next.unwrap_or_default();
+            assert!(text.contains("%23") || text.contains("percent-encoded"), "{text}");
+            assert!(!text.contains("word") || text.contains("password") && !text.contains(password), "{text}");
+        }
+        for url in ["postgresql://app:p%40ss%23w@localhost/x", "postgres:///x?host=/run/db&user=a%40b"] {
+            assert!(parse(url).is_ok(), "{url}");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! The parameters of a database URL that concern security. sqlx lacks many of libpq's, so each is translated or refused.
+
+use rustls::RootCertStore;
+use sqlx::postgres::{PgConnectOptions, PgSslMode};
+
+use super::{Parameters, last, refused};
+use crate::failure::Failure;
+
+/// Parameters that sqlx lacks: the name, its variable, and the values that ask for no more than sqlx does.
+const LACKING: [(&str, &str, &[&str]); 16] = [
+    ("channel_binding", "PGCHANNELBINDING", &["disable", "prefer"]),
+    ("gssdelegation", "PGGSSDELEGATION", &["0"]),
+    ("gssencmode", "PGGSSENCMODE", &["disable", "prefer"]),
+    ("require_auth", "PGREQUIREAUTH", &[]),
+    ("requirepeer", "PGREQUIREPEER", &[]),
+    ("service", "", &[]),
+    ("ssl_max_protocol_version", "PGSSLMAXPROTOCOLVERSION", &["TLSv1.3"]),
+    ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", &["TLSv1", "TLSv1.1", "TLSv1.2"]),
+    ("sslcertmode", "PGSSLCERTMODE", &["allow"]),
+    ("sslcompression", "", &["0", "1"]),
+    ("sslcrl", "PGSSLCRL", &[]),
+    ("sslcrldir", "PGSSLCRLDIR", &[]),
+    ("sslnegotiation", "PGSSLNEGOTIATION", &["postgres"]),
+    ("sslpassword", "", &[]),
+    ("sslsni", "PGSSLSNI", &["1"]),
+    ("target_session_attrs", "", &["any", "primary", "read-write"]),
+];
+
+/// The use of TLS that a URL and the environment ask for.
+pub(super) struct Security {
+    mode: PgSslMode,
+    roots: Option<String>,
+}
+
+impl Security {
+    /// Takes the parameters about security out of `parameters`. `variable` reads the environment.
+    pub(super) fn take(
+        parameters: &mut Parameters,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self, Failure> {
+        for (name, variable_name, harmless) in LACKING {
+            let value = last(parameters, name).map(str::to_owned).or_else(|| variable(variable_name));
+            if value
+                .is_some_and(|value| !value.is_empty() && !harmless.iter().any(|ok| ok.eq_ignore_ascii_case(&value)))
+            {
+                return Err(unsupported(name, variable_name, harmless));
+            }
+            parameters.retain(|(key, _)| key != name);
+        }
+        let mut mode =
+            variable("PGSSLMODE").or(variable("PGREQUIRESSL").filter(|on| on == "1").map(|_| "require".into()));
+        let mut roots = variable("PGSSLROOTCERT");
+        for (key, value) in std::mem::take(parameters) {
+            match (key.as_str(), value.as_str()) {
+                ("sslmode" | "ssl-mode", _) => mode = Some(value),
+                ("sslrootcert" | "ssl-root-cert" | "ssl-ca", _) => roots = Some(value),
+                // libpq lets these replace a stricter mode. Earlier releases kept that mode, and so does this one.
+                ("ssl", "true") | ("requiressl", "1") => {
+                    mode = mode.filter(|mode| mode.starts_with("verify-")).or(Some("require".into()));
+                }
+                ("ssl", "false") | ("requiressl", "0") => {}
+                ("sslcert" | "ssl-cert" | "sslkey" | "ssl-key", _) => parameters.push((key, value)),
+                _ if ["ssl", "tls"].iter().any(|word| key.to_lowercase().contains(word)) => {
+                    return Err(refused(&format!("has the parameter {key}, which is unknown or has an unknown value"))
+                        .advise("to ask for TLS, write sslmode=verify-full"));
+                }
+                _ => parameters.push((key, value)),
+            }
+        }
+        let of_user = variable("HOME").map(|home| format!("{home}/.postgresql/root.crt"));
+        let roots = roots.filter(|roots| !roots.is_empty()).or(of_user.filter(|file| std::fs::metadata(file).is_ok()));
+        let mode = mode.map(|mode| mode.parse()).transpose().map_err(|_| {
+            refused("or PGSSLMODE has an unknown sslmode")
+                .advise("use disable, prefer, require, verify-ca or verify-full")
+        })?;
+        let mode = match (mode, roots.as_deref()) {
+            (None | Some(PgSslMode::VerifyFull), Some("system")) => PgSslMode::VerifyFull,
+            (_, Some("system")) => {
+                return Err(refused("has sslrootcert=system with a weak sslmode").advise("write sslmode=verify-full"));
+            }
+            (Some(PgSslMode::Require), Some(_)) => PgSslMode::VerifyCa,
+            (mode, _) => mode.unwrap_or_default(),
+        };
+        Ok(Self { mode, roots })
+    }
+
+    pub(super) const fn checks_name(&self) -> bool {
+        matches!(self.mode, PgSslMode::VerifyFull)
+    }
+
+    pub(super) const fn checks_only_issuer(&self) -> bool {
+        matches!(self.mode, PgSslMode::VerifyCa)
+    }
+
+    pub(super) fn apply(&self, options: PgConnectOptions) -> PgConnectOptions {
+        let options = options.ssl_mode(self.mode);
+        match self.roots.as_deref() {
+            Some("system") => options.ssl_root_cert_from_pem(system_roots()),
+            Some(file) => options.ssl_root_cert(file),
+            None => options,
+        }
+    }
+}
+
+fn unsupported(name: &str, variable: &str, harmless: &[&str]) -> Failure {
+    let source = if variable.is_empty() { String::new() } else { format!("or {variable} ") };
+    let failure = refused(&format!("{source}sets {name} to a value that Postrider cannot obey"));
+    let failure = match harmless {
+        [] => failure.advise("remove it"),
+        values => failure.advise(format!("remove it, or set it to one of: {}", values.join(", "))),
+    };
+    failure.advise("sslmode=verify-full encrypts the connection and proves the server's identity")
+}
+
+/// The root certificates of this machine as PEM, without malformed ones, which would fail every connection.
+fn system_roots() -> Vec<u8> {
+    let found = rustls_native_certs::load_native_certs().certs.into_iter();
+    let usable = found.filter(|root| RootCertStore::empty().add(root.clone()).is_ok());
+    pem::encode_many(&usable.map(|root| pem::Pem::new("CERTIFICATE", root.as_ref())).collect::<Vec<_>>()).into_bytes()
+}
