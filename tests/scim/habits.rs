@@ -10,7 +10,7 @@ use postrider_actors::{DeliveryId, Outcome};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
-use crate::front::Request;
+use crate::front::{Lost, Request};
 use crate::mock::{Answer, Mock, PLAIN, Profile};
 use crate::played::{Played, attempt};
 use crate::support::eventually;
@@ -113,6 +113,31 @@ async fn accounts_and_groups_arrive_change_and_go_whatever_a_server_is_used_to()
         } else {
             assert_eq!((deleted, mock.named("zoe")), (Outcome::Succeeded, Value::Null), "{habit}");
         }
+    }
+}
+
+/// The account has no address, so only the time of the creation shows whose it is.
+#[tokio::test]
+async fn an_account_whose_creation_got_no_answer_is_linked_without_an_external_id_only_if_it_is_new() {
+    fn created(answer: &mut Answer, at: &str) {
+        remove_all(&mut answer.1, "externalId");
+        if let Some(found) = answer.1.pointer_mut("/Resources/0") {
+            found["meta"] = json!({ "created": at });
+        }
+    }
+    let new = Profile { rewrites: |_, answer| created(answer, &chrono::Utc::now().to_rfc3339()), ..PLAIN };
+    let old = Profile { rewrites: |_, answer| created(answer, "2020-01-01T00:00:00Z"), ..PLAIN };
+    for (profile, end) in [(new, "succeeded"), (old, "failed 409")] {
+        let (world, mock) = (World::new().await, Mock::new(profile));
+        let front = world.front(mock.behind()).await;
+        let destination = world.destination("app", &front.url()).await;
+        postrider::identity::create_account(&mut world.database.connect().await, "ada").await.unwrap();
+        world.sync(destination).await;
+        front.fault(1, Lost::Answer);
+        let subsystem = world.start().await;
+        world.settled().await;
+        assert_eq!((world.ends().await, front.faults_left()), (vec![end.to_owned()], 0));
+        subsystem.shut_down().await;
     }
 }
 

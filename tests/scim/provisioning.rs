@@ -94,10 +94,11 @@ async fn the_first_delivery_of_an_account_is_never_superseded() {
 }
 
 #[tokio::test]
-async fn a_user_that_the_destination_has_already_is_linked_by_its_name() {
+async fn a_user_that_the_destination_has_already_is_linked_if_a_verified_address_matches() {
     let site = Site::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
-    let there = json!({ "schemas": schemas, "userName": "Ada", "title": "Countess" });
+    let there =
+        json!({ "schemas": schemas, "userName": "Ada", "title": "Countess", "emails": [{ "value": "Ada@a.example" }] });
     let (status, there) = site.server.ask("POST", "/Users", &there).await;
     assert_eq!(status, 201, "{there}");
     site.world.account("ada").await;
@@ -105,6 +106,38 @@ async fn a_user_that_the_destination_has_already_is_linked_by_its_name() {
     site.arrives().await;
     let user = site.server.named("Users", "ada").await;
     assert_eq!((&user["id"], &user["title"]), (&there["id"], &json!("Countess")), "attributes of other clients stay");
+    subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_name_alone_takes_over_no_account_unless_the_operator_allows_it() {
+    let mut site = Site::new().await;
+    let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
+    let there = json!({ "schemas": schemas, "userName": "alice", "emails": [{ "value": "alice@first.example" }] });
+    let (_, there) = site.server.ask("POST", "/Users", &there).await;
+    site.world.account("alice").await;
+    let retry = async |site: &Site| {
+        let id = postrider::actors::DeliveryId::from_uuid(site.world.rows().await[0].id);
+        let by = postrider::queue::Operator::new("test").unwrap();
+        postrider::queue::retry(&mut site.world.database.connect().await, id, &by).await.unwrap();
+    };
+    let subsystem = site.world.start().await;
+    // A repeated attempt must not take the account for one that it has created.
+    for is_repeated in [false, true] {
+        if is_repeated {
+            retry(&site).await;
+        }
+        site.world.settled().await;
+        assert_eq!(site.world.ends().await, ["failed uniqueness"]);
+        assert_eq!(site.server.named("Users", "alice").await["emails"], there["emails"]);
+    }
+    subsystem.shut_down().await;
+
+    site.world.linking_by_name = vec![site.destination];
+    retry(&site).await;
+    let subsystem = site.world.start().await;
+    site.arrives().await;
+    assert_eq!(site.server.named("Users", "alice").await["id"], there["id"]);
     subsystem.shut_down().await;
 }
 

@@ -41,13 +41,15 @@ pub struct World {
     pub database: TestDatabase,
     pub ca: Ca,
     pub recorder: Recorder,
+    /// For the channels that are made from now on.
+    pub linking_by_name: Vec<DestinationId>,
 }
 
 impl World {
     pub async fn new() -> Self {
         let channel: Arc<dyn Channel> = Arc::new(Scim::recording(Arc::new(ReferenceDirectory)));
         let recorder = Recorder::new(Channels::new(vec![channel]).unwrap());
-        Self { database: support::database().await, ca: Ca::new(), recorder }
+        Self { linking_by_name: Vec::new(), database: support::database().await, ca: Ca::new(), recorder }
     }
 
     pub fn pool(&self) -> &PgPool {
@@ -64,7 +66,7 @@ impl World {
 
     fn channel_within(&self, directory: Arc<dyn ProvisioningDirectory>, total_timeout: Duration) -> Scim {
         let client = HttpsClient::new(HttpsConfig { total_timeout, ..config(&self.ca) }).unwrap();
-        Scim::new(directory, client, Arc::new(OneSecret))
+        Scim::new(directory, client, Arc::new(OneSecret)).linking_by_name(self.linking_by_name.clone())
     }
 
     pub fn reads(&self) -> Reads {

@@ -50,6 +50,7 @@ impl Sending {
         reads: &Reads,
         lease: &Lease,
         subject: Subject,
+        linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
         let (destination, method, compared) = match look(directory, reads, lease, subject).await {
             Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
@@ -67,6 +68,8 @@ impl Sending {
             peer,
             destination,
             may_change_method: method == ChangeMethod::Automatic,
+            links_by_name: linking_by_name.contains(&id),
+            created: None,
             refusal: None,
             age: lease.age,
             is_repeated: lease.attempt > 1,

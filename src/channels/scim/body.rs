@@ -1,6 +1,7 @@
 //! Reads the body of an answer part by part. It keeps the few attributes that matter and skips all others, so a group's
 //! members cost no memory.
 
+use chrono::{DateTime, Utc};
 use json_event_parser::{JsonEvent, LowLevelJsonParser};
 use postrider_actors::{Outcome, Reason};
 
@@ -12,6 +13,8 @@ const LONGEST: usize = 1000;
 const LONGEST_VALUE: usize = 4 * 1024 * 1024;
 /// The most objects and lists within each other.
 const DEEPEST: usize = 100;
+/// The most e-mail addresses that are kept of one resource.
+const MOST_EMAILS: usize = 50;
 
 /// The parts of a body that matter.
 #[derive(Debug, Default)]
@@ -41,6 +44,8 @@ pub(super) struct Resource {
     pub(super) id: Option<String>,
     pub(super) external_id: Option<String>,
     pub(super) version: Option<String>,
+    pub(super) created: Option<DateTime<Utc>>,
+    pub(super) emails: Vec<String>,
     user_name: Option<String>,
     display_name: Option<String>,
 }
@@ -100,6 +105,9 @@ enum Attribute {
     DisplayName,
     Meta,
     Version,
+    Created,
+    Emails,
+    Value,
     ScimType,
     Patch,
     Supported,
@@ -108,7 +116,7 @@ enum Attribute {
 }
 
 impl Attribute {
-    const ALL: [(&str, Self); 12] = [
+    const ALL: [(&str, Self); 15] = [
         ("Resources", Self::Resources),
         ("totalResults", Self::TotalResults),
         ("id", Self::Id),
@@ -117,6 +125,9 @@ impl Attribute {
         ("displayName", Self::DisplayName),
         ("meta", Self::Meta),
         ("version", Self::Version),
+        ("created", Self::Created),
+        ("emails", Self::Emails),
+        ("value", Self::Value),
         ("scimType", Self::ScimType),
         ("patch", Self::Patch),
         ("supported", Self::Supported),
@@ -237,6 +248,10 @@ impl<'a> BodyReader<'a> {
             [Attribute::Id] => resource.id = usable(text),
             [Attribute::ExternalId] => resource.external_id = usable(text),
             [Attribute::Meta, Attribute::Version] => resource.version = usable(text),
+            [Attribute::Meta, Attribute::Created] => resource.created = text.parse().ok(),
+            [Attribute::Emails] | [Attribute::Emails, Attribute::Value] if resource.emails.len() < MOST_EMAILS => {
+                resource.emails.extend(usable(text));
+            }
             [Attribute::UserName] => resource.user_name = Some(text.to_owned()),
             [Attribute::DisplayName] => resource.display_name = Some(text.to_owned()),
             [Attribute::TotalResults] => self.body.total = text.trim().parse().ok(),

@@ -18,6 +18,7 @@ use crate::channels::scim::{Sending, Subject, SynchronisationRequested, destinat
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountPurged, GroupChanged};
+use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::Secrets;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
@@ -37,6 +38,7 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
 pub struct Scim {
     directory: Arc<dyn ProvisioningDirectory>,
     sending: Option<Arc<Sending>>,
+    linking_by_name: Vec<DestinationId>,
     limits: Limits,
 }
 
@@ -55,7 +57,13 @@ impl Scim {
 
     /// For a process that records changes and sends none. If it claims a delivery anyway, it defers it for another replica.
     pub fn recording(directory: Arc<dyn ProvisioningDirectory>) -> Self {
-        Self { directory, sending: None, limits: Limits::default() }
+        Self { directory, sending: None, linking_by_name: Vec::new(), limits: Limits::default() }
+    }
+
+    /// Lets a name alone link an account that one of these destinations has already. Without this, a verified address
+    /// must match too. Use it only if people cannot choose their own handles.
+    pub fn linking_by_name(self, destinations: Vec<DestinationId>) -> Self {
+        Self { linking_by_name: destinations, ..self }
     }
 
     /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
@@ -110,7 +118,12 @@ impl Channel for Scim {
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         let (directory, sending) = (Arc::clone(&self.directory), self.sending.clone());
-        Arc::new(ScimTransport { directory, sending, reads: reads.clone() })
+        Arc::new(ScimTransport {
+            directory,
+            sending,
+            linking_by_name: self.linking_by_name.clone(),
+            reads: reads.clone(),
+        })
     }
 }
 
@@ -121,6 +134,7 @@ fn test_payload() -> Value {
 struct ScimTransport {
     directory: Arc<dyn ProvisioningDirectory>,
     sending: Option<Arc<Sending>>,
+    linking_by_name: Vec<DestinationId>,
     reads: Reads,
 }
 
@@ -130,7 +144,9 @@ impl Transport<Effect> for ScimTransport {
         let Some(sending) = &self.sending else { return left_for_newer().into() };
         let payload = &lease.delivery.payload;
         match serde_json::from_str(payload) {
-            Ok(ScimPayload { subject }) => sending.attempt(&*self.directory, &self.reads, lease, subject).await,
+            Ok(ScimPayload { subject }) => {
+                sending.attempt(&*self.directory, &self.reads, lease, subject, &self.linking_by_name).await
+            }
             Err(_) if serde_json::from_str(payload).ok() == Some(test_payload()) => {
                 sending.test(&self.reads, lease).await.unwrap_or_else(|outcome| outcome).into()
             }

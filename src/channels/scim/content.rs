@@ -28,6 +28,8 @@ pub(super) struct Content {
     /// All attributes except a group's members and a user's password.
     attributes: Map<String, Value>,
     password: Option<Value>,
+    /// The addresses that the user has verified.
+    verified: Vec<String>,
     /// Whether requests name only the primary e-mail address, because the destination takes no more.
     one_email: bool,
     /// The remote ids of the group's members that the destination has.
@@ -41,6 +43,7 @@ impl Content {
     pub(super) fn of_user(subject: Subject, user: ProvisionedUser, others: Map<String, Value>) -> Self {
         let ProvisionedUser { user_name, is_active, display_name, emails } = user;
         let display_name = display_name.filter(|name| !name.trim().is_empty()).unwrap_or_else(|| user_name.clone());
+        let verified = emails.iter().map(|email| email.address.clone()).collect();
         let mut attributes = Map::from_iter([
             ("userName".to_owned(), user_name.into()),
             ("name".to_owned(), name_of(&display_name)),
@@ -50,7 +53,7 @@ impl Content {
         ]);
         attributes.extend(others.into_iter().filter(|(name, _)| !RESERVED.contains(&name.as_str())));
         let password = attributes.remove(PASSWORD);
-        Self { password, ..Self::new(subject, attributes) }
+        Self { password, verified, ..Self::new(subject, attributes) }
     }
 
     /// The content for a group, with the members that the destination has and those that it lacks.
@@ -65,6 +68,7 @@ impl Content {
             subject,
             attributes,
             password: None,
+            verified: Vec::new(),
             one_email: false,
             members: RemoteIds::default(),
             missing: Vec::new(),
@@ -79,6 +83,11 @@ impl Content {
     /// The name that users see: `userName` or `displayName`.
     pub(super) fn name(&self) -> &str {
         self.attributes.get(self.subject.name_attribute()).and_then(Value::as_str).unwrap_or_default()
+    }
+
+    /// Whether the user has verified this address.
+    pub(super) fn has_verified(&self, address: &str) -> bool {
+        self.verified.iter().any(|verified| verified.eq_ignore_ascii_case(address))
     }
 
     /// Replaces the name that users see.

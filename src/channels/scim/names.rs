@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use chrono::Utc;
 use postrider_actors::Outcome;
 use uuid::Uuid;
 
@@ -18,9 +19,12 @@ use super::subject::Subject;
 /// After this age, a subject that waits for a name gives up its own, in case others wait for that one in a circle.
 const LONGEST_WITH_OLD_NAME: Duration = Duration::from_secs(10);
 
+/// How far the time of a creation at the destination may lie before the delivery, because clocks differ.
+const CLOCKS_APART: Duration = Duration::from_secs(5);
+
 /// The holder of a name that another resource needs.
 pub(super) enum Holder {
-    /// A resource that is linked to no subject, so it can be adopted.
+    /// A resource that is linked to no subject, and that the subject may adopt.
     Free(Found),
     /// Another subject, whose resource was out of date. It has been renamed, so the name is free now.
     MadeWay,
@@ -53,11 +57,26 @@ impl Provisioner<'_> {
             Some(owner) if linked.is_some() => Box::pin(self.bring(owner)).await.map(|()| Holder::MadeWay),
             // Its deletion may have ended after the search was answered, so the name is worth another try.
             Some(_) => Ok(Holder::MadeWay),
-            None if found.external_id.is_none() || found.external_id == Some(subject.id().to_string()) => {
-                Ok(Holder::Free(found))
-            }
+            None if self.may_adopt(content, &found) => Ok(Holder::Free(found)),
             None => Ok(Holder::Other),
         }
+    }
+
+    /// Whether a resource with the subject's name is the subject's own. Anyone may take a free handle, so a name alone
+    /// does not prove that for an account.
+    fn may_adopt(&self, content: &Content, found: &Found) -> bool {
+        if let Some(external_id) = &found.external_id {
+            return *external_id == content.subject.id().to_string();
+        }
+        let mut addresses = found.emails.iter().map(String::as_str).chain([content.name()]);
+        // A destination that shows no externalId hides the result of a creation whose answer was lost.
+        let is_new = |created| created >= Utc::now() - self.age - CLOCKS_APART;
+        let is_unanswered = self.is_repeated && found.emails.is_empty() && found.created.is_some_and(is_new);
+        matches!(content.subject, Subject::Group(_))
+            || self.links_by_name
+            || self.created == Some(content.subject)
+            || is_unanswered
+            || addresses.any(|address| content.has_verified(address))
     }
 
     /// Waits for `holder` to free the name that `content` needs. If `holder` waits in turn for the name that the

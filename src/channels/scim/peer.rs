@@ -1,5 +1,6 @@
 //! Sends requests to one destination (RFC 7644 3).
 
+use chrono::{DateTime, Utc};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use postrider_actors::{Delivery, Outcome, Reason};
 use serde_json::Value;
@@ -36,6 +37,8 @@ pub(super) struct Found {
     pub(super) id: String,
     pub(super) etag: Option<String>,
     pub(super) external_id: Option<String>,
+    pub(super) created: Option<DateTime<Utc>>,
+    pub(super) emails: Vec<String>,
 }
 
 /// The result of a search or a page.
@@ -166,8 +169,8 @@ impl Peer<'_> {
         }
         let body = answer.body.map_err(|unreadable| unreadable.outcome())?;
         match body.found {
-            Some(Resource { id: Some(id), external_id, version, .. }) => {
-                Ok(Searched::Found(Found { id, etag: version, external_id }))
+            Some(Resource { id: Some(id), external_id, version, created, emails, .. }) => {
+                Ok(Searched::Found(Found { id, etag: version, external_id, created, emails }))
             }
             // It is there, so it is neither created again nor taken for deleted.
             Some(_) => Err(Outcome::retry(Reason::Protocol).into()),

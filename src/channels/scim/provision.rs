@@ -44,6 +44,10 @@ pub(super) struct Provisioner<'a> {
     /// Whether the other method may be tried if the destination refuses the usual one. This happens once in an attempt,
     /// and never if an operator has set the method.
     pub(super) may_change_method: bool,
+    /// Whether the operator lets a name alone link an account that the destination has already.
+    pub(super) links_by_name: bool,
+    /// The subject whose resource this attempt has created last.
+    pub(super) created: Option<Subject>,
     /// The answer to the usual method, while the other one is tried.
     pub(super) refusal: Option<Outcome>,
     /// The age of the delivery.
@@ -128,6 +132,7 @@ impl Provisioner<'_> {
             }
         };
         succeeded(&answer)?;
+        self.created = Some(subject);
         let id = match answer.id() {
             Some(id) => Some(id),
             None => self.find_to_adopt(&content).await?.map(|found| found.id),
@@ -141,7 +146,7 @@ impl Provisioner<'_> {
         if content.is_as_sent(&link) { Ok(()) } else { self.update(content, link, false).await }
     }
 
-    /// Finds a resource that is the subject's own, or that has its name and no owner.
+    /// Finds a resource that is the subject's own, by its `externalId` or else by its name.
     async fn find_to_adopt(&mut self, content: &Content) -> Step<Option<Found>> {
         let subject = content.subject;
         if !self.peer.quirks.of(self.destination.id).ignores_external_ids {
