@@ -43,6 +43,7 @@ mod replicas;
 mod scim;
 mod serve;
 mod serve_ends;
+mod settings_file;
 mod streams;
 #[path = "../support/mod.rs"]
 mod support;

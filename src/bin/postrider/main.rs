@@ -47,12 +47,13 @@ const LEFTOVERS: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
     memory::return_large_buffers();
-    let matches = match settings::read(Arguments::command(), std::env::args_os().collect()) {
-        Ok(matches) => matches,
+    let settings::Read { matches, warnings } = match settings::read(Arguments::command(), std::env::args_os().collect())
+    {
+        Ok(read) => read,
         Err(failure) => return failure.report(),
     };
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    match perform(&arguments).and_then(|output| print(&output.text).map(|()| output.exit)) {
+    match perform(&arguments, &warnings).and_then(|output| print(&output.text).map(|()| output.exit)) {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(exit)) => ExitCode::from(exit as u8),
         Err(failure) => failure.report(),
@@ -71,8 +72,9 @@ impl From<String> for Output {
     }
 }
 
-fn perform(arguments: &Arguments) -> Result<Output, Failure> {
+fn perform(arguments: &Arguments, warnings: &[String]) -> Result<Output, Failure> {
     logging::start(&arguments.global.log, arguments.global.log_format)?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     if let Command::Keys(command) = &arguments.command {
         return keys::run(command).map(Output::from);
     }

@@ -1,11 +1,13 @@
 //! Settings from credentials: those that systemd passes to a service, or the folder `credentials` beside the settings
 //! file. `packaging/postrider.service` makes the first out of the second.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Command;
 use postrider::keys::text_file::{self, SMALL};
+
+use crate::settings::{every_argument, with_default};
 
 /// systemd puts this before the name of each file of the folder that it loads.
 const PREFIX: &str = "postrider_";
@@ -52,19 +54,19 @@ pub(crate) fn with_credentials(command: Command, settings: Option<&Path>) -> Com
     };
     let command = CREDENTIALS.into_iter().fold(command, |command, (file, setting, holds)| {
         match values(&folder.join(format!("{prefix}{file}")), holds) {
-            Some(values) => with_default(command, setting, &values),
+            Some(values) => with_setting(command, setting, &values),
             None => command,
         }
     });
     // systemd copies the files of this folder one by one.
     match values(&folder.join("secrets"), Holds::File) {
-        Some(secrets) => with_default(command, "secrets", &secrets),
+        Some(secrets) => with_setting(command, "secrets", &secrets),
         None => command,
     }
 }
 
 /// `None` if the credential was not passed. One that cannot be read counts as its path, so that the error names it.
-fn values(file: &Path, holds: Holds) -> Option<Vec<&'static OsStr>> {
+fn values(file: &Path, holds: Holds) -> Option<Vec<OsString>> {
     if !file.exists() {
         return None;
     }
@@ -72,24 +74,18 @@ fn values(file: &Path, holds: Holds) -> Option<Vec<&'static OsStr>> {
     let lines =
         |text: String| -> Vec<OsString> { text_file::lines(&text).map(|(_, line)| line.into()).take(most).collect() };
     let path = || vec![file.as_os_str().to_owned()];
-    let values = match holds {
+    Some(match holds {
         Holds::File => path(),
         Holds::Line | Holds::Lines => text_file::read(file, SMALL).map_or_else(|_| path(), lines),
-    };
-    // Defaults must live as long as the program. This runs once, and again when `serve` reads its settings again.
-    Some(values.into_iter().map(|value| &*Box::leak(value.into_boxed_os_str())).collect())
+    })
 }
 
-/// Sets the default in the command and its subcommands, wherever they have the setting. Help does not show it.
-fn with_default(mut command: Command, setting: &str, values: &[&'static OsStr]) -> Command {
-    if command.get_arguments().any(|argument| argument.get_id() == setting) {
-        command = command
-            .mut_arg(setting, |argument| argument.default_values(values.iter().copied()).hide_default_value(true));
-    }
-    let names: Vec<String> = command.get_subcommands().map(|inner| inner.get_name().to_owned()).collect();
-    names
-        .into_iter()
-        .fold(command, |command, name| command.mut_subcommand(name, |inner| with_default(inner, setting, values)))
+/// Sets the default in the command and its subcommands, wherever they have the setting.
+fn with_setting(command: Command, setting: &str, values: &[OsString]) -> Command {
+    every_argument(command, &|argument| match argument.get_id() == setting {
+        true => with_default(argument, values.to_vec()),
+        false => argument,
+    })
 }
 
 #[cfg(test)]

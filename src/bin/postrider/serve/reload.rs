@@ -48,7 +48,9 @@ impl Running {
     }
 
     async fn successor(&self) -> Result<super::start::Service, Failure> {
-        let matches = settings::read_again(Arguments::command(), std::env::args_os().collect())?;
+        let settings::Read { matches, warnings } =
+            settings::read_again(Arguments::command(), std::env::args_os().collect())?;
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let arguments = Arguments::from_arg_matches(&matches).map_err(|error| Failure::of(Exit::Usage, &error))?;
         let Command::Serve(arguments) = arguments.command else {
             return Err(Failure::new(Exit::Failed, "the command line has changed"));

@@ -64,7 +64,7 @@ fn trimmed(text: &str) -> &str {
 }
 
 /// Takes off a pair of quotes, which `docker run --env-file` keeps.
-fn unquoted(text: &str) -> &str {
+pub(super) fn unquoted(text: &str) -> &str {
     let inner = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner: &&str| !inner.contains(quote));
     inner('"').or_else(|| inner('\'')).unwrap_or(text)
 }

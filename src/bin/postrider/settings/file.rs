@@ -1,17 +1,27 @@
-//! The settings file: lines such as `POSTRIDER_LISTEN=127.0.0.1:8642`, as systemd and `docker run --env-file` take them.
+//! The settings file: lines such as `POSTRIDER_LISTEN=127.0.0.1:8642`, as systemd, Docker and shells take them. Each line
+//! that is meant for Postrider is obeyed, refused or named in a warning. No message repeats a value, which may be a
+//! password.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::path::Path;
+use std::sync::OnceLock;
 
 use clap::Command;
+use clap::builder::Resettable;
 use postrider::keys::text_file::{self, SMALL};
 
-use super::clean::value;
+use super::clean::{unquoted, value};
 use super::{every_argument, with_default};
 use crate::failure::{Exit, Failure};
 
-/// A line that cannot be used. A message never repeats its value, which may be a password.
+const PREFIX: &str = "POSTRIDER_";
+
+/// The variables that only repeated a line of the file when the process started, as under systemd's `EnvironmentFile`.
+/// They must not hide later changes of the file.
+static COPIES: OnceLock<HashSet<String>> = OnceLock::new();
+
+/// A line that cannot be used.
 #[derive(Debug, PartialEq, thiserror::Error)]
 enum Problem {
     #[error("line {0} is not NAME=value")]
@@ -30,43 +40,128 @@ pub(super) enum Secrets {
     Ignored,
 }
 
-/// Makes each setting of the file a default. Variables and flags come first. Names of other programs do not count.
-pub(super) fn with_settings(command: Command, path: &Path, secrets: Secrets) -> Result<Command, Failure> {
+#[derive(Debug, Default)]
+struct Settings {
+    /// By variable: the text after `=`.
+    typed: HashMap<String, String>,
+    warnings: Vec<String>,
+}
+
+/// Makes each setting of the file a default. Variables and flags come first. Returns the warnings too.
+pub(super) fn with_settings(
+    command: Command,
+    path: &Path,
+    secrets: Secrets,
+) -> Result<(Command, Vec<String>), Failure> {
     let refused = || {
         let what = format!("cannot use the settings file {}", path.display());
         Failure::new(Exit::Usage, what).advise("write a line such as POSTRIDER_LISTEN=127.0.0.1:8642 for each setting")
     };
     let text = text_file::read(path, SMALL).map_err(|error| refused().because(&error.problem))?;
-    let settings = parse(&text, &variables(&command), secrets).map_err(|problem| refused().because(&problem))?;
-    Ok(every_argument(command, &|argument| {
-        let text = argument.get_env().and_then(|name| settings.get(name.to_str()?));
-        match text.and_then(|text| value(&argument, OsStr::new(text))) {
-            Some(value) => with_default(argument, value),
+    let Settings { typed, mut warnings } =
+        parse(&text, &variables(&command), secrets).map_err(|problem| refused().because(&problem))?;
+    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    let repeats = |name: &str| variable(name).is_some_and(|value| is_copy(&value, &typed[name]));
+    if let Some(copies) = COPIES.get() {
+        let hidden = typed.keys().filter(|name| !copies.contains(*name) && variable(name).is_some() && !repeats(name));
+        warnings.extend(hidden.map(|name| format!("{name} has no effect, because the environment sets it too")));
+    }
+    let copies = COPIES.get_or_init(|| typed.keys().filter(|name| repeats(name)).cloned().collect());
+    let command = every_argument(command, &|argument| {
+        let Some(name) = argument.get_env().and_then(OsStr::to_str).map(str::to_owned) else { return argument };
+        let argument = if copies.contains(&name) { argument.env(Resettable::Reset) } else { argument };
+        match typed.get(&name).and_then(|text| value(&argument, OsStr::new(without_comment(text)))) {
+            Some(value) => with_default(argument, [value]),
             None => argument,
         }
-    }))
+    });
+    Ok((command, warnings.iter().map(|warning| format!("{}: {warning}", path.display())).collect()))
 }
 
-fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<HashMap<String, String>, Problem> {
-    let mut settings = HashMap::new();
-    // A line that ends with a backslash goes on in the next one.
-    let text = text.replace("\\\n", " ");
-    for (number, line) in text_file::lines(&text).filter(|(_, line)| !line.starts_with(['#', ';'])) {
-        let line = line.strip_prefix("export ").unwrap_or(line);
-        let (name, value) = line.split_once('=').ok_or(Problem::NoName(number))?;
-        let name = name.trim().to_owned();
-        if name.starts_with("POSTRIDER_SECRET_") {
-            match secrets {
-                Secrets::Refused => return Err(Problem::Secret(number, name)),
-                Secrets::Ignored => continue,
+/// Whether a variable has the text of a line. Readers of the file differ in what they do with quotes, backslashes, white
+/// space and comments.
+fn is_copy(variable: &str, typed: &str) -> bool {
+    let bare = |text: &str| text.replace(|c: char| c.is_whitespace() || "\"'\\".contains(c), "");
+    [typed, without_comment(typed)].into_iter().any(|text| bare(text) == bare(variable))
+}
+
+fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<Settings, Problem> {
+    let mut settings = Settings::default();
+    let mut lines = (1..).zip(text.lines().map(str::trim));
+    while let Some((number, line)) = lines.next() {
+        if line.is_empty() || line.starts_with(['#', ';']) {
+            continue;
+        }
+        let mut line = line.to_owned();
+        while without_comment(&line).ends_with('\\') {
+            let next = lines.next().map_or("", |(_, next)| next);
+            line = format!("{} {next}", without_comment(&line).trim_end_matches('\\').trim_end());
+        }
+        let (name, typed) = line.split_once('=').ok_or(Problem::NoName(number))?;
+        let name = variable_name(name).ok_or(Problem::NoName(number))?;
+        let mut warn = |warning: &str| settings.warnings.push(format!("line {number} sets {name}, {warning}"));
+        if known.contains(&name) {
+            doubt(without_comment(typed)).into_iter().for_each(&mut warn);
+            let earlier = settings.typed.get(&name).map(|earlier| unquoted(without_comment(earlier)));
+            if earlier.is_some_and(|earlier| !earlier.is_empty() && earlier != unquoted(without_comment(typed))) {
+                warn("which replaces an earlier line");
             }
-        }
-        if name.starts_with("POSTRIDER_") && !known.contains(&name) {
+            settings.typed.insert(name, typed.to_owned());
+        } else if name.starts_with("POSTRIDER_SECRET_") {
+            if secrets == Secrets::Refused {
+                return Err(Problem::Secret(number, name));
+            }
+        } else if name.starts_with(PREFIX) {
             return Err(Problem::Unknown(number, name));
+        } else if let Some(meant) = known.iter().find(|known| resembles(&name, known)) {
+            warn(&format!("which is ignored; did you mean {meant}?"));
+        } else if ["PG", "SSL_CERT_"].iter().any(|start| name.starts_with(start)) && std::env::var_os(&name).is_none() {
+            warn("which counts only in the environment");
         }
-        settings.insert(name, value.to_owned());
     }
     Ok(settings)
+}
+
+/// The variable that the text before `=` stands for, in any case and after a shell's `export` or `set`.
+fn variable_name(text: &str) -> Option<String> {
+    let name = match *text.split_whitespace().collect::<Vec<_>>() {
+        [name] | ["export" | "set", name] => name.trim_start_matches('-').replace(['-', '.'], "_"),
+        _ => return None,
+    };
+    let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    is_name.then(|| name.to_ascii_uppercase())
+}
+
+/// Whether `name` is the setting `known` without its prefix, or with a misspelt one.
+fn resembles(name: &str, known: &str) -> bool {
+    let start = known.strip_prefix(PREFIX).and_then(|rest| name.strip_suffix(rest));
+    start.is_some_and(|start| start.is_empty() || start.starts_with("POS") && !start.starts_with("POSTGRES"))
+}
+
+/// Takes off a comment: all from a `#` after the closing quote, or from one with white space on both sides.
+fn without_comment(text: &str) -> &str {
+    let starts_comment = |at: &usize| {
+        let (before, after) = (&text[..*at], &text[at + 1..]);
+        match before.trim() {
+            quoted if quoted.starts_with(['"', '\'']) => unquoted(quoted) != quoted,
+            _ => before.ends_with(char::is_whitespace) && after.chars().next().is_none_or(char::is_whitespace),
+        }
+    };
+    text[..text.match_indices('#').map(|(at, _)| at).find(starts_comment).unwrap_or(text.len())].trim()
+}
+
+/// A warning if the writer of this value may have meant something else.
+fn doubt(value: &str) -> Option<&'static str> {
+    let is_quoted = unquoted(value) != value;
+    if !is_quoted && (value.contains(" #") || value.contains("\t#")) {
+        Some("and its # is a part of the value; quote the value, or put a space after the # of a comment")
+    } else if !is_quoted && value.starts_with(['"', '\'']) && value.matches(['"', '\'']).count() == 1 {
+        Some("and its quote is not closed")
+    } else if !value.starts_with('\'') && (value.contains("${") || value.contains("$(") || value.starts_with('$')) {
+        Some("and its $ is not expanded")
+    } else {
+        None
+    }
 }
 
 /// The variables of the command and its subcommands.
@@ -79,19 +174,54 @@ fn variables(command: &Command) -> Vec<String> {
 mod tests {
     use super::*;
 
+    /// The value of `POSTRIDER_NAME` and the warnings, or the refusal.
+    fn read(text: &str) -> String {
+        match parse(text, &["POSTRIDER_NAME".to_owned()], Secrets::Refused) {
+            Ok(Settings { typed, warnings }) => {
+                let value = typed.get("POSTRIDER_NAME").map(|typed| unquoted(without_comment(typed)));
+                format!("[{}] {}", value.unwrap_or("unset"), warnings.concat())
+            }
+            Err(problem) => problem.to_string(),
+        }
+    }
+
     #[test]
-    fn the_file_is_read_as_systemd_and_docker_read_it() {
-        let known = ["POSTRIDER_LISTEN".to_owned()];
-        let settings = parse("# a\n; b\n\nexport POSTRIDER_LISTEN = x\nOTHER=a=b\\\nc\n", &known, Secrets::Refused);
-        let expected = [("POSTRIDER_LISTEN", " x"), ("OTHER", "a=b c")];
-        let expected = expected.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        assert_eq!(settings, Ok(expected.into()));
-        assert_eq!(parse("\nPOSTRIDER_LISTEN", &known, Secrets::Refused), Err(Problem::NoName(2)));
-        let unknown = parse("POSTRIDER_LISTN=hunter2", &known, Secrets::Refused);
-        assert_eq!(unknown, Err(Problem::Unknown(1, "POSTRIDER_LISTN".to_owned())));
-        let secret =
-            parse("POSTRIDER_SECRET_OKTA=hunter2", &known, Secrets::Refused).map_err(|problem| problem.to_string());
-        assert_eq!(parse("POSTRIDER_SECRET_OKTA=hunter2", &known, Secrets::Ignored), Ok(HashMap::new()));
-        assert!(secret.is_err_and(|text| text.contains("POSTRIDER_SECRET_OKTA") && !text.contains("hunter2")));
+    fn these_ways_to_type_a_line_are_obeyed() {
+        for text in [
+            "# a\n; b\n\nexport POSTRIDER_NAME = Old Mill\nOTHER=a=b",
+            "export\tPOSTRIDER_NAME='Old Mill'",
+            "postrider_name=Old Mill",
+            "postrider-name=Old Mill",
+            "POSTRIDER_NAME=Old Mill # a comment",
+            "POSTRIDER_NAME=\"Old Mill\" #it's a comment",
+            "POSTRIDER_NAME=Old\\\n  Mill",
+            "# a comment in C:\\\nPOSTRIDER_NAME=Old Mill",
+            "POSTRIDER_NAME= # none yet\nPOSTRIDER_NAME=Old Mill",
+        ] {
+            assert_eq!(read(text), "[Old Mill] ", "{text}");
+        }
+        assert_eq!(read("POSTRIDER_NAME=\"Mill # 1\""), "[Mill # 1] ");
+        assert_eq!(read("POSTRIDER_NAME=C# Mill"), "[C# Mill] ");
+    }
+
+    #[test]
+    fn a_line_that_is_not_obeyed_as_it_may_be_meant_is_named_without_its_value() {
+        for (text, expected) in [
+            ("POSTRIDER_NAME=Mill #1", "[Mill #1] line 1 sets POSTRIDER_NAME, and its # is"),
+            ("POSTRIDER_NAME=\"Mill", "[\"Mill] line 1 sets POSTRIDER_NAME, and its quote"),
+            ("POSTRIDER_NAME=${MILL}", "[${MILL}] line 1 sets POSTRIDER_NAME, and its $"),
+            ("POSTRIDER_NAME=a\nPOSTRIDER_NAME=b", "[b] line 2 sets POSTRIDER_NAME, which replaces"),
+            ("--name=hunter2", "[unset] line 1 sets NAME, which is ignored; did you mean POSTRIDER_NAME?"),
+            ("POSTRIDR_NAME=hunter2", "[unset] line 1 sets POSTRIDR_NAME, which is ignored"),
+            ("PGSSLPASSWORD=hunter2", "[unset] line 1 sets PGSSLPASSWORD, which counts only"),
+            ("OTHER=a\\\nb\nPOSTRIDER_NAME", "line 3 is not NAME=value"),
+            ("POSTRIDER_NAME: https://a/?b=hunter2", "line 1 is not NAME=value"),
+            ("postrider_nam=hunter2", "line 1 sets POSTRIDER_NAM, which is no setting"),
+            ("POSTRIDER_SECRET_OKTA=hunter2", "line 1 sets POSTRIDER_SECRET_OKTA: the secret"),
+        ] {
+            let found = read(text);
+            assert!(found.starts_with(expected) && !found.contains("hunter2"), "{text}: {found}");
+        }
+        assert!(parse("POSTRIDER_SECRET_OKTA=hunter2", &[], Secrets::Ignored).is_ok());
     }
 }

@@ -23,18 +23,32 @@ const FILE_VARIABLE: &str = "POSTRIDER_SETTINGS";
 /// The settings file of an installed service. Each command reads it, so that it finds the service's database.
 const INSTALLED: &str = "/etc/postrider/environment";
 
+/// The settings of a call.
+pub(crate) struct Read {
+    pub(crate) matches: ArgMatches,
+    /// About the settings file. The caller logs them, because the log starts only after the settings are read.
+    pub(crate) warnings: Vec<String>,
+}
+
 /// Reads all settings of a call. Ends the process for `--help` and for errors that clap explains by itself.
-pub(crate) fn read(command: Command, given: Vec<OsString>) -> Result<ArgMatches, Failure> {
+pub(crate) fn read(command: Command, given: Vec<OsString>) -> Result<Read, Failure> {
     parse(command, given)?.map_err(|error| error.exit())
 }
 
 /// Reads the settings of this process again. Never ends it.
-pub(crate) fn read_again(command: Command, given: Vec<OsString>) -> Result<ArgMatches, Failure> {
+pub(crate) fn read_again(command: Command, given: Vec<OsString>) -> Result<Read, Failure> {
+    let is_closed = File::open(INSTALLED).is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied);
+    if is_closed && settings_file(&given).is_none() {
+        tracing::warn!(
+            file = INSTALLED,
+            "this process may not read the settings file, so changes to it need a restart"
+        );
+    }
     parse(command, given)?.map_err(|error| Failure::of(Exit::Usage, &error))
 }
 
 /// The inner error is one that clap explains by itself.
-fn parse(command: Command, given: Vec<OsString>) -> Result<Result<ArgMatches, clap::Error>, Failure> {
+fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Error>, Failure> {
     let given = arguments(&command, given);
     let with_names = command.clone();
     let named = settings_file(&given);
@@ -45,13 +59,13 @@ fn parse(command: Command, given: Vec<OsString>) -> Result<Result<ArgMatches, cl
         None => (installed(), Secrets::Ignored),
     };
     let command = systemd::with_credentials(command, file.as_deref());
-    let command = match file {
+    let (command, warnings) = match file {
         Some(path) => file::with_settings(command, &path, secrets)?,
-        None => command,
+        None => (command, Vec::new()),
     };
     let read = with_clean_variables(command).try_get_matches_from(&given);
     match read {
-        Ok(matches) => Ok(Ok(matches)),
+        Ok(matches) => Ok(Ok(Read { matches, warnings })),
         Err(error) => refusal::explain(&with_names, &given, &error).map_or(Ok(Err(error)), Err),
     }
 }
@@ -76,23 +90,24 @@ fn with_clean_variables(command: Command) -> Command {
         let Some(raw) = argument.get_env().and_then(std::env::var_os) else { return argument };
         match value(&argument, &raw) {
             Some(clean) if clean == raw => argument,
-            Some(clean) => with_default(argument, clean).env(Resettable::Reset),
+            Some(clean) => with_default(argument, [clean]).env(Resettable::Reset),
             None => argument.env(Resettable::Reset),
         }
     })
 }
 
 /// Gives an argument a default, which help does not show.
-fn with_default(argument: Arg, value: OsString) -> Arg {
+pub(crate) fn with_default(argument: Arg, values: impl IntoIterator<Item = OsString>) -> Arg {
     // Defaults must live as long as the program. This runs once, and again when `serve` reads its settings again.
-    let value: &'static OsStr = Box::leak(value.into_boxed_os_str());
+    let values = values.into_iter().map(|value| -> &'static OsStr { Box::leak(value.into_boxed_os_str()) });
     // Help shows no default of a flag without a value, and clap refuses to hide one.
     let takes_value = argument.get_action().takes_values();
-    let argument = argument.default_value(value);
+    // clap does not count a default for a required argument.
+    let argument = argument.default_values(values).required(false);
     if takes_value { argument.hide_default_value(true) } else { argument }
 }
 
 /// Changes each argument of the command and its subcommands.
-fn every_argument(command: Command, change: &impl Fn(Arg) -> Arg) -> Command {
+pub(crate) fn every_argument(command: Command, change: &impl Fn(Arg) -> Arg) -> Command {
     command.mut_args(change).mut_subcommands(|inner| every_argument(inner, change))
 }

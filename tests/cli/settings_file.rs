@@ -1,0 +1,28 @@
+//! Every command reads the settings file and the credentials beside it.
+
+use crate::program::{Scratch, run};
+use crate::support;
+
+#[tokio::test]
+async fn a_required_key_is_found_in_the_settings_file_and_among_the_credentials() {
+    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (settings, key) = (scratch.arg("settings"), scratch.arg("key"));
+    run(&["keys", "generate-link-key", &key]).await.ok();
+    let add = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
+               values (gen_random_uuid(), 'acme', 'https://127.0.0.2/', '{*}') returning id::text";
+    let id: String = sqlx::query_scalar(add).fetch_one(database.pool()).await.unwrap();
+    let url = database.url();
+    let expected = run(&["webhooks", "secret", &id, "--webhook-key", &key, "--database-url", &url]).await.ok();
+    let secret = async || run(&["webhooks", "secret", &id, "--settings", &settings]).await;
+
+    std::fs::write(&settings, format!("DATABASE_URL={url}\npostrider_webhook_key={key} # a comment\nSEND=off\n"))
+        .unwrap();
+    let done = secret().await;
+    assert!(done.stderr.contains("line 3 sets SEND, which is ignored; did you mean POSTRIDER_SEND?"), "{done:?}");
+    assert_eq!(done.ok(), expected);
+
+    std::fs::write(&settings, format!("DATABASE_URL={url}\n")).unwrap();
+    std::fs::create_dir(scratch.path("credentials")).unwrap();
+    std::fs::rename(&key, scratch.path("credentials/webhook.key")).unwrap();
+    assert_eq!(secret().await.ok(), expected);
+}
