@@ -9,13 +9,13 @@ use chrono::Utc;
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
 use hyper::body::{Body, Bytes, Incoming};
-use hyper::header::{HeaderValue, RETRY_AFTER};
+use hyper::header::{DATE, HeaderValue, RETRY_AFTER};
 use postrider_actors::{Reason, ReplyCode};
 use tokio::time::{Instant, timeout_at};
 
 use super::exchange::{Answer, Link, reason_of};
 use super::idle_connections::IdleConnections;
-use super::retry_after::retry_after;
+use super::retry_after::{http_date, retry_after};
 
 /// The most bytes of a body that are read.
 pub const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -63,7 +63,9 @@ impl Reply {
         let (head, body) = answer.response.into_parts();
         let status = ReplyCode::new(head.status.as_u16()).ok_or(Reason::Protocol)?;
         let lines = head.headers.get_all(RETRY_AFTER).into_iter().map(HeaderValue::as_bytes);
-        let retry_after = retry_after(lines, Utc::now());
+        // A date in Retry-After is by the receiver's clock, which may differ from this machine's.
+        let sent = head.headers.get(DATE).and_then(|date| http_date(date.to_str().ok()?, Utc::now()));
+        let retry_after = retry_after(lines, sent.unwrap_or_else(Utc::now));
         Ok(Self { status, retry_after, headers: head.headers, body, link: answer.link, deadline, keep })
     }
 

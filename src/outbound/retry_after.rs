@@ -21,8 +21,12 @@ fn wait_of(line: &[u8], now: DateTime<Utc>) -> Option<Duration> {
     if let Some(seconds) = seconds(text) {
         return Some(seconds);
     }
-    let date = imf_fixdate(text).or_else(|| rfc850_date(text, now)).or_else(|| asctime_date(text))?;
-    Some(date.signed_duration_since(now).to_std().unwrap_or_default().min(MAX_RETRY_AFTER))
+    Some(http_date(text, now)?.signed_duration_since(now).to_std().unwrap_or_default().min(MAX_RETRY_AFTER))
+}
+
+/// Parses a date in any of the three forms. `now` decides the century of a year with two digits.
+pub(super) fn http_date(text: &str, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
+    imf_fixdate(text).or_else(|| rfc850_date(text, now)).or_else(|| asctime_date(text))
 }
 
 /// `delay-seconds`: digits only. A number too large to parse is a long wait, not a malformed one.

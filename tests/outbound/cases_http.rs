@@ -144,6 +144,21 @@ async fn c47_every_status_has_one_meaning_and_an_unparsable_one_is_a_retry() {
 }
 
 #[tokio::test]
+async fn a_date_in_retry_after_counts_from_the_answers_date_whatever_the_clock_here_says() {
+    let ca = Ca::new();
+    let date =
+        |minutes| (chrono::DateTime::UNIX_EPOCH + chrono::TimeDelta::minutes(minutes)).format("%a, %d %b %Y %T GMT");
+    // In 1989 and in 2084.
+    for sent in [10_000_000, 60_000_000] {
+        let headers = [format!("Date: {}", date(sent)), format!("Retry-After: {}", date(sent + 10))];
+        let answer = http("503 Busy", &[&headers[0], &headers[1]], "");
+        let receiver = Receiver::answering(ca.certify(&["127.0.0.1"]), answer).await;
+        let reply = crate::support::post(&client(&ca), &at(&receiver, "/")).await.unwrap();
+        assert_eq!(reply.retry_after, Some(Duration::from_secs(600)));
+    }
+}
+
+#[tokio::test]
 async fn c47_a_redirect_fails_and_its_location_is_never_dialled() {
     let ca = Ca::new();
     let bait = Receiver::answering(ca.certify(&["127.0.0.1"]), http("200 OK", &[], "")).await;
