@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::program::{PATIENCE, Scratch, Serve, command, key, run};
 use crate::receiver::{Step, http};
+use crate::support::relay::Relay;
 use crate::support::{self, eventually};
 use crate::world::{ISSUER, Receiving, sign_out, status};
 
@@ -52,4 +53,34 @@ async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
         let line: Value = serde_json::from_str(line).unwrap_or_else(|_| panic!("no JSON: {line}"));
         assert!(line["timestamp"].is_string() && line["level"].is_string() && line["message"].is_string(), "{line}");
     }
+}
+
+/// systemd puts each line of the file into the environment, once.
+#[tokio::test]
+async fn under_systemd_a_hangup_applies_the_changed_file_with_its_new_database_url() {
+    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.path("settings"));
+    run(&["keys", "generate", &new]).await.ok();
+    let relay = Relay::start(&database.options()).await;
+    let (user, port) = (database.options().get_username().to_owned(), relay.options().get_port());
+    let old_url = format!("postgresql://{user}@127.0.0.1:{port}/{}?sslmode=disable", database.name());
+    let write = |url: &str, keys: &str, log: &str| {
+        let lines = [("DATABASE_URL", url), ("POSTRIDER_SIGNING_KEYS", keys), ("POSTRIDER_LOG", log)];
+        std::fs::write(&settings, lines.map(|(name, value)| format!("{name}=\"{value}\"\n")).concat()).unwrap();
+        lines.map(|(name, value)| (name, value.to_owned()))
+    };
+    let mut serving =
+        command(&["serve", "--listen", "127.0.0.1:0", "--issuer", ISSUER, "--name-server", "127.0.0.1:9"]);
+    serving.arg("--settings").arg(&settings).envs(write(&old_url, &old, "info"));
+    let serve = Serve::of(&scratch, serving).await;
+
+    drop(relay);
+    write(&database.url(), &format!("{old},{new}"), "warn");
+    serve.signal("HUP");
+    eventually(PATIENCE, "both keys are published", async || {
+        serve.try_get("/jwks.json").await.is_some_and(|published| published.2.matches("\"kid\"").count() == 2)
+    })
+    .await;
+    assert!(serve.stderr().lines().any(|line| line.contains("needs a restart") && line.contains("--log")));
+    serve.terminate().await;
 }

@@ -58,7 +58,7 @@ pub(super) async fn run(global: &Global, arguments: &ServeArguments, signals: &m
             end = wait(&running, signals) => break end,
             () = hangups.next() => {}
         }
-        running.reload().await;
+        running.reload(global, arguments).await;
     };
     match end {
         End::Asked => running.drain(signals).await,

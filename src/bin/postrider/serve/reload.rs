@@ -6,11 +6,12 @@
 use clap::{CommandFactory, FromArgMatches};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use super::arguments::ServeArguments;
 use super::plan::Plan;
 use super::start::Running;
-use crate::arguments::{Arguments, Command};
+use crate::arguments::{Arguments, Command, Global};
 use crate::failure::{Exit, Failure};
-use crate::settings;
+use crate::{database_url, settings};
 
 /// From `install` on, SIGHUP no longer ends the process.
 pub(super) struct Hangups(Signal);
@@ -27,9 +28,9 @@ impl Hangups {
 }
 
 impl Running {
-    /// Goes on with the old settings if the new ones cannot be used. Listening address and database stay as they are.
-    pub(super) async fn reload(&mut self) {
-        match self.successor().await {
+    /// Goes on with the old settings if the new ones cannot be used. `global` and `first` are those of the start.
+    pub(super) async fn reload(&mut self, global: &Global, first: &ServeArguments) {
+        match self.successor(global, first).await {
             Ok(successor) => {
                 let old = std::mem::replace(&mut self.service, successor);
                 tracing::info!("settings, keys and secrets were read again");
@@ -47,14 +48,30 @@ impl Running {
         }
     }
 
-    async fn successor(&self) -> Result<super::start::Service, Failure> {
+    async fn successor(&mut self, global: &Global, first: &ServeArguments) -> Result<super::start::Service, Failure> {
         let settings::Read { matches, warnings } =
             settings::read_again(Arguments::command(), std::env::args_os().collect())?;
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let arguments = Arguments::from_arg_matches(&matches).map_err(|error| Failure::of(Exit::Usage, &error))?;
-        let Command::Serve(arguments) = arguments.command else {
+        let Arguments { global: now, command: Command::Serve(arguments) } = arguments else {
             return Err(Failure::new(Exit::Failed, "the command line has changed"));
         };
-        self.ground.launch(&arguments, Plan::new(&arguments)?, None).await
+        let is_private = self.ground.database.is_private();
+        for (flag, has_changed) in [
+            ("--listen", arguments.listen != first.listen),
+            ("--log", now.log != global.log),
+            ("--log-format", now.log_format != global.log_format),
+            ("--database-url", now.database_url.is_some() == is_private),
+        ] {
+            if has_changed {
+                tracing::warn!(flag, "this setting has changed, but the change needs a restart");
+            }
+        }
+        let plan = Plan::new(&arguments)?;
+        // The password or the primary may be another one now.
+        if let (Some(url), false) = (&now.database_url, is_private) {
+            self.ground.database.options = database_url::resolve(url, now.database_timeout).await?;
+        }
+        self.ground.launch(&arguments, plan, None).await
     }
 }
