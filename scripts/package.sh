@@ -51,6 +51,10 @@ image() {
     download() { (cd "$packages" && apt-get download -qq -o APT::Sandbox::User=root libc6 libgcc-s1 ca-certificates >&2); }
     download || { as_root apt-get update -qq >&2 && download; }
     for package in "$packages"/*.deb; do dpkg -x "$package" "$root"; done
+    # Since Debian 13 the libraries are only below /usr, and another package has the links that the loader's path needs.
+    for file in lib lib64; do
+        [ -e "$root/$file" ] || [ ! -d "$root/usr/$file" ] || ln -s "usr/$file" "$root/$file"
+    done
     mkdir -p "$root/etc/ssl/certs" "$root/tmp"
     chmod 1777 "$root/tmp"
     cat "$root"/usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
