@@ -42,6 +42,10 @@ install_chromium() { install chromium; }
 have_umoci() { have umoci; }
 install_umoci() { install umoci; }
 
+# For a database in German.
+have_locales() { locale -a | grep -ix 'de_DE.utf-\?8' >/dev/null; }
+install_locales() { install locales-all; }
+
 have_node() { have node && have npm; }
 install_node() { install nodejs npm; }
 
@@ -77,6 +81,7 @@ ensure postfix "Postfix with Cyrus SASL" "postfix sasl2-bin libsasl2-modules"
 ensure prometheus Prometheus prometheus
 ensure chromium Chromium chromium
 ensure umoci umoci umoci
+ensure locales "the locale de_DE.UTF-8" locales-all
 ensure node "Node.js with npm" "nodejs npm"
 
 complete() {

@@ -44,30 +44,31 @@ it_works! {
     with_another_time_zone_and_other_dates: ["timezone = 'Asia/Kathmandu'", "datestyle = 'German'", "intervalstyle = 'sql_standard'"];
     with_another_encoding_of_clients: ["client_encoding = 'latin1'"];
     with_other_forms_of_values: ["extra_float_digits = -15", "bytea_output = 'escape'", "standard_conforming_strings = off", "escape_string_warning = on"];
-    with_messages_of_another_locale: ["lc_messages = 'C'", "lc_time = 'C'", "lc_numeric = 'C'", "lc_monetary = 'C'"];
+    with_another_locale: ["lc_messages = 'de_DE.UTF-8'", "lc_time = 'de_DE.UTF-8'", "lc_numeric = 'de_DE.UTF-8'", "lc_monetary = 'de_DE.UTF-8'"];
     with_plans_of_its_own: ["plan_cache_mode = force_generic_plan", "enable_indexscan = off", "jit_above_cost = 0"];
     with_commits_that_wait_for_no_disk: ["synchronous_commit = off"];
     with_every_statement_logged: ["log_min_duration_statement = 0", "track_activities = off"];
 }
 
-/// PostgreSQL compares text for equality by its bytes, even under a collation that ignores case.
+/// PostgreSQL compares text for equality by its bytes, even under a collation that ignores case. A server without ICU
+/// has no such collation. It gets the nearest one, where case only breaks ties.
 #[tokio::test]
 async fn with_a_collation_that_ignores_case() {
     let database = support::empty_database().await;
     let connection = &mut database.options().database("postgres").connect().await.unwrap();
+    let has_icu = sqlx::query_scalar("select exists (select from pg_collation where collname = 'und-x-icu')");
+    let locale = match has_icu.fetch_one(&mut *connection).await.unwrap() {
+        true => "locale_provider icu icu_locale 'und-u-ks-level1'",
+        false => "locale 'de_DE.UTF-8'",
+    };
     for statement in [
         format!("drop database {}", database.name()),
-        format!(
-            "create database {} template template0 encoding utf8 locale_provider icu icu_locale 'und-u-ks-level1'",
-            database.name()
-        ),
+        format!("create database {} template template0 encoding utf8 {locale}", database.name()),
     ] {
-        match sqlx::query(AssertSqlSafe(statement)).execute(&mut *connection).await {
-            // The server was built without ICU, so no database of it can have such a collation.
-            Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some("0A000") => return,
-            done => assert!(done.is_ok(), "{done:?}"),
-        }
+        sqlx::query(AssertSqlSafe(statement)).execute(&mut *connection).await.unwrap();
     }
+    let differs_from_bytes: bool = sqlx::query_scalar("select 'a' < 'B'").fetch_one(database.pool()).await.unwrap();
+    assert!(differs_from_bytes);
     migrate_and_work(&database, database.options()).await;
     // "key" and "KEY".
     let keys: i64 = sqlx::query_scalar("select count(*) from postrider.delivery_orderings")
