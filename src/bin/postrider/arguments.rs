@@ -114,7 +114,7 @@ pub(super) enum Command {
     Migrate(MigrateArguments),
     /// Send deliveries, and serve the admin page, metrics and health over HTTP.
     Serve(Box<ServeArguments>),
-    /// Try Postrider with local receivers that work, fail and hang. Takes about 15 seconds.
+    /// Try Postrider with local receivers that work, fail and hang. Takes about 20 seconds.
     Demo,
     /// List, explain, retry and cancel deliveries, and hold owners.
     #[command(subcommand)]

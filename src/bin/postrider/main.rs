@@ -33,6 +33,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 
 use self::arguments::{Arguments, Command, Global};
@@ -52,7 +53,13 @@ fn main() -> ExitCode {
         Ok(read) => read,
         Err(failure) => return failure.report(),
     };
-    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let has_usual_log =
+        matches.value_source("log") == Some(ValueSource::DefaultValue) && arguments.global.log == "info";
+    if matches!(arguments.command, Command::Demo) && has_usual_log {
+        // The demo causes faults on purpose, and describes them itself.
+        arguments.global.log = "error".into();
+    }
     match perform(&arguments, &warnings).and_then(|output| print(&output.text).map(|()| output.exit)) {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(exit)) => ExitCode::from(exit as u8),
