@@ -97,6 +97,12 @@ async fn what_an_earlier_release_left_pending_is_delivered() {
             queue::retry(connection, DeliveryId::from_uuid(head.id), &operator).await.unwrap();
         }
         site.succeed(&waiting.into_iter().filter(|row| !is_for_later(row)).collect::<Vec<_>>()).await;
+        // An account that arrives at a destination causes new deliveries of its groups.
+        crate::support::eventually(SOON, "no new SCIM delivery is pending", async || {
+            let is_new = |row: &&DeliveryRow| row.channel == "scim" && !before.contains_key(&row.id);
+            site.rows().await.values().filter(is_new).all(|row| row.status != "pending")
+        })
+        .await;
         subsystem.shut_down().await;
         site.everything_arrived(&before);
         site.everything_is_fetched(&before).await;
