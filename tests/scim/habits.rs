@@ -141,6 +141,14 @@ async fn an_account_whose_creation_got_no_answer_is_linked_without_an_external_i
     }
 }
 
+#[tokio::test]
+async fn a_refused_name_is_tried_once_more_if_its_holder_is_gone() {
+    let played =
+        Played::new(&[("GET /v2/Users?", "200 OK", r#"{"totalResults":0}"#), ("POST", "409 Conflict", "")]).await;
+    assert_eq!(failure(played.attempt().await), "409");
+    assert_eq!(played.front.lines().iter().filter(|line| line.starts_with("POST")).count(), 2);
+}
+
 /// A server that cannot delete, and one that can neither be searched nor read through.
 #[tokio::test]
 async fn a_deletion_that_is_not_certain_says_so() {

@@ -26,11 +26,11 @@ const CLOCKS_APART: Duration = Duration::from_secs(5);
 pub(super) enum Holder {
     /// A resource that is linked to no subject, and that the subject may adopt.
     Free(Found),
-    /// Another subject, whose resource was out of date. It has been renamed, so the name is free now.
+    /// Another subject, whose resource was out of date. It has been renamed or deleted, so the name is free now.
     MadeWay,
     /// Another subject, which a delivery of its own will rename or delete.
     Busy(Subject),
-    /// A resource that keeps the name, or none that was found.
+    /// A resource that keeps the name, or an unknown one at a destination that cannot be searched.
     Other,
 }
 
@@ -39,7 +39,9 @@ impl Provisioner<'_> {
     pub(super) async fn holder(&mut self, content: &Content) -> Step<Holder> {
         let subject = content.subject;
         let found = match self.peer.find(subject, subject.name_attribute(), content.name()).await {
-            Err(Unanswered::Unsupported(_)) | Ok(None) => return Ok(Holder::Other),
+            Err(Unanswered::Unsupported(_)) => return Ok(Holder::Other),
+            // Another delivery may have deleted or renamed the holder since the name was refused.
+            Ok(None) => return Ok(Holder::MadeWay),
             Err(Unanswered::Ended(outcome)) => return Err(outcome),
             Ok(Some(found)) => found,
         };
