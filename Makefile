@@ -1,4 +1,4 @@
-# Targets: make demo, deb, image, test, test-postgres-18, interop, chaos, simulate, fuzz, api, bench, lint, clean.
+# Targets: make demo, deb, image, test, test-postgres-18, interop, chaos, progress, simulate, fuzz, api, bench, lint, clean.
 
 CARGO ?= cargo
 # .ci/run adds --locked.
@@ -14,7 +14,7 @@ else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --examples
 endif
 
-.PHONY: demo deb image test test-postgres-18 interop chaos fuzz simulate api bench lint clean prerequisites peers
+.PHONY: demo deb image test test-postgres-18 interop chaos progress fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
 demo: prerequisites
@@ -62,6 +62,12 @@ chaos: prerequisites
 	POSTRIDER_CHAOS_LONG="$(LONG)" POSTRIDER_CHAOS_SEED="$(SEED)" POSTRIDER_CHAOS_ONLY="$(ONLY)" \
 		$(CARGO) test $(CARGO_FLAGS) --test chaos -- \
 		--exact nothing_is_lost_unexplained_or_out_of_order_whatever_breaks --nocapture
+
+# Runs the real channels under seeded combinations of features and faults, and names each violation with its seed. 100
+# seeds take about four minutes. SEED=... repeats one. Its bounds need a machine that does nothing else.
+progress: prerequisites
+	POSTRIDER_PROGRESS_SEEDS="$(or $(SEEDS),100)" POSTRIDER_PROGRESS_SEED="$(SEED)" \
+		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test chaos -- progress::real_channels --nocapture
 
 # Measures the cost of Postrider beside bare SQL and other queues on the same PostgreSQL: docs/performance.md. It takes
 # half an hour on two cores that do nothing else, after the build. make bench ONLY=drain,ceiling runs some cases,

@@ -2,7 +2,7 @@
 //! can break breaks during a run.
 //!
 //! `make chaos` runs the short form and `make chaos LONG=1` the long one. `SEED=` repeats a script: the same faults at
-//! the same times, but not the same interleaving.
+//! the same times, but not the same interleaving. The folder `progress` has a run of its own: `make progress`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod channel;
@@ -25,6 +25,7 @@ mod names;
 mod nemesis;
 mod operator;
 mod processes;
+mod progress;
 mod proxy;
 mod receiver;
 mod record;

@@ -1,0 +1,138 @@
+//! Hosts that record through SQL and through Rust, and sometimes roll back.
+
+use std::time::Duration;
+
+use postrider::channels::webhook;
+use postrider::identity::directory::Notice;
+use postrider::identity::{RevokedBy, Sessions, create_session, issue_code, notify, redeem_code, revoke_sessions};
+use serde_json::json;
+use sqlx::PgConnection;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::history::Message;
+use super::plan::{Kind, TRAFFIC};
+use super::receivers::{BEFORE_MARK, address};
+use super::replicas::ISSUER;
+use super::world::{Fallible, World};
+use crate::dice::Dice;
+
+/// One transaction of a host.
+struct Request {
+    /// An endpoint, a mailbox, or a client. Streams hear of every logout.
+    receiver: usize,
+    /// The number of the account that logs out.
+    person: usize,
+    in_sql: bool,
+    /// The time between recording and the end of the transaction.
+    lingers: Duration,
+    commits: bool,
+}
+
+/// Wakes the claimers after the commit.
+type Hint = Box<dyn FnOnce()>;
+
+/// Records for all receivers, with pauses.
+pub async fn record_for_all(world: &World, mut dice: Dice) {
+    let receivers = [Kind::Endpoint, Kind::Client, Kind::Mailbox].map(|kind| world.plan.of_kind(kind)).concat();
+    while world.log.now() < TRAFFIC {
+        let receiver = receivers[dice.below(receivers.len() as u64) as usize];
+        let lingers = dice.millis(0, 60);
+        Request::new(receiver, lingers, &mut dice).make(world).await;
+        sleep(dice.millis(20, 160)).await;
+    }
+}
+
+/// Records for one endpoint. With two such hosts, one always waits for the other's lock on the key.
+pub async fn keep_busy(world: &World, receiver: usize, mut dice: Dice) {
+    while world.log.now() < TRAFFIC {
+        Request::new(receiver, Duration::from_millis(80), &mut dice).make(world).await;
+    }
+}
+
+impl Request {
+    fn new(receiver: usize, lingers: Duration, dice: &mut Dice) -> Self {
+        Self { receiver, person: dice.below(2) as usize, in_sql: dice.percent(50), lingers, commits: dice.percent(93) }
+    }
+
+    async fn make(self, world: &World) {
+        let Err(error) = self.transact(world).await else { return };
+        sleep(self.lingers).await;
+        // A host cannot log out of a client that is gone.
+        let is_removed = world.history.borrow().receivers[self.receiver].removed_at.is_some();
+        if !(is_removed && world.plan.receivers[self.receiver].kind == Kind::Client) {
+            world.history.borrow_mut().errors.push(format!("recording for receiver {}: {error:?}", self.receiver));
+        }
+    }
+
+    async fn transact(&self, world: &World) -> Fallible<()> {
+        let planned = &world.plan.receivers[self.receiver];
+        let mut told = vec![(self.receiver, planned.is_ordered.then_some(0))];
+        let mut transaction = world.pool.begin().await?;
+        let (mark, hint) = match planned.kind {
+            Kind::Endpoint => self.send_webhook(world, &mut transaction).await?,
+            Kind::Mailbox => self.send_mail(world, &mut transaction).await?,
+            Kind::Client | Kind::Stream => {
+                told.extend(world.plan.of_kind(Kind::Stream).into_iter().map(|stream| (stream, Some(self.person))));
+                self.log_out(world, &mut transaction).await?
+            }
+        };
+        sleep(self.lingers).await;
+        if !self.commits {
+            return Ok(transaction.rollback().await?);
+        }
+        let start = world.log.now();
+        transaction.commit().await?;
+        let commit = start..world.log.now();
+        hint.into_iter().for_each(|wake| wake());
+        let messages = told.into_iter().map(|(receiver, key)| Message { receiver, mark, key, commit: commit.clone() });
+        world.history.borrow_mut().messages.extend(messages);
+        Ok(())
+    }
+
+    async fn send_webhook(&self, world: &World, connection: &mut PgConnection) -> Fallible<(Uuid, Option<Hint>)> {
+        let (mark, customer) = (Uuid::new_v4(), self.receiver.to_string());
+        let data = json!({ "mark": mark, "generation": world.receivers[self.receiver].generation.get() });
+        if self.in_sql {
+            let send = sqlx::query("select postrider.send_webhook($1, 'invoice.paid', $2)");
+            send.bind(customer).bind(data).execute(connection).await?;
+        } else {
+            webhook::send(connection, &customer, "invoice.paid", &data).await?;
+        }
+        Ok((mark, None))
+    }
+
+    async fn send_mail(&self, world: &World, connection: &mut PgConnection) -> Fallible<(Uuid, Option<Hint>)> {
+        let (mark, account) = (Uuid::new_v4(), &world.receivers[self.receiver].owner);
+        let device = format!("{BEFORE_MARK}{mark}");
+        if self.in_sql {
+            let fields = json!({ "handle": "ada", "device": device, "page": ISSUER });
+            let send = sqlx::query("select postrider.send_email($1, 'new_sign_in', $2, account => $3)");
+            send.bind(address(self.receiver)).bind(fields).bind(account).execute(connection).await?;
+            return Ok((mark, None));
+        }
+        let account = postrider::identity::AccountId(account.parse()?);
+        let acted = notify(connection, &world.replicas[0].recorder(), account, &Notice::NewSignIn { device }).await?;
+        Ok((mark, Some(Box::new(move || _ = acted.committed()))))
+    }
+
+    /// The session's id is the mark.
+    async fn log_out(&self, world: &World, connection: &mut PgConnection) -> Fallible<(Uuid, Option<Hint>)> {
+        let (account, client) = (world.people[self.person], &world.receivers[self.receiver].owner);
+        if self.in_sql {
+            let mark = Uuid::new_v4();
+            let both = sqlx::query(
+                "select postrider.log_out($1, session => $2, client => $3),
+                        postrider.tell_streams('session-revoked', $1, session => $2)",
+            );
+            both.bind(account.0.to_string()).bind(mark.to_string()).bind(client).execute(connection).await?;
+            return Ok((mark, None));
+        }
+        let session = create_session(connection, account).await?;
+        issue_code(connection, session.0.as_bytes(), client, session).await?;
+        redeem_code(connection, session.0.as_bytes()).await?;
+        let recorder = world.replicas[0].recorder();
+        let revoked = revoke_sessions(connection, &recorder, Sessions::One(session), RevokedBy::SignOut).await?;
+        Ok((session.0, Some(Box::new(move || revoked.committed()))))
+    }
+}

@@ -1,0 +1,71 @@
+//! Runs the real channels under seeded combinations of features and faults, and judges whether they make progress.
+//!
+//! Slots, limits and maximum ages are the defaults. Hosts, operators and replicas use a role with the grants of the manual.
+
+mod history;
+mod hosts;
+mod operator;
+mod plan;
+mod receivers;
+mod replicas;
+mod report;
+mod rules;
+mod rules_tests;
+mod world;
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use self::plan::Plan;
+use self::replicas::Timing;
+use self::report::Report;
+
+/// Together they have every feature and fault.
+const FIXED_SEEDS: [u64; 2] = [5, 8];
+/// More seeds at once would exceed the connections of the tests' server.
+const AT_ONCE: u32 = 6;
+/// Seeds start one after another, because a start takes more processor time than the rest of a run.
+const STAGGER: Duration = Duration::from_secs(2);
+
+/// `make progress` sets the variables.
+#[test]
+fn real_channels_lose_nothing_stall_nowhere_and_report_no_false_success() {
+    let number = |name| std::env::var(name).ok().filter(|text| !text.is_empty()).map(|text| text.parse().unwrap());
+    let (seeds, timing) = match (number("POSTRIDER_PROGRESS_SEED"), number("POSTRIDER_PROGRESS_SEEDS")) {
+        (Some(seed), _) => (vec![seed], Timing::STRICT),
+        (None, Some(count)) => ((1..=count).collect(), Timing::STRICT),
+        (None, None) => (FIXED_SEEDS.to_vec(), Timing::GENEROUS),
+    };
+    let report = run_all(&seeds, timing);
+    println!("{report}");
+    assert!(report.is_clean(), "a rule was broken; repeat a seed with `make progress SEED=n`");
+}
+
+#[test]
+fn the_fixed_seeds_have_every_feature_and_fault() {
+    let features = |seed| Plan::new(seed).features();
+    let fixed: Vec<_> = FIXED_SEEDS.into_iter().flat_map(features).collect();
+    let missing: Vec<_> = (1..=100).flat_map(features).filter(|feature| !fixed.contains(feature)).collect();
+    assert!(missing.is_empty(), "choose other seeds; these lack {:?}", missing.first());
+}
+
+fn run_all(seeds: &[u64], timing: Timing) -> Report {
+    let (waiting, report) = (Mutex::new(seeds.iter().copied()), Mutex::new(Report::new(timing.bound)));
+    let next = || waiting.lock().unwrap().next();
+    let work = || {
+        while let Some(seed) = next() {
+            // A thread of its own, so that a panic costs only this seed.
+            let history = std::thread::spawn(move || world::run(Plan::new(seed), timing)).join();
+            report.lock().unwrap().add(&Plan::new(seed), history.ok());
+        }
+    };
+    std::thread::scope(|scope| {
+        for worker in (0..AT_ONCE).take(seeds.len()) {
+            scope.spawn(move || {
+                std::thread::sleep(STAGGER * worker);
+                work();
+            });
+        }
+    });
+    report.into_inner().unwrap()
+}

@@ -1,0 +1,187 @@
+//! Turns a seed into receivers, replicas and a script. Times count from the start of the traffic.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::dice::Dice;
+
+/// Hosts record for this long. Every fault has ended by then.
+pub const TRAFFIC: Duration = Duration::from_secs(8);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Endpoint,
+    Client,
+    Stream,
+    Mailbox,
+}
+
+impl Kind {
+    pub const ALL: [Self; 4] = [Self::Endpoint, Self::Client, Self::Stream, Self::Mailbox];
+
+    pub const fn channel(self) -> &'static str {
+        match self {
+            Self::Endpoint => "webhook",
+            Self::Client => "backchannel_logout",
+            Self::Stream => "ssf_push",
+            Self::Mailbox => "email",
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trouble {
+    Silent,
+    Refusing,
+}
+
+#[derive(Debug, Clone)]
+pub struct Receiver {
+    pub kind: Kind,
+    pub is_ordered: bool,
+    pub per_second: Option<u32>,
+    pub answers_after: Duration,
+    pub trouble: Option<(Trouble, Range<Duration>)>,
+    /// The connections that record for it without a pause, in overlapping transactions.
+    pub busy_hosts: u64,
+}
+
+/// An act of an operator, or a crash. Numbers are those of receivers.
+#[derive(Debug, Clone, Copy)]
+pub enum Act {
+    /// The deliveries that wait become older than their maximum age before the release.
+    Hold(usize, Duration),
+    Replay(usize),
+    Rotate(usize),
+    Remove(usize),
+    KillSenders(Kind),
+    KillClaimers(Kind),
+}
+
+/// The difference between one replica and the others.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Unlike {
+    pub no_relay: bool,
+    pub other_issuer: bool,
+    pub other_webhook_key: bool,
+}
+
+#[derive(Debug, Clone)]
+pub struct Plan {
+    pub seed: u64,
+    pub receivers: Vec<Receiver>,
+    /// In the order of their start. The oldest one that can send in a channel has the right settings.
+    pub replicas: Vec<Unlike>,
+    pub acts: Vec<(Duration, Act)>,
+}
+
+impl Plan {
+    pub fn new(seed: u64) -> Self {
+        let dice = &mut Dice::new(seed, 0);
+        let kinds = [Kind::Endpoint, Kind::Endpoint].into_iter().chain(Kind::ALL).chain(Kind::ALL);
+        let mut receivers: Vec<Receiver> = kinds.map(|kind| receiver(kind, dice)).collect();
+        receivers[1].is_ordered = false;
+        receivers[0].is_ordered = true;
+        if dice.percent(40) {
+            let busy_hosts = 2 + dice.below(2);
+            receivers[0] =
+                Receiver { busy_hosts, per_second: None, answers_after: Duration::ZERO, ..receivers[0].clone() };
+        }
+        // All mail goes through one relay.
+        let relay = if dice.percent(50) { dice.millis(50, 200) } else { Duration::ZERO };
+        receivers.iter_mut().filter(|one| one.kind == Kind::Mailbox).for_each(|one| one.answers_after = relay);
+        let acts = acts(&receivers, dice);
+        Self { seed, receivers, replicas: replicas(dice), acts }
+    }
+
+    pub fn of_kind(&self, kind: Kind) -> Vec<usize> {
+        (0..self.receivers.len()).filter(|&index| self.receivers[index].kind == kind).collect()
+    }
+
+    /// The names of the features and faults that it has.
+    pub fn features(&self) -> BTreeSet<&'static str> {
+        let of_receivers = self.receivers.iter().flat_map(|one| {
+            [
+                one.per_second.map(|_| "rate"),
+                (!one.answers_after.is_zero()).then_some("slow receiver"),
+                (one.busy_hosts > 0).then_some("busy key"),
+                one.trouble.as_ref().map(|(trouble, _)| match trouble {
+                    Trouble::Silent => "silent receiver",
+                    Trouble::Refusing => "refusing receiver",
+                }),
+            ]
+        });
+        let of_replicas = self.replicas.iter().flat_map(|one| {
+            [
+                one.no_relay.then_some("replica without a relay"),
+                one.other_issuer.then_some("replica with another issuer"),
+                one.other_webhook_key.then_some("replica with another webhook key"),
+            ]
+        });
+        let of_acts = self.acts.iter().map(|(_, act)| match *act {
+            Act::Hold(receiver, _) if self.receivers[receiver].is_ordered => "long hold, ordered",
+            Act::Hold(..) => "long hold, unordered",
+            Act::Replay(receiver) if self.receivers[receiver].is_ordered => "replay, ordered",
+            Act::Replay(_) => "replay, unordered",
+            Act::Rotate(_) => "rotation",
+            Act::Remove(_) => "removal",
+            Act::KillSenders(_) => "killed senders",
+            Act::KillClaimers(_) => "killed claimers",
+        });
+        of_receivers.chain(of_replicas).flatten().chain(of_acts).collect()
+    }
+}
+
+fn receiver(kind: Kind, dice: &mut Dice) -> Receiver {
+    let is_endpoint = kind == Kind::Endpoint;
+    let trouble = if dice.percent(60) { Trouble::Silent } else { Trouble::Refusing };
+    let from = dice.millis(0, 5000);
+    let period = from..from + dice.millis(500, 3000);
+    Receiver {
+        kind,
+        is_ordered: kind == Kind::Stream || (is_endpoint && dice.percent(50)),
+        per_second: (is_endpoint && dice.percent(30)).then(|| 5 + dice.below(15) as u32),
+        answers_after: if dice.percent(40) { dice.millis(50, 200) } else { Duration::ZERO },
+        trouble: (kind != Kind::Mailbox && dice.percent(25)).then_some((trouble, period)),
+        busy_hosts: 0,
+    }
+}
+
+fn acts(receivers: &[Receiver], dice: &mut Dice) -> Vec<(Duration, Act)> {
+    let mut acts = Vec::new();
+    for (index, Receiver { kind, .. }) in receivers.iter().enumerate() {
+        if dice.percent(25) {
+            acts.push((dice.millis(0, 2500), Act::Hold(index, dice.millis(2000, 3500))));
+        }
+        if *kind == Kind::Endpoint && dice.percent(25) {
+            acts.push((dice.millis(1000, 5000), Act::Replay(index)));
+        }
+        if *kind == Kind::Endpoint && dice.percent(25) {
+            acts.push((dice.millis(500, 7000), Act::Rotate(index)));
+        }
+        if *kind != Kind::Mailbox && dice.percent(8) {
+            acts.push((dice.millis(3000, 7000), Act::Remove(index)));
+        }
+    }
+    for kind in Kind::ALL {
+        if dice.percent(35) {
+            let act = if dice.percent(70) { Act::KillSenders(kind) } else { Act::KillClaimers(kind) };
+            acts.push((dice.millis(500, 4000), act));
+        }
+    }
+    acts
+}
+
+fn replicas(dice: &mut Dice) -> Vec<Unlike> {
+    let usual = Unlike::default();
+    match dice.below(5) {
+        0 => vec![usual],
+        1 => vec![usual, usual],
+        2 => vec![Unlike { no_relay: true, ..usual }, usual],
+        _ => {
+            let (no_relay, other_issuer) = (dice.percent(60), dice.percent(60));
+            vec![usual, Unlike { no_relay, other_issuer, other_webhook_key: dice.percent(60) }]
+        }
+    }
+}
