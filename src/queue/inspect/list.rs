@@ -3,9 +3,7 @@
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId, Status};
 use serde::Serialize;
-use serde_json::{Value, json};
 use sqlx::postgres::PgArguments;
-use sqlx::types::{Json, JsonRawValue as RawValue};
 use sqlx::{Arguments, PgConnection};
 use uuid::Uuid;
 
@@ -66,21 +64,7 @@ pub struct DeliveryRow {
     /// While this delivery waits, no other is recorded with the same key.
     pub dedup_key: Option<String>,
     /// The host's notes for operators, as a JSON object.
-    #[sqlx(try_from = "StoredMetadata")]
-    pub metadata: Option<Value>,
-}
-
-/// Metadata as its row has it. PostgreSQL stores numbers and depths that `serde_json` cannot read, and one such row must not
-/// break a list.
-#[derive(sqlx::Type)]
-#[sqlx(transparent, no_pg_array)]
-struct StoredMetadata(Option<Json<Box<RawValue>>>);
-
-impl From<StoredMetadata> for Option<Value> {
-    fn from(StoredMetadata(stored): StoredMetadata) -> Self {
-        let text = stored.as_ref()?.get();
-        Some(serde_json::from_str(text).unwrap_or_else(|_| json!({ "unreadable": text })))
-    }
+    pub metadata: Option<serde_json::Value>,
 }
 
 /// The stored columns of a delivery `d` that the columns of a [`DeliveryRow`] are made from.
@@ -108,7 +92,11 @@ macro_rules! columns {
         concat! {
             "d.id, d.channel, d.status, d.status_since, d.owner, d.subject, d.ordering_key, d.ordinal, d.destination,
              (d.claimable and not ", in_lane!(), ") or d.claim_token is not null as claimable,
-             ", in_lane!(), " as in_lane, d.attempt as attempts, d.last_error, d.created_at, d.dedup_key, d.metadata,
+             ", in_lane!(), " as in_lane, d.attempt as attempts, d.last_error, d.created_at, d.dedup_key,
+             -- Earlier releases stored numbers and depths that serde_json cannot read. One such row must not break a list.
+             case when d.metadata @? 'strict $.** ? (@.type() == \"number\" && @.abs() > 1.7976931348623157e308)'
+                    or d.metadata @? 'strict $.**{127} ? (@.type() == \"object\" || @.type() == \"array\")'
+                  then pg_catalog.jsonb_build_object('unreadable', d.metadata::text) else d.metadata end as metadata,
              case when d.status = 'pending' and d.claimable and d.claim_token is null then d.due_at end as due_at,
              case when d.claim_token is not null then d.due_at end as leased_until"
         }
