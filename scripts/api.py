@@ -141,7 +141,10 @@ class Promises:
             return known[0]
         if paths and key[0]:
             return min(paths, key=lambda path: (path.count("::"), len(path), path))
-        return key[1] if not key[0] else f"{key[0]}::(private)::{self.interface.item(key)['name']}"
+        if not key[0]:
+            return key[1]
+        # With hidden items, rustdoc also writes implementations for private types, but not the types.
+        return f"{key[0]}::(private)::{self.interface.crates[key[0]].index.get(key[1], {}).get('name')}"
 
     def _item(self, key: Key) -> None:
         name, paths = self.name(key), self.interface.paths[key]

@@ -2,7 +2,7 @@
 //! 7644).
 //!
 //! A *destination* is a SCIM service provider. Each change of an account or a group is recorded as one delivery to each
-//! destination, in the channel [`Scim`](crate::channels::Scim), and is in order with the others about the same subject.
+//! destination, in the channel [`Scim`], and is in order with the others about the same subject.
 //! The delivery names only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the
 //! state of a subject at a destination. So a request contains only the differences, and there is no request if nothing
 //! differs.

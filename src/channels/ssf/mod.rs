@@ -2,8 +2,8 @@
 //! 1.0, RISC 1.0).
 //!
 //! A *stream* leads to one receiver. Each event that its receiver asked for becomes a security event token (RFC 8417).
-//! The channel [`SsfPush`](crate::channels::SsfPush) pushes it to the receiver (RFC 8935), or the channel
-//! [`SsfPoll`](crate::channels::SsfPoll) keeps it until the receiver fetches it from the [`router`](fn@router) (RFC
+//! The channel [`SsfPush`] pushes it to the receiver (RFC 8935), or the channel
+//! [`SsfPoll`] keeps it until the receiver fetches it from the [`router`](fn@router) (RFC
 //! 8936). A token is signed again each time it is handed out. All its claims come from the delivery's row, so they
 //! never change.
 //!

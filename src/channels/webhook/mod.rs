@@ -1,7 +1,7 @@
 //! Webhooks in the form of Standard Webhooks: endpoints of the host's customers, their secrets, and events for them.
 //!
 //! The host calls [`send`], or `postrider.send_webhook` in SQL, in its own transaction. The channel
-//! [`Webhook`](crate::channels::Webhook) sends the messages afterwards.
+//! [`Webhook`] sends the messages afterwards.
 
 mod channel;
 mod endpoints;
