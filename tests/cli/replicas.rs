@@ -35,7 +35,8 @@ impl Site {
         let (url, roots) = (self.database.url(), self.receiving.roots());
         let own = ["--database-url", &url, "--issuer", issuer, "--signing-key", key, "--extra-roots", roots];
         let local = ["--name-server", "127.0.0.1:9", "--allow-network-for-tests-and-demos", "127.0.0.0/8"];
-        Serve::start(&self.scratch, &[&own[..], &local].concat()).await
+        // If it claimed at all, it would be the first to find most deliveries.
+        Serve::start(&self.scratch, &[&own[..], &local, &["--poll-interval", "10ms"]].concat()).await
     }
 
     async fn run(&self, words: &[&str]) -> crate::program::Done {
