@@ -38,7 +38,7 @@ pub struct Site {
 }
 
 impl Site {
-    /// Starts `serve` with all three channels. Its flags only name keys and the receivers on this machine.
+    /// Starts `serve` with all three channels. The flags only name keys and the receivers on this machine.
     pub async fn start(message: Message) -> Self {
         let (scratch, database) = (Scratch::new(), rows::database(&[]).await);
         let ((receiver, listening), relay) = (receiver::start().await, Mailbox::start(None).await.unwrap());
@@ -135,7 +135,7 @@ impl Site {
         sqlx::query_as(AssertSqlSafe(all)).fetch_all(self.database.pool()).await.unwrap().into_iter().collect()
     }
 
-    /// Waits for a condition in SQL. It asks rarely, because the question takes time from what is measured.
+    /// Waits for a condition in SQL. It asks rarely, because the question takes time from the measured work.
     pub async fn until(&self, condition: &str) {
         let (began, pool) = (Instant::now(), self.database.pool());
         while !sqlx::query_scalar::<_, bool>(AssertSqlSafe(format!("select {condition}")))

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 /// An authority whose key is only in memory. The root certificate is also in a file until the value is dropped.
 ///
-/// Its methods are made for tests: they panic if a name or a parameter is not valid.
+/// The methods are made for tests: they panic if a name or a parameter is not valid.
 pub struct Ca {
     issuer: CertifiedIssuer<'static, KeyPair>,
     path: PathBuf,

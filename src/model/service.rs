@@ -20,7 +20,7 @@ impl Service {
         !self.is_off && self.lacks.is_none()
     }
 
-    /// The settings in which both have no value in common, each with the counterpart of `other`.
+    /// Pairs each setting with that of `other` if the two have no value in common.
     pub(crate) fn differences<'a>(
         &'a self,
         other: &'a Self,

@@ -57,7 +57,7 @@ impl Provisioner<'_> {
             Some(owner) if self.begun.contains(&owner) => self.set_aside(owner).await.map(|()| Holder::MadeWay),
             Some(owner) if self.under_way(&[owner.id()]).await? => Ok(Holder::Busy(owner)),
             Some(owner) if linked.is_some() => Box::pin(self.bring(owner)).await.map(|()| Holder::MadeWay),
-            // Its deletion may have ended after the search was answered, so the name is worth another try.
+            // A deletion may have ended after the search was answered, so the name is worth another try.
             Some(_) => Ok(Holder::MadeWay),
             None if self.may_adopt(content, &found) => Ok(Holder::Free(found)),
             None => Ok(Holder::Other),

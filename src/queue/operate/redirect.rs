@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 use crate::queue::operate::single::{Operator, note_event};
 
 /// Changes the destination of an owner's pending and failed deliveries, in the caller's transaction, and returns how many
-/// had another one. An attempt under way keeps its claim, so its key stays in order; its retry uses the new destination.
+/// had another one. An attempt under way keeps its claim, so its key stays in order. A retry uses the new destination.
 pub(crate) async fn redirect(
     connection: &mut PgConnection,
     channel: &ChannelName,

@@ -25,7 +25,7 @@ pub(in crate::queue) struct Cancelled {
 }
 
 /// Builds the query that cancels the deliveries `d` of a `where` clause. The clause selects only unfinished deliveries
-/// and locks them; its parameters begin with `$2`. The optional reason replaces their last error.
+/// and locks them. Parameters in it begin with `$2`. The optional reason replaces their last error.
 macro_rules! cancellation {
     ($reason:expr, $clause:literal) => {
         sqlx::query_as::<sqlx::Postgres, $crate::queue::ordering::cancel::Cancelled>(concat!(
