@@ -44,7 +44,8 @@ impl Login {
         let parts = ["--database-url", &url, "--smtp-url", &relay, "--link-key", &key, "--webhook-key", &key];
         let serve = receiving.serve(&scratch, &parts).await;
         let sessions = "create table sessions (id text primary key, account text, email text, company text);
-                        insert into sessions values ('s1', 'ada', 'ada@rcpt.example', 'acme')";
+                        insert into sessions values ('s1', 'ada', 'ada@rcpt.example', 'acme');
+                        grant all on sessions to public";
         sqlx::raw_sql(sessions).execute(database.pool()).await.unwrap();
         Self { database, receiving, mailbox, serve, _scratch: scratch }
     }

@@ -409,8 +409,10 @@ async fn a_backlog_is_sent_without_reading_the_endpoint_for_each_message() {
     site.add("acme", &[]).await;
     let counted = "select postrider.send_webhook('acme', 'invoice.paid', '1') from generate_series(1, 200);
                    create sequence public.reads;
+                   grant usage on sequence public.reads to public;
                    alter table postrider.webhook_endpoints rename to endpoints;
-                   create view postrider.webhook_endpoints as select * from postrider.endpoints where nextval('public.reads') > 0";
+                   create view postrider.webhook_endpoints as select * from postrider.endpoints where nextval('public.reads') > 0;
+                   grant all on postrider.webhook_endpoints to public";
     sqlx::raw_sql(counted).execute(site.database.pool()).await.unwrap();
     let _serve = site.serve().await;
     eventually(PATIENCE, "all arrive", async || site.messages().len() >= 200).await;

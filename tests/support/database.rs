@@ -3,19 +3,25 @@
 use std::thread;
 
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{ConnectOptions, Connection, PgConnection, PgPool};
+use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection, PgPool};
 use uuid::Uuid;
 
 use super::cluster::{administration, execute, template, url};
+use super::role;
 
 /// A migrated database for one test. It is dropped with this value, even if sessions are still connected.
 pub async fn database() -> TestDatabase {
-    TestDatabase::create(template().await).await
+    let database = TestDatabase::create(template().await).await;
+    database.grant(role::grants_of_the_manual(role::NAME)).await;
+    database
 }
 
 /// A database without Postrider's migrations, for tests of the migrations themselves.
 pub async fn empty_database() -> TestDatabase {
-    TestDatabase::create("template0").await
+    let database = TestDatabase::create("template0").await;
+    // The manual asks for this much from the role that migrates.
+    database.grant(format!("grant create on database {} to {}", database.name, role::NAME)).await;
+    database
 }
 
 /// See [`database`].
@@ -35,6 +41,15 @@ impl TestDatabase {
         Self { name, pool, dropped: false }
     }
 
+    async fn grant(&self, statements: String) {
+        if role::is_used() {
+            let mut connection = self.connect().await;
+            role::create(&mut connection).await;
+            sqlx::raw_sql(AssertSqlSafe(statements)).execute(&mut connection).await.unwrap();
+            connection.close().await.unwrap();
+        }
+    }
+
     /// A pool of up to ten connections, made when they are first needed. Each call returns the same one.
     pub fn pool(&self) -> &PgPool {
         &self.pool
@@ -50,8 +65,14 @@ impl TestDatabase {
         administration().database(&self.name)
     }
 
-    /// A URL for other processes. Both sqlx and libpq understand it.
+    /// A URL for other processes. Both sqlx and libpq understand it. Where a suite runs the program, it has only the
+    /// [rights of the manual](role).
     pub fn url(&self) -> String {
+        if role::is_used() { role::log_in(&self.superuser_url()) } else { self.superuser_url() }
+    }
+
+    /// A URL for what the database's owner does: dumps, grants, and changes of the schema.
+    pub fn superuser_url(&self) -> String {
         url(&self.name)
     }
 
@@ -86,7 +107,7 @@ impl Drop for TestDatabase {
 
 async fn drop_database(name: &str) -> sqlx::Result<()> {
     let mut connection = administration().connect().await?;
-    let statement = sqlx::AssertSqlSafe(format!("drop database if exists {name} with (force)"));
+    let statement = AssertSqlSafe(format!("drop database if exists {name} with (force)"));
     sqlx::query(statement).execute(&mut connection).await?;
     connection.close().await
 }

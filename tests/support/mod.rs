@@ -25,6 +25,7 @@ mod cluster;
 mod database;
 pub mod relay;
 pub mod rewriting;
+pub mod role;
 
 use std::time::{Duration, Instant};
 

@@ -113,11 +113,9 @@ async fn calls_every_function(options: &PgConnectOptions) {
 #[tokio::test]
 async fn the_grants_of_the_manual_cover_the_functions_and_a_missing_one_is_named() {
     let database = database().await;
-    let manual = include_str!("../../docs/install.md");
-    let grants = manual.split("```sql").nth(1).unwrap().split("```").next().unwrap();
     as_role(&database, "", &[], async |options| {
         let role = options.get_username();
-        let grants = grants.replace(" to app;", &format!(" to {role};"));
+        let grants = crate::support::role::grants_of_the_manual(role);
         sqlx::raw_sql(AssertSqlSafe(grants)).execute(database.pool()).await.unwrap();
         calls_every_function(&options).await;
 

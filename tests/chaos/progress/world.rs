@@ -69,9 +69,7 @@ pub fn run(plan: Plan, timing: Timing) -> History {
 }
 
 async fn create_role(database: &TestDatabase, role: &str) -> PgPool {
-    let (_, rights) = include_str!("../../../docs/install.md").split_once("## Rights").unwrap();
-    let grants = rights.split("```sql").nth(1).unwrap().split("```").next().unwrap();
-    let statements = format!("create role {role} login; {}", grants.replace(" to app;", &format!(" to {role};")));
+    let statements = format!("create role {role} login; {}", crate::support::role::grants_of_the_manual(role));
     sqlx::raw_sql(AssertSqlSafe(statements)).execute(&mut database.connect().await).await.unwrap();
     PgPoolOptions::new().max_connections(8).connect_lazy_with(database.options().username(role))
 }

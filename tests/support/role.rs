@@ -1,0 +1,38 @@
+//! The role under which the tests run the program. It has exactly the grants that the manual prints.
+
+use sqlx::{AssertSqlSafe, PgConnection};
+
+pub const NAME: &str = "postrider_test_app";
+
+/// The statements under "Rights" in the manual, for `role`.
+pub fn grants_of_the_manual(role: &str) -> String {
+    let (_, rights) = include_str!("../../docs/install.md").split_once("## Rights").unwrap();
+    let grants = rights.split("```sql").nth(1).unwrap().split("```").next().unwrap();
+    grants.replace(" to app;", &format!(" to {role};"))
+}
+
+/// Whether this suite runs the program. The suites of the library make their own roles, and compare privileges.
+pub fn is_used() -> bool {
+    matches!(env!("CARGO_CRATE_NAME"), "cli" | "interop" | "scim")
+}
+
+/// Creates the role, unless another test has.
+pub async fn create(connection: &mut PgConnection) {
+    let create = format!(
+        "do $$ begin create role {NAME} login password '{NAME}';
+         exception when duplicate_object or unique_violation then null; end $$"
+    );
+    sqlx::raw_sql(AssertSqlSafe(create)).execute(connection).await.unwrap();
+}
+
+/// Replaces the login of a URL.
+pub fn log_in(url: &str) -> String {
+    let mut url = url::Url::parse(url).unwrap();
+    if url.has_host() && url.set_username(NAME).is_ok() && url.set_password(Some(NAME)).is_ok() {
+        return url.into();
+    }
+    let others = url.query().unwrap_or_default().split('&').filter(|pair| !pair.starts_with("user="));
+    let query = format!("{}&user={NAME}&password={NAME}", others.collect::<Vec<_>>().join("&"));
+    url.set_query(Some(&query));
+    url.into()
+}
