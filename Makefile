@@ -1,4 +1,5 @@
-# Targets: make demo, deb, image, test, test-postgres-18, interop, chaos, progress, simulate, fuzz, api, bench, lint, clean.
+# Targets: make demo, deb, image, test, test-postgres, test-install, interop, chaos, progress, simulate, fuzz, api, bench,
+# lint, clean.
 
 CARGO ?= cargo
 # .ci/run adds --locked.
@@ -14,7 +15,7 @@ else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --examples
 endif
 
-.PHONY: demo deb image test test-postgres-18 interop chaos progress fuzz simulate api bench lint clean prerequisites peers
+.PHONY: demo deb image test test-postgres test-postgres-18 test-install interop chaos progress fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
 demo: prerequisites
@@ -30,10 +31,16 @@ test: prerequisites peers
 	scripts/with-postgres.sh $(RUN_TESTS)
 	$(CARGO) test $(CARGO_FLAGS) --workspace --doc
 
-# Runs the same suite on another PostgreSQL release than the distribution's.
-test-postgres-18: prerequisites peers
-	scripts/get-postgres.sh target/postgres-18
-	POSTRIDER_PG_BIN="$(CURDIR)/target/postgres-18/bin" scripts/with-postgres.sh $(RUN_TESTS) $(ON_POSTGRES)
+# Runs the suites that use a database on another release of PostgreSQL: make test-postgres VERSION=14
+test-postgres-18: VERSION = 18
+test-postgres test-postgres-18: prerequisites peers
+	binaries=$$(scripts/postgres-of-version.sh $(VERSION)) && \
+		POSTRIDER_PG_BIN="$$binaries" scripts/with-postgres.sh $(RUN_TESTS) $(ON_POSTGRES)
+
+# Packages the crates of the last commit. From the packages and from a git URL alike, outside the checkout, it installs
+# the program and builds the README's example, and each must deliver.
+test-install: prerequisites
+	scripts/with-postgres.sh python3 tests/install/run.py
 
 # Tests with third-party servers, started for each test: Apache with mod_auth_openidc, Postfix, Exim, scim2-server, and
 # applications in Node.js.
@@ -107,7 +114,7 @@ lint: peers
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features http -- -D warnings
 	@for script in scripts/*.sh tests/interop/*.sh .ci/run; do bash -n "$$script" || exit 1; done
 	@if command -v shellcheck >/dev/null; then shellcheck scripts/*.sh tests/interop/*.sh .ci/run; fi
-	@if [ -f deny.toml ] && command -v cargo-deny >/dev/null; then $(CARGO) deny --offline check bans licenses sources; fi
+	scripts/cargo-deny.sh $(CARGO_FLAGS) check --hide-inclusion-graph bans licenses sources
 
 clean:
 	$(CARGO) clean
