@@ -1,0 +1,155 @@
+"""Installs Postrider as a stranger would, outside the checkout: from its packages, and from a git URL.
+
+Each time, the installed program and a new crate with the README's example must deliver a logout token.
+`make test-install` runs this. It builds without optimization, and keeps what it compiled in target/install.
+"""
+
+import base64
+import http.server
+import json
+import os
+import queue
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+import tarfile
+import tempfile
+import threading
+import time
+import tomllib
+import urllib.parse
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+TARGET = ROOT / "target" / "install"
+VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+ISSUER = "https://idp.example"
+LOOPBACK = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"]
+
+
+def run(*command, **options):
+    subprocess.run([str(word) for word in command], check=True, **options)
+
+
+class Receiver:
+    """An application that takes logout tokens over HTTPS."""
+
+    def __init__(self, folder):
+        self.roots, key = folder / "receiver.pem", folder / "receiver.key"
+        request = "req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=receiver"
+        extensions = "-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
+        run("openssl", *request.split(), *extensions.split(), "-keyout", key, "-out", self.roots, capture_output=True)
+        self.tokens = tokens = queue.Queue()
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                form = urllib.parse.parse_qs(self.rfile.read(int(self.headers["content-length"])).decode())
+                self.send_response(200)
+                self.send_header("content-length", "0")
+                self.end_headers()
+                tokens.put(form["logout_token"][0])
+
+            def log_message(self, *_):
+                pass
+
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.roots, key)
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.uri = f"https://127.0.0.1:{server.server_port}/logout"
+
+    def expect_logout(self, sender):
+        payload = self.tokens.get(timeout=60).split(".")[1]
+        claims = json.loads(base64.urlsafe_b64decode(payload + "=="))
+        assert (claims["iss"], claims["aud"]) == (ISSUER, "shop"), claims
+        print(f"ok: {sender} delivered the logout token {claims['jti']}", flush=True)
+
+
+def new_database(name):
+    cluster = os.environ["POSTRIDER_TEST_DATABASE_URL"]
+    run("psql", cluster, "--quiet", "--command", f"create database {name}")
+    return cluster.replace("/postgres?", f"/{name}?")
+
+
+def example(language):
+    """The README's first block of code in this language."""
+    return re.search(rf"^```{language}\S*\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)[1]
+
+
+def try_program(way, folder, receiver, install):
+    run("cargo", "install", "--quiet", "--debug", "--root", folder, *install, cwd=folder)
+    options = {"cwd": folder, "env": os.environ | {"DATABASE_URL": new_database(f"program_{way}")}}
+    program = folder / "bin" / "postrider"
+    run(program, "--version", **options)
+    run(program, "migrate", **options)
+    run(program, "keys", "generate", "signing.pem", **options)
+    run(program, "clients", "add", "shop", "--logout-uri", receiver.uri, *LOOPBACK, **options)
+    settings = ["--issuer", ISSUER, "--signing-key", "signing.pem", "--listen", "127.0.0.1:0", *LOOPBACK]
+    with subprocess.Popen([program, "serve", *settings], **options) as serve:
+        try:
+            log_out = "select postrider.log_out('ada', session => 's1')"
+            run("psql", options["env"]["DATABASE_URL"], "--output", os.devnull, "--command", log_out)
+            receiver.expect_logout(f"the program from {way}")
+        finally:
+            serve.terminate()
+
+
+def try_library(way, folder, receiver, source, patch=""):
+    run("cargo", "new", "--quiet", "--vcs", "none", "host", cwd=folder)
+    host = folder / "host"
+    manifest = (host / "Cargo.toml").read_text().replace("[dependencies]\n", "")
+    (host / "Cargo.toml").write_text(manifest + example("toml").replace('git = "…"', source) + patch)
+    (host / "src" / "main.rs").write_text(example("rust") + (ROOT / "tests" / "install" / "host.rs").read_text())
+    shutil.copy(folder / "signing.pem", host)
+    run("cargo", "build", "--quiet", cwd=host)
+    variables = os.environ | {"DATABASE_URL": new_database(f"host_{way}"), "LOGOUT_URI": receiver.uri}
+    with subprocess.Popen([TARGET / "debug" / "host"], cwd=host, env=variables, stdin=subprocess.PIPE) as process:
+        receiver.expect_logout(f"the README's example from {way}")
+    assert process.returncode == 0
+
+
+def from_packages(folder, receiver):
+    run("cargo", "package", "--quiet", "--workspace", "--locked", cwd=ROOT)
+    for crate in ("postrider", "postrider-actors"):
+        with tarfile.open(TARGET / "package" / f"{crate}-{VERSION}.crate") as package:
+            package.extractall(folder, filter="data")
+        print(f"ok: packaged {crate} {VERSION}", flush=True)
+    main, actors = folder / f"postrider-{VERSION}", folder / f"postrider-actors-{VERSION}"
+    # No registry has these packages, so the one finds the other by a patch.
+    patch = f'postrider-actors.path = "{actors}"'
+    try_program("packages", folder, receiver, ["--path", main, "--config", f"patch.crates-io.{patch}"])
+    try_library("packages", folder, receiver, f'path = "{main}"', f"\n[patch.crates-io]\n{patch}\n")
+
+
+def from_git(folder, receiver):
+    run("git", "clone", "--quiet", "--bare", ROOT, folder / "postrider.git")
+    url = (folder / "postrider.git").as_uri()
+    try_program("git", folder, receiver, ["--locked", "--git", url, "postrider"])
+    try_library("git", folder, receiver, f'git = "{url}"')
+
+
+def main():
+    started = time.monotonic()
+    with tempfile.TemporaryDirectory() as scratch, socket.socket(type=socket.SOCK_DGRAM) as name_server:
+        # No URL has a host name, so nothing asks this server.
+        name_server.bind(("127.0.0.1", 0))
+        receiver = Receiver(Path(scratch))
+        os.environ |= {
+            "CARGO_TARGET_DIR": str(TARGET),
+            "CARGO_INCREMENTAL": "0",
+            "CARGO_PROFILE_DEV_DEBUG": "false",
+            "POSTRIDER_NAME_SERVER": f"127.0.0.1:{name_server.getsockname()[1]}",
+            "POSTRIDER_EXTRA_ROOTS": str(receiver.roots),
+        }
+        for way in (from_packages, from_git):
+            folder = Path(scratch) / way.__name__
+            folder.mkdir()
+            way(folder, receiver)
+    print(f"All four delivered, in {time.monotonic() - started:.0f} s.")
+
+
+if __name__ == "__main__":
+    main()
