@@ -311,7 +311,11 @@ impl<Q: Queue> Claimer<Q> {
         let size = self.config.batch.get();
         if !state.calls.under_way(Call::Claim)
             && state.unrecorded.len() >= LEAST_HALF.min(size)
-            && state.unrecorded.iter().take(size).all(|one| one.ended.effect.is_none())
+            && !state
+                .unrecorded
+                .iter()
+                .take(size)
+                .any(|one| one.ended.effect.as_ref().is_some_and(Q::needs_transaction))
         {
             self.record(state, Call::Claim);
         }

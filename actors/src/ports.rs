@@ -170,6 +170,13 @@ pub trait Queue: Send + Sync + 'static {
     /// An effect: a change that runs in the recording transaction.
     type Effect: Clone + Send + Sync + 'static;
 
+    /// Whether the effect needs a transaction of its own. A queue may also use effects to carry facts that it writes in
+    /// the same statement as the outcome.
+    fn needs_transaction(effect: &Self::Effect) -> bool {
+        let _ = effect;
+        true
+    }
+
     /// Claims up to `slots` of the channel's longest-due deliveries. Each gets a fresh token and a lease of `lease`,
     /// and the attempt is counted. After a lease that ran out, the next one is twice as long, up to an hour, so that a
     /// delivery that kills its worker every time backs off. A claim never returns two deliveries of one ordering key or

@@ -1,6 +1,8 @@
 //! The channels that Postrider ships.
 
+mod about;
 mod advice;
+mod again;
 pub mod logout;
 pub mod mail;
 mod receivers;
@@ -12,7 +14,9 @@ use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, Outcome, Reason};
 
+pub use self::about::{About, Topic, Withheld, about, topics};
 pub use self::advice::{how_to_serve, next_step};
+pub use self::again::{can_send_again, send_again};
 pub use self::logout::{BackchannelLogout, LogoutPayload};
 pub use self::mail::{Announcement, AnnouncementPayload, Email, EmailMessage, EmailPayload};
 pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of};

@@ -179,7 +179,9 @@ impl HttpsClient {
         let start = Instant::now();
         let deadline = start + self.total_timeout;
         let attempt = self.attempt(start, deadline, destination, request(method, destination, headers, body)?);
-        timeout_at(deadline, attempt).await.unwrap_or(Err(Reason::Timeout))
+        let answer = timeout_at(deadline, attempt).await.unwrap_or(Err(Reason::Timeout));
+        super::note_code(answer.as_ref().ok().map(|reply| reply.status));
+        answer
     }
 
     async fn attempt(

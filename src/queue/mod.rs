@@ -76,7 +76,7 @@ use self::inspect::unregistered::Unregistered;
 pub use self::operate::bulk::{Operated, cancel_all, retry_all};
 pub use self::operate::bulk_action::BulkAction;
 pub use self::operate::expire::expire;
-pub use self::operate::make_due::{Waiting, make_all_due, make_due};
+pub use self::operate::make_due::{Waiting, make_all_due, make_due, send_now};
 pub use self::operate::metadata::set_metadata;
 pub use self::operate::purge::{Deleted, delete_of_owner, delete_settled};
 pub(crate) use self::operate::redirect::redirect;
@@ -92,7 +92,7 @@ pub use self::ordering::of_owner::{OwnerState, owner_state};
 pub use self::ordering::supersede::supersede;
 use self::outcome::Recording;
 pub use self::outcome::effect::{Effect, EffectFailed};
-pub use self::outcome::history::{AttemptOutcome, AttemptRow, attempts};
+pub use self::outcome::history::{Attempt, AttemptOutcome, AttemptRow, attempt_log, attempts};
 use self::outcome::locked::LockedOutcomes;
 pub use self::outcome::prepare::Preparing;
 use self::owners::OwnerLimits;
@@ -268,6 +268,10 @@ impl PgQueue {
 
 impl Queue for PgQueue {
     type Effect = Effect;
+
+    fn needs_transaction(effect: &Effect) -> bool {
+        effect.has_closure()
+    }
 
     async fn claim(
         &self,

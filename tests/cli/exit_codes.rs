@@ -60,7 +60,7 @@ async fn exit_5_is_a_status_that_does_not_allow_it() {
     let done = "update postrider.deliveries set status = 'succeeded'";
     sqlx::query(done).execute(database.pool()).await.unwrap();
     let cancelled = run(&["deliveries", "cancel", &id, "--database-url", &database.url()]).await;
-    cancelled.failed(5, &["is succeeded", "cannot be cancelled"]);
+    cancelled.failed(5, &["has succeeded", "cannot be cancelled"]);
     assert_eq!(world::status(&database, delivery).await, "succeeded");
 }
 

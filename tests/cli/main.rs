@@ -3,6 +3,7 @@
 
 mod admin;
 mod announce;
+mod attempts;
 mod audit;
 mod bad_settings;
 mod causes;

@@ -2,6 +2,7 @@
 //! shuts both down. A host calls [`Subsystem::spawn`] once at start.
 
 mod builder;
+mod codes;
 mod gauges;
 mod slots;
 
@@ -19,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::builder::{BuildError, SubsystemBuilder};
+use self::codes::KeepingCodes;
 use self::gauges::GaugePublisher;
 use crate::host::channel::Channels;
 use crate::host::recorder::Recorder;
@@ -212,7 +214,7 @@ impl Subsystem {
             .registered()
             .map(|(channel, policy)| {
                 let (policy, timing) = policy.for_engine();
-                (EngineChannel { policy, transport: channel.transport(&reads) }, timing)
+                (EngineChannel { policy, transport: Arc::new(KeepingCodes(channel.transport(&reads))) }, timing)
             })
             .collect();
         let (observer_queues, observer_tasks) = ObserverQueues::of(&config.observers);

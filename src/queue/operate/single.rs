@@ -8,7 +8,6 @@ use uuid::Uuid;
 
 use crate::queue::operate::retry::retry_listed;
 use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, cancellation};
-use crate::queue::record::insert::{NewEvent, insert_event};
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,15 +56,16 @@ pub enum OperateError {
 }
 
 fn refusal(status: Status, ordered: bool, wish: &str) -> String {
-    match ordered {
+    match status {
         _ if status.as_str() == wish => format!("is already {status}"),
-        true => format!("is {status} and has an ordering key, so it cannot be {wish}"),
-        false => format!("is {status}, so it cannot be {wish}"),
+        Status::Succeeded | Status::Failed => format!("has {status}, so it cannot be {wish}"),
+        Status::Cancelled if ordered => format!("is {status} and has an ordering key, so it cannot be {wish}"),
+        _ => format!("is {status}, so it cannot be {wish}"),
     }
 }
 
 /// Locks the delivery. Returns its status, and whether it has an ordering key.
-async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Result<(Status, bool), OperateError> {
+pub(super) async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Result<(Status, bool), OperateError> {
     let lock = "select d.status, d.ordering_key is not null from postrider.deliveries d where d.id = $1 for update";
     let found: Option<(String, bool)> = sqlx::query_as(lock).bind(id.as_uuid()).fetch_optional(connection).await?;
     let (status, ordered) = found.ok_or(OperateError::NotFound(id))?;
@@ -107,13 +107,17 @@ pub async fn cancel(connection: &mut PgConnection, id: DeliveryId, by: &Operator
     Ok(())
 }
 
-async fn note(connection: &mut PgConnection, kind: &str, id: DeliveryId, by: &Operator) -> Result<(), sqlx::Error> {
+pub(super) async fn note(
+    connection: &mut PgConnection,
+    kind: &str,
+    id: DeliveryId,
+    by: &Operator,
+) -> Result<(), sqlx::Error> {
     note_event(connection, kind, &json!({ "delivery": id.to_string(), "by": by.name() })).await
 }
 
-/// Records an operator's action as an event.
+/// Records an operator's action as an event. The admin page lists it, whatever its kind. `what` names the author in `by`.
 pub(crate) async fn note_event(connection: &mut PgConnection, kind: &str, what: &Value) -> Result<(), sqlx::Error> {
-    let payload = what.to_string();
-    let event = NewEvent { id: Uuid::now_v7(), kind, payload: &payload };
-    insert_event(connection, &event, &[]).await.map(drop)
+    let insert = "insert into postrider.events (id, kind, payload, is_act) values ($1, $2, $3::jsonb, true)";
+    sqlx::query(insert).bind(Uuid::now_v7()).bind(kind).bind(what.to_string()).execute(connection).await.map(drop)
 }

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use postrider_actors::{Ended, Reason, ReplyCode, Verdict};
 use sqlx::PgConnection;
 
 use crate::queue::connection::database_error::fault;
@@ -54,6 +55,7 @@ impl EffectFailed {
 }
 
 type Applied<'c> = Pin<Box<dyn Future<Output = Result<(), EffectFailed>> + Send + 'c>>;
+type Closure = dyn for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync;
 
 /// A closure that writes in the recording transaction. These changes commit together with the outcome or not at all. It
 /// may run more than once for one delivery, so it must be idempotent.
@@ -72,17 +74,49 @@ type Applied<'c> = Pin<Box<dyn Future<Output = Result<(), EffectFailed>> + Send 
 /// # let _ = remember_remote_id;
 /// ```
 #[derive(Clone)]
-pub struct Effect(Arc<dyn for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync>);
+pub struct Effect {
+    /// `None` if the effect only carries a code. Such an outcome is recorded like one without an effect.
+    closure: Option<Arc<Closure>>,
+    /// The code of the receiver's answer. It travels here because hosts build the engine's types, which can gain no field.
+    code: Option<ReplyCode>,
+}
 
 impl Effect {
     /// Creates an effect that runs `apply` on the recording connection.
     pub fn new(apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(apply))
+        Self { closure: Some(Arc::new(apply)), code: None }
+    }
+
+    /// Adds the code of the receiver's answer to an attempt's effect, if there is a code.
+    pub(crate) fn with_code(effect: Option<Self>, code: Option<ReplyCode>) -> Option<Self> {
+        let closure = effect.and_then(|effect| effect.closure);
+        (closure.is_some() || code.is_some()).then_some(Self { closure, code })
+    }
+
+    pub(in crate::queue) const fn has_closure(&self) -> bool {
+        self.closure.is_some()
     }
 
     pub(in crate::queue) async fn apply(&self, connection: &mut PgConnection) -> Result<(), EffectFailed> {
-        (self.0)(connection).await
+        let Some(closure) = &self.closure else { return Ok(()) };
+        closure(connection).await
     }
+}
+
+/// The effect of an outcome, if it needs a transaction.
+pub(super) fn effect_of(ended: &Ended<Effect>) -> Option<&Effect> {
+    ended.effect.as_ref().filter(|effect| effect.has_closure())
+}
+
+/// The HTTP status or SMTP code that the receiver answered with.
+pub(super) fn code_of(ended: &Ended<Effect>) -> Option<i16> {
+    let in_reason = match ended.verdict {
+        Verdict::Retry { reason: Reason::Code(code), .. }
+        | Verdict::Failed { reason: Reason::Code(code) }
+        | Verdict::Cancelled { reason: Reason::Code(code) } => Some(code).filter(|code| code.get() > 0),
+        _ => None,
+    };
+    in_reason.or_else(|| ended.effect.as_ref()?.code)?.get().try_into().ok()
 }
 
 impl fmt::Debug for Effect {

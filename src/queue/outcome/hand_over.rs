@@ -42,16 +42,16 @@ const STATEMENT: &str = concat!(
          select w.token, w.ordering_key, w.retried, k.key_row, k.held_until, n.ctid as next_row,
                 case when w.retried then statement_timestamp() else k.ages_from end as ages_from,
                 -- The session that has locked the key may be deleting its guard.
-                not $13 and k.unfinished > $14 and k.key_row is not null as in_run,
+                not $14 and k.unfinished > $15 and k.key_row is not null as in_run,
                 -- Only a claim waits for a standby.
-                (select $12::interval is not null and current_setting('synchronous_standby_names') = ''
-                    and not exists (select from postrider.channels c where c.name = $11 and c.held_since is not null))
+                (select $13::interval is not null and current_setting('synchronous_standby_names') = ''
+                    and not exists (select from postrider.channels c where c.name = $12 and c.held_since is not null))
                 and greatest(n.due_at, k.held_until) <= statement_timestamp()
                 -- The owner's limit holds if one of its attempts replaces another that still counts.
-                and (not $13 or (n.owner = w.owner and w.due_at > statement_timestamp()))
-                and n.owner not in (select unnest($15::text[]))
+                and (not $14 or (n.owner = w.owner and w.due_at > statement_timestamp()))
+                and n.owner not in (select unnest($16::text[]))
                 and not ",
-    is_paced!("$11", "n.owner"),
+    is_paced!("$12", "n.owner"),
     " as claims
            from written w
            left join lateral (
@@ -64,12 +64,12 @@ const STATEMENT: &str = concat!(
                  cross join lateral ",
     key_times!(),
     " t
-                 where k.channel = $11 and k.ordering_key = w.ordering_key
+                 where k.channel = $12 and k.ordering_key = w.ordering_key
                 offset 0) k on true
            left join lateral (
                 select n.ctid, n.owner, n.due_at
                   from postrider.deliveries n
-                 where n.channel = $11 and n.ordering_key = w.ordering_key
+                 where n.channel = $12 and n.ordering_key = w.ordering_key
                    and n.ordinal > w.ordinal and n.status in ('pending', 'failed')
                  order by n.ordinal
                  limit 1) n on true
@@ -84,11 +84,11 @@ const STATEMENT: &str = concat!(
     " end,
                 attempt = d.attempt + e.claims::integer,
                 lapsed_leases = 0,
-                parked = e.claims and $13, -- counted as under way
+                parked = e.claims and $14, -- counted as under way
                 status_since = greatest(e.ages_from, ",
-    ages_from!("$11"),
+    ages_from!("$12"),
     "),
-                due_at = case when e.claims then statement_timestamp() + $12 else greatest(d.due_at, e.held_until) end,
+                due_at = case when e.claims then statement_timestamp() + $13 else greatest(d.due_at, e.held_until) end,
                 ready_at = case when e.claims and e.in_run then d.ready_at
                                 else greatest(d.due_at, e.held_until, statement_timestamp()) end
            from ended e
@@ -105,11 +105,11 @@ const STATEMENT: &str = concat!(
       returning e.token),
      later as (
          insert into postrider.delivery_releases (channel, ordering_key, restarts_ages, due_at)
-         select $11, e.ordering_key, e.retried, '-infinity'::timestamptz
+         select $12, e.ordering_key, e.retried, '-infinity'::timestamptz
            from ended e
           where e.token not in (select counted.token from counted)
           union all
-         select $11, next.ordering_key, false, statement_timestamp() + $12 from next where not next.claimable
+         select $12, next.ordering_key, false, statement_timestamp() + $13 from next where not next.claimable
              on conflict (channel, ordering_key) where due_at > '-infinity' do nothing
       returning due_at)
      -- A full join is never made by a nested loop, which would take quadratic time.

@@ -47,8 +47,7 @@ impl AttemptOutcome {
     }
 }
 
-/// One attempt. If the first attempt succeeded, only its end is known. Of an unrecorded attempt, only the number is
-/// known.
+/// One attempt without its code and duration, which [`Attempt`] adds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct AttemptRow {
     /// Counts from 1. A deferred attempt shares its number with the next one.
@@ -65,9 +64,44 @@ pub struct AttemptRow {
     pub replica: Option<String>,
 }
 
-impl AttemptRow {
+/// One attempt. Of an unrecorded one, only the number is known. A first attempt that succeeded names no replica, and
+/// release 0.1 kept only its end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Attempt {
+    /// Counts from 1. A deferred attempt shares its number with the next one.
+    pub number: u32,
+    /// When it began.
+    pub started_at: Option<DateTime<Utc>>,
+    /// When its outcome was recorded.
+    pub ended_at: Option<DateTime<Utc>>,
+    /// How it ended.
+    pub outcome: AttemptOutcome,
+    /// The error, as a status code or a kind of error.
+    pub error: Option<String>,
+    /// The process that made it: see [`Subsystem::replica`](crate::Subsystem::replica).
+    pub replica: Option<String>,
+    /// The HTTP status or SMTP code of the answer. If the attempt made several requests, it is that of the last one.
+    pub code: Option<u16>,
+    /// How long it took, in milliseconds.
+    pub duration_ms: Option<u32>,
+}
+
+impl From<Attempt> for AttemptRow {
+    fn from(Attempt { number, started_at, ended_at, outcome, error, replica, .. }: Attempt) -> Self {
+        Self { number, started_at, ended_at, outcome, error, replica }
+    }
+}
+
+impl Attempt {
     const fn unknown(number: u32, outcome: AttemptOutcome) -> Self {
-        Self { number, started_at: None, ended_at: None, outcome, error: None, replica: None }
+        let (started_at, ended_at, code, duration_ms) = (None, None, None, None);
+        Self { number, started_at, ended_at, outcome, error: None, replica: None, code, duration_ms }
+    }
+
+    fn ended(self, ended_at: Option<DateTime<Utc>>, duration_ms: Option<u32>) -> Self {
+        let started = |(at, took): (DateTime<Utc>, u32)| at.checked_sub_signed(TimeDelta::milliseconds(took.into()));
+        Self { started_at: ended_at.zip(duration_ms).and_then(started), ended_at, duration_ms, ..self }
     }
 
     /// Parses an entry as the statement in `transition` writes it.
@@ -75,12 +109,13 @@ impl AttemptRow {
         let mut words = entry.split(' ');
         let number = words.next()?.parse().ok()?;
         let ended_at = DateTime::from_timestamp_millis(words.next()?.parse().ok()?)?;
-        let took = TimeDelta::try_milliseconds(words.next()?.parse().ok()?)?;
+        let took = words.next()?.parse().ok();
         let outcome = AttemptOutcome::recorded(words.next()?);
         let replica = words.next().map(str::to_owned);
         let error = words.next().map(str::to_owned);
-        let started_at = ended_at.checked_sub_signed(took);
-        Some(Self { number, started_at, ended_at: Some(ended_at), outcome, error, replica })
+        // Release 0.1 wrote a code only as the error.
+        let code = words.next().or(error.as_deref()).and_then(|code| code.parse().ok());
+        Some(Self { error, replica, code, ..Self::unknown(number, outcome) }.ended(Some(ended_at), took))
     }
 }
 
@@ -89,16 +124,27 @@ struct Stored {
     history: Option<Vec<String>>,
     attempt: i32,
     succeeded_at: Option<DateTime<Utc>>,
+    success_millis: Option<i32>,
+    success_code: Option<i16>,
     under_way: bool,
+}
+
+/// Like [`attempt_log`], without codes and durations.
+///
+/// # Errors
+/// The database failed.
+pub async fn attempts(connection: &mut PgConnection, id: DeliveryId) -> Result<Vec<AttemptRow>, sqlx::Error> {
+    Ok(attempt_log(connection, id).await?.into_iter().map(AttemptRow::from).collect())
 }
 
 /// Reads the latest 20 attempts of a delivery, the oldest first. There are none if there is no such delivery.
 ///
 /// # Errors
 /// The database failed.
-pub async fn attempts(connection: &mut PgConnection, id: DeliveryId) -> Result<Vec<AttemptRow>, sqlx::Error> {
+pub async fn attempt_log(connection: &mut PgConnection, id: DeliveryId) -> Result<Vec<Attempt>, sqlx::Error> {
     let stored: Option<Stored> = sqlx::query_as(
         "select d.history, d.attempt, case when d.status = 'succeeded' then d.status_since end as succeeded_at,
+                d.success_millis, d.success_code,
                 coalesce(d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp(), false) as under_way
            from postrider.deliveries d
           where d.id = $1",
@@ -110,13 +156,13 @@ pub async fn attempts(connection: &mut PgConnection, id: DeliveryId) -> Result<V
 }
 
 impl Stored {
-    fn attempts(self) -> Vec<AttemptRow> {
+    fn attempts(self) -> Vec<Attempt> {
         let entries = self.history.unwrap_or_default();
         let last = crate::queue::rows::unsigned(self.attempt);
-        let mut attempts: Vec<AttemptRow> = Vec::new();
+        let mut attempts: Vec<Attempt> = Vec::new();
         // A full history has dropped the attempts before its first entry. These are not unrecorded.
         let mut next = if entries.len() < SHOWN { 1 } else { u32::MAX };
-        for attempt in entries.iter().filter_map(|entry| AttemptRow::parse(entry)) {
+        for attempt in entries.iter().filter_map(|entry| Attempt::parse(entry)) {
             attempts.extend(unrecorded(next, attempt.number));
             next = if attempt.outcome == AttemptOutcome::Deferred { attempt.number } else { attempt.number + 1 };
             attempts.push(attempt);
@@ -128,16 +174,20 @@ impl Stored {
                 None if self.under_way => AttemptOutcome::UnderWay,
                 None => AttemptOutcome::Unrecorded,
             };
-            attempts.push(AttemptRow { ended_at: self.succeeded_at, ..AttemptRow::unknown(last, ending) });
+            let took = self.success_millis.map(crate::queue::rows::unsigned);
+            attempts.push(Attempt::unknown(last, ending).ended(self.succeeded_at, took));
+        }
+        if let Some(success) = attempts.last_mut().filter(|last| last.outcome == AttemptOutcome::Succeeded) {
+            success.code = self.success_code.and_then(|code| code.try_into().ok());
         }
         attempts.split_off(attempts.len().saturating_sub(SHOWN))
     }
 }
 
 /// The unrecorded attempts from `next` up to, but not including, `until`, as far as they may be shown.
-fn unrecorded(next: u32, until: u32) -> impl Iterator<Item = AttemptRow> {
+fn unrecorded(next: u32, until: u32) -> impl Iterator<Item = Attempt> {
     let first = next.max(until.saturating_sub(u32::try_from(SHOWN).unwrap_or(u32::MAX)));
-    (first..until).map(|number| AttemptRow::unknown(number, AttemptOutcome::Unrecorded))
+    (first..until).map(|number| Attempt::unknown(number, AttemptOutcome::Unrecorded))
 }
 
 #[cfg(test)]
@@ -148,7 +198,8 @@ mod tests {
     fn outcomes(history: &[&str], attempt: i32, succeeded: bool, under_way: bool) -> Vec<(u32, AttemptOutcome)> {
         let history = (!history.is_empty()).then(|| history.iter().copied().map(str::to_owned).collect());
         let succeeded_at = succeeded.then(|| DateTime::from_timestamp(1_800_000_000, 0).unwrap());
-        let attempts = Stored { history, attempt, succeeded_at, under_way }.attempts();
+        let attempts =
+            Stored { history, attempt, succeeded_at, success_millis: None, success_code: None, under_way }.attempts();
         attempts.iter().map(|attempt| (attempt.number, attempt.outcome)).collect()
     }
 

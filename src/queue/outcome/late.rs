@@ -6,7 +6,7 @@ use postrider_actors::{ChannelName, DeliveryId, Ended, QueueError, Settled, Verd
 use crate::queue::PgQueue;
 use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
-use crate::queue::outcome::effect::Effect;
+use crate::queue::outcome::effect::{Effect, code_of};
 
 /// Notes the outcomes that came too late. Nothing depends on them, so an error is only logged.
 pub(super) async fn note_late(
@@ -36,8 +36,11 @@ async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended
     let written = sqlx::query(
         "update postrider.deliveries d
             set history = (array_append(d.history, concat_ws(' ', o.attempt, (extract(epoch from statement_timestamp()) * 1000)::bigint,
-                              o.took, o.outcome, $6::text, o.error)))[greatest(1, cardinality(d.history) - 18):]
-           from unnest($1::uuid[], $2::integer[], $3::bigint[], $4::text[], $5::text[]) as o (id, attempt, took, outcome, error)
+                              o.took, o.outcome, $6::text, o.error,
+                              case when o.error is not null then o.code end)))[greatest(1, cardinality(d.history) - 18):],
+                success_code = case when o.error is null then o.code end
+           from unnest($1::uuid[], $2::integer[], $3::bigint[], $4::text[], $5::text[], $7::smallint[])
+                as o (id, attempt, took, outcome, error, code)
           where d.id = any (array[o.id]) and d.status = 'cancelled' and d.attempt = o.attempt
             -- The attempt has no entry yet. One that was deferred shares its number with the next.
             and (d.history is null
@@ -50,6 +53,7 @@ async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended
     .bind(outcomes)
     .bind(errors)
     .bind(&*queue.replica)
+    .bind(late.iter().map(|one| code_of(one)).collect::<Vec<_>>())
     .execute(held.get()?)
     .await;
     held.end(written).map(drop)

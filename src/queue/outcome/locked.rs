@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::queue::PgQueue;
-use crate::queue::outcome::effect::Effect;
+use crate::queue::outcome::effect::{Effect, effect_of};
 use crate::queue::outcome::{WithEffect, is_lock_timeout, record_with_effect, write_free_within};
 
 const DURING: &str = "recording outcomes";
@@ -73,7 +73,7 @@ impl LockedOutcomes {
             (&one.channel.name, one.ended.delivery).cmp(&(&next.channel.name, next.ended.delivery))
         });
         let (alone, plain): (Vec<LockedOutcome>, Vec<LockedOutcome>) =
-            outcomes.into_iter().partition(|kept| kept.ended.effect.is_some());
+            outcomes.into_iter().partition(|kept| effect_of(&kept.ended).is_some());
         let plain = plain.chunk_by(|one, next| one.channel.name == next.channel.name).map(<[LockedOutcome]>::to_vec);
         Some(plain.chain(alone.into_iter().map(|kept| vec![kept])).collect())
     }
@@ -143,7 +143,7 @@ impl PgQueue {
 
     async fn write_group(&self, connection: &mut PgConnection, group: &[LockedOutcome]) -> Result<(), sqlx::Error> {
         let Some(LockedOutcome { channel, ended }) = group.first() else { return Ok(()) };
-        if let Some(effect) = &ended.effect {
+        if let Some(effect) = effect_of(ended) {
             match record_with_effect(self, connection, channel, ended, effect).await? {
                 WithEffect::Settled(settled, _) => self.settled(channel, ended, settled),
                 WithEffect::Locked => {}

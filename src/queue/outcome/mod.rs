@@ -25,7 +25,7 @@ use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::ordering::unblock::release;
-use crate::queue::outcome::effect::{Effect, EffectFailed};
+use crate::queue::outcome::effect::{Effect, EffectFailed, effect_of};
 use crate::queue::outcome::hand_over::{WentOn, write_and_go_on};
 use crate::queue::outcome::late::note_late;
 use crate::queue::outcome::locked::{is_locked, lock_free};
@@ -53,7 +53,7 @@ pub(in crate::queue) async fn record(
 ) -> Result<(Recorded, Vec<Successor>), QueueError> {
     let Recording { queue, channel, over, .. } = recording;
     let mut recorded = Recorded { settled: vec![Settled::Unrecorded; ended.len()], released: 0 };
-    let mut plain: Vec<usize> = (0..ended.len()).filter(|index| ended[*index].effect.is_none()).collect();
+    let mut plain: Vec<usize> = (0..ended.len()).filter(|index| effect_of(&ended[*index]).is_none()).collect();
     // Rows are locked in the order of their ids, whatever order the outcomes came in.
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
     // Effects can take until the call's deadline, and the leases of successors would be lost with the call.
@@ -63,7 +63,7 @@ pub(in crate::queue) async fn record(
     let lease = recording.lease.filter(|_| plain.len() == ended.len() && !ended.iter().any(may_pause));
     let successors = record_group(Recording { lease, ..recording }, ended, &plain, &mut recorded).await?;
     for (index, one) in ended.iter().enumerate() {
-        if let Some(effect) = &one.effect {
+        if let Some(effect) = effect_of(one) {
             let recording = || async {
                 let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
                 let answer = record_with_effect(queue, held.get()?, channel, one, effect).await;

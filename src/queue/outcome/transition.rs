@@ -7,7 +7,7 @@ use sqlx::{FromRow, PgConnection, Postgres, Row};
 use uuid::Uuid;
 
 use crate::queue::ordering::unblock::EndedOrdered;
-use crate::queue::outcome::effect::Effect;
+use crate::queue::outcome::effect::{Effect, code_of};
 use crate::queue::rows::interval;
 
 /// An outcome that was written: the first columns that [`write_outcomes`] returns.
@@ -37,7 +37,7 @@ pub(in crate::queue) fn ended_ordered(channel: &ChannelPolicy, rows: &[WrittenRo
     rows.iter().filter_map(ended).collect()
 }
 
-/// The statement that writes outcomes. [`with_outcomes`] binds its ten parameters. A retry that would be due later than
+/// The statement that writes outcomes. [`with_outcomes`] binds its eleven parameters. A retry that would be due later than
 /// the channel's or the delivery's own maximum age allows becomes a failure. A deferral is due at that age at the
 /// latest.
 macro_rules! write_outcomes {
@@ -57,14 +57,16 @@ macro_rules! write_outcomes {
                 claim_token = null,
                 claimable = true, -- a delivery in a run was not yet
                 last_error = o.error,
+                success_millis = case when o.status = 'succeeded' then o.took end,
+                success_code = case when o.status = 'succeeded' then o.code end,
                 -- A first attempt that succeeds needs no entry, because its row says everything.
                 history = case when o.status <> 'succeeded' or d.history is not null then
                           (array_append(d.history, concat_ws(' ', d.attempt, (extract(epoch from statement_timestamp()) * 1000)::bigint,
                               o.took, case when o.retries then 'retried' when o.given_back > 0 then 'deferred' else o.status end,
-                              $9::text, o.error)))[greatest(1, cardinality(d.history) - 18):] end
+                              $9::text, o.error, case when o.error is not null then o.code end)))[greatest(1, cardinality(d.history) - 18):] end
            from unnest($1::uuid[], $2::uuid[], $3::text[], $4::boolean[], $5::interval[], $6::integer[], $7::text[],
-                       $10::bigint[])
-                as o (id, token, status, retries, wait, given_back, error, took)
+                       $10::integer[], $11::smallint[])
+                as o (id, token, status, retries, wait, given_back, error, took, code)
           where d.id = any (array[o.id])
             and d.claim_token = o.token -- the fence
       returning o.token, d.status, d.ordering_key, d.attempts_at_retry > 0 as retried"
@@ -92,13 +94,14 @@ async fn write_successes(
     outcomes: &[&Ended<Effect>],
     replica: &str,
 ) -> Result<Vec<WrittenRow>, sqlx::Error> {
-    let (ids, tokens, took) = attempts(outcomes);
+    let (ids, tokens, took, codes) = attempts(outcomes);
     let written: Vec<Uuid> = sqlx::query_scalar(
         "update postrider.deliveries d
             set status = 'succeeded', status_since = statement_timestamp(), claim_token = null, last_error = null,
+                success_millis = ($3::integer[])[o.nth], success_code = ($5::smallint[])[o.nth],
                 history = case when d.history is not null then
                           (array_append(d.history, concat_ws(' ', d.attempt, (extract(epoch from statement_timestamp()) * 1000)::bigint,
-                              ($3::bigint[])[o.nth], 'succeeded', $4::text)))[greatest(1, cardinality(d.history) - 18):] end
+                              $3[o.nth], 'succeeded', $4::text)))[greatest(1, cardinality(d.history) - 18):] end
            from generate_subscripts($1::uuid[], 1) as o (nth)
           where d.id = any (array[$1[o.nth]])
             and d.claim_token = ($2::uuid[])[o.nth] -- the fence
@@ -108,16 +111,17 @@ async fn write_successes(
     .bind(tokens)
     .bind(took)
     .bind(replica)
+    .bind(codes)
     .fetch_all(connection)
     .await?;
     let row = |token| WrittenRow { token, status: Status::Succeeded, ordering_key: None, retried: false };
     Ok(written.into_iter().map(row).collect())
 }
 
-/// The delivery's id, the claim token and the milliseconds of each attempt.
-fn attempts(outcomes: &[&Ended<Effect>]) -> (Vec<Uuid>, Vec<Uuid>, Vec<i64>) {
-    let took = |one: &Ended<Effect>| one.timing.sent_in.unwrap_or_default().as_millis().try_into().unwrap_or(i64::MAX);
-    outcomes.iter().map(|one| (one.delivery.as_uuid(), one.token.as_uuid(), took(one))).collect()
+/// The delivery's id, the claim token, the milliseconds and the code of each attempt.
+fn attempts(outcomes: &[&Ended<Effect>]) -> (Vec<Uuid>, Vec<Uuid>, Vec<i32>, Vec<Option<i16>>) {
+    let took = |one: &Ended<Effect>| one.timing.sent_in.unwrap_or_default().as_millis().try_into().unwrap_or(i32::MAX);
+    outcomes.iter().map(|one| (one.delivery.as_uuid(), one.token.as_uuid(), took(one), code_of(one))).collect()
 }
 
 /// Binds outcomes to a statement that contains [`write_outcomes`].
@@ -127,7 +131,7 @@ pub(super) fn with_outcomes(
     outcomes: &[&Ended<Effect>],
     replica: &str,
 ) -> Query<'static, Postgres, PgArguments> {
-    let (ids, tokens, took) = attempts(outcomes);
+    let (ids, tokens, took, codes) = attempts(outcomes);
     let written: Vec<Columns> = outcomes.iter().map(|one| Columns::of(one.verdict)).collect();
     let statuses: Vec<&str> = written.iter().map(|one| one.status.as_str()).collect();
     let retries: Vec<bool> = written.iter().map(|one| one.retries).collect();
@@ -145,6 +149,7 @@ pub(super) fn with_outcomes(
         .bind(interval(channel.max_age))
         .bind(replica)
         .bind(took)
+        .bind(codes)
 }
 
 /// A verdict as values for the columns.

@@ -11,6 +11,7 @@ use super::judge::{Cause, Refused, Stage, is_of_the_session, reason_of, reason_o
 use super::patience::{Pace, Patience};
 use super::wire::written;
 use crate::channels::mail::Message;
+use crate::outbound::note_code;
 
 /// The fraction of the time left for the final answer that passes before the client asks for more time: one in so many.
 const ASK_AFTER: u32 = 3;
@@ -107,6 +108,7 @@ impl Connection {
             biased;
             reply = self.client.read() => {
                 let reply = reply.map_err(|error| reason_of(&error))?;
+                note_code(ReplyCode::new(reply.code));
                 if reply.is_positive_completion() { Ok(()) } else { Err(unexpected(reply.code)) }
             }
             () = out_of_time => Err(Reason::Timeout),

@@ -3,7 +3,8 @@
 use std::fmt::Write;
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use postrider::queue::{self, AttemptRow, DeliveryRow, OperateError, messages};
+use postrider::channels::{Topic, topics};
+use postrider::queue::{self, Attempt, DeliveryRow, OperateError, messages};
 use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
@@ -14,11 +15,12 @@ use super::{failed, operate};
 use crate::failure::Failure;
 use crate::json::to_json;
 
-const COLUMNS: [Column; 6] = [
+const COLUMNS: [Column; 7] = [
     Column { heading: "ATTEMPT", least: 7 },
     Column { heading: "BEGAN", least: 24 },
-    Column { heading: "ENDED", least: 24 },
+    Column { heading: "TOOK", least: 8 },
     Column { heading: "OUTCOME", least: 10 },
+    Column { heading: "CODE", least: 4 },
     Column { heading: "ERROR", least: 10 },
     Column { heading: "REPLICA", least: 8 },
 ];
@@ -27,11 +29,13 @@ pub(super) async fn show(connection: &mut PgConnection, id: DeliveryId, json: bo
     let now = database_now(connection).await?;
     let found = queue::get(connection, id).await.map_err(failed("reading the delivery"))?;
     let row = found.ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
-    let attempts = queue::attempts(connection, id).await.map_err(failed("reading its attempts"))?;
+    let attempts = queue::attempt_log(connection, id).await.map_err(failed("reading its attempts"))?;
+    let mut topics = topics(connection, &[row.id]).await.map_err(failed("reading its event type"))?;
+    let Topic { event_type, .. } = topics.remove(&row.id).unwrap_or_default();
     if json {
         return to_json(&Shown { row: &row, history: &attempts });
     }
-    Ok(text(&row, now) + &timeline(&attempts))
+    Ok(text(&row, event_type, now) + &timeline(&attempts))
 }
 
 /// The output of `--json`. docs/cli.md documents its fields.
@@ -39,11 +43,11 @@ pub(super) async fn show(connection: &mut PgConnection, id: DeliveryId, json: bo
 struct Shown<'a> {
     #[serde(flatten)]
     row: &'a DeliveryRow,
-    history: &'a [AttemptRow],
+    history: &'a [Attempt],
 }
 
 /// Prints a line for each attempt, or nothing if there was none.
-fn timeline(attempts: &[AttemptRow]) -> String {
+fn timeline(attempts: &[Attempt]) -> String {
     if attempts.is_empty() {
         return String::new();
     }
@@ -52,9 +56,10 @@ fn timeline(attempts: &[AttemptRow]) -> String {
     for attempt in attempts {
         table.push([
             attempt.number.to_string(),
-            time(attempt.started_at).unwrap_or_default(),
-            time(attempt.ended_at).unwrap_or_default(),
+            time(attempt.started_at.or(attempt.ended_at)).unwrap_or_default(),
+            attempt.duration_ms.map(|millis| format!("{millis} ms")).unwrap_or_default(),
             attempt.outcome.as_str().replace('_', " "),
+            attempt.code.map(|code| code.to_string()).unwrap_or_default(),
             attempt.error.clone().unwrap_or_default(),
             attempt.replica.clone().unwrap_or_default(),
         ]);
@@ -62,13 +67,14 @@ fn timeline(attempts: &[AttemptRow]) -> String {
     format!("\n{}", table.render(None).unwrap_or_default())
 }
 
-fn text(row: &DeliveryRow, now: DateTime<Utc>) -> String {
+fn text(row: &DeliveryRow, event_type: Option<String>, now: DateTime<Utc>) -> String {
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
     let lines = [
         ("id", Some(row.id.to_string())),
         ("channel", Some(row.channel.clone())),
+        ("event type", event_type),
         ("status", Some(format!("{}, {}", row.status, messages::when(row, now)))),
         ("attempts", Some(row.attempts.to_string())),
         ("last error", row.last_error.clone()),

@@ -1,0 +1,118 @@
+//! Says what a delivery is about, for people. It never returns a secret.
+
+use std::collections::HashMap;
+
+use postrider_actors::DeliveryId;
+use serde::Serialize;
+use serde_json::Value;
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::model::names;
+
+/// The members of an e-mail's `message` that say nothing of its content. A subject can hold a one-time code.
+const ENVELOPE: [&str; 8] = ["kind", "address", "notification", "recovery", "template", "language", "sender", "from"];
+
+/// A delivery in a few words.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Topic {
+    /// The type of the event or the kind of mail, such as `invoice.paid` or `verification_link`. In a host's channel, it
+    /// is the payload's member `type`.
+    pub event_type: Option<String>,
+    /// The recipient of an e-mail, if the delivery holds the address.
+    pub address: Option<String>,
+}
+
+/// The reason that a part of a payload is left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Withheld {
+    /// The content is sealed.
+    Sealed,
+    /// The content of an e-mail can hold a link or a code that signs its reader in.
+    Secret,
+}
+
+/// A delivery's topic and payload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct About {
+    /// The event type and the recipient.
+    #[serde(flatten)]
+    pub topic: Topic,
+    /// The payload without the part that is withheld. If its numbers or its depth exceed what `serde_json` reads, it is
+    /// a string with the JSON text.
+    pub payload: Value,
+    /// Set if a part of the payload is left out.
+    pub withheld: Option<Withheld>,
+}
+
+/// The topics of those `ids` that exist.
+///
+/// # Errors
+/// The database failed.
+pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashMap<Uuid, Topic>, sqlx::Error> {
+    let rows: Vec<(Uuid, Option<String>, Option<String>)> = sqlx::query_as(
+        "select d.id,
+                pg_catalog.left(case
+                    when d.channel = 'backchannel_logout' then 'logout'
+                    when d.channel = 'announcement' then 'announcement'
+                    when d.channel = 'email' then coalesce(d.payload #>> '{message,notice,content}',
+                                                           d.payload #>> '{message,template}', d.payload #>> '{message,kind}')
+                    when d.channel = 'scim' then d.payload #>> '{subject,kind}'
+                    when d.channel not in ('ssf_push', 'ssf_poll') then d.payload ->> 'type'
+                    when pg_catalog.jsonb_typeof(d.payload -> 'event') = 'object'
+                    then (select pg_catalog.min(k.name) from pg_catalog.jsonb_object_keys(d.payload -> 'event') as k (name))
+                    else d.payload ->> 'event' end, 200),
+                -- A link names its address by an id.
+                case when d.channel = 'email' and d.payload #>> '{message,address}' like '%@%'
+                     then d.payload #>> '{message,address}' end
+           from postrider.deliveries d
+          where d.id = any ($1)",
+    )
+    .bind(ids)
+    .persistent(false)
+    .fetch_all(connection)
+    .await?;
+    Ok(rows.into_iter().map(|(id, event_type, address)| (id, Topic { event_type, address })).collect())
+}
+
+/// Reads the topic and the payload of a delivery; `None` if there is no such delivery. The content of an e-mail is always
+/// left out.
+///
+/// # Errors
+/// The database failed.
+pub async fn about(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<About>, sqlx::Error> {
+    let id = id.as_uuid();
+    let read = sqlx::query_as("select d.channel, d.payload::text from postrider.deliveries d where d.id = $1").bind(id);
+    let Some((channel, text)): Option<(String, String)> = read.fetch_optional(&mut *connection).await? else {
+        return Ok(None);
+    };
+    let topic = topics(connection, &[id]).await?.remove(&id).unwrap_or_default();
+    let (payload, withheld) = without_secrets(&channel, text);
+    Ok(Some(About { topic, payload, withheld }))
+}
+
+fn without_secrets(channel: &str, text: String) -> (Value, Option<Withheld>) {
+    let is_email = channel == names::EMAIL;
+    let mut payload: Value = match serde_json::from_str(&text) {
+        Ok(payload) => payload,
+        Err(_) if is_email => return (Value::Null, Some(Withheld::Secret)),
+        Err(_) => return (Value::String(text), None),
+    };
+    // An operator may have moved an e-mail to a channel with another name.
+    let is_email = is_email || (payload["message"]["kind"].is_string() && payload["message"]["address"].is_string());
+    if !is_email {
+        return (payload, None);
+    }
+    let Some(message) = payload.get_mut("message").and_then(Value::as_object_mut) else {
+        return (Value::Null, Some(Withheld::Secret));
+    };
+    let (members, reason) =
+        (message.len(), if message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret });
+    message.retain(|name, _| ENVELOPE.contains(&name.as_str()));
+    let withheld = (message.len() < members).then_some(reason);
+    (payload, withheld)
+}
