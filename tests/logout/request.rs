@@ -28,6 +28,7 @@ async fn checks_23_to_28_a_post_to_the_exact_uri_with_the_token_as_the_only_form
         format!("host: 127.0.0.1:{}", receiver.port()),
         concat!("user-agent: postrider/", env!("CARGO_PKG_VERSION")).to_owned(),
         "accept-encoding: identity".to_owned(),
+        "accept: */*".to_owned(),
     ];
     let unexpected: Vec<_> = headers.iter().filter(|line| !expected.contains(line)).collect();
     assert_eq!(unexpected, Vec::<&String>::new(), "24, 28: no cookie, no authorization, no referer");

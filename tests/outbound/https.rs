@@ -41,7 +41,10 @@ async fn a_post_carries_path_query_host_with_port_and_body_and_accepts_no_coding
     let host = format!("host: rp.example:{}", receiver.port());
     let agent = format!("user-agent: postrider/{}", env!("CARGO_PKG_VERSION"));
     let form = "content-type: application/x-www-form-urlencoded";
-    assert_eq!(lines, ["", "a=b", "accept-encoding: identity", "content-length: 3", form, &host, &agent]);
+    assert_eq!(
+        lines,
+        ["", "a=b", "accept-encoding: identity", "accept: */*", "content-length: 3", form, &host, &agent]
+    );
 }
 
 #[tokio::test]
