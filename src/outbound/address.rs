@@ -27,8 +27,8 @@ impl AddressPolicy {
     /// Also admits `networks`, however private: **for tests and demos**, whose receivers listen on loopback.
     ///
     /// Anyone who may name a destination can then reach these networks, so a client built with this policy logs a
-    /// warning. An IPv4 network also admits the IPv6 addresses that embed one of its addresses. `localhost` resolves to
-    /// 127.0.0.1 and ::1, and is admitted only if both are.
+    /// warning. An IPv4 network also admits the IPv6 addresses that embed one of its addresses. `localhost` is admitted
+    /// if 127.0.0.1 is, and leads to ::1 too if that is admitted.
     pub fn allowing_networks_for_tests_and_demos(networks: Vec<IpNet>) -> Self {
         Self { extra: networks, private: PrivateNetworks::default() }
     }

@@ -188,6 +188,14 @@ impl fmt::Debug for Destination {
     }
 }
 
+/// The scheme, host and port of a URL (RFC 6454), or `None` if it has none. A login is sent only within the origin that it
+/// was registered with (RFC 9110 11.5).
+pub(crate) fn origin_of(url: &str) -> Option<String> {
+    let url = Url::parse(url).ok()?;
+    let host = url.host_str()?;
+    Some(format!("{}://{}:{}", url.scheme(), host.strip_suffix('.').unwrap_or(host), url.port_or_known_default()?))
+}
+
 /// Every character except those that RFC 3986 2.3 calls unreserved.
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -214,8 +222,11 @@ fn dns_name<'a>(parsed: &'a str, policy: &AddressPolicy) -> Result<&'a str, Dest
     if name.len() > 253 || !name.split('.').all(is_label) {
         return Err(DestinationError::BadHost);
     }
-    let is_localhost = name == "localhost" || name.ends_with(".localhost");
-    if is_localhost && !policy.admits_loopback() { Err(DestinationError::RefusedAddress) } else { Ok(name) }
+    if is_localhost(name) && !policy.admits_loopback() { Err(DestinationError::RefusedAddress) } else { Ok(name) }
+}
+
+pub(super) fn is_localhost(name: &str) -> bool {
+    name == "localhost" || name.ends_with(".localhost")
 }
 
 fn is_label(label: &str) -> bool {

@@ -37,6 +37,7 @@ pub(crate) mod tls;
 mod trace;
 
 pub use address::{AddressPolicy, PublicAddr, RefusedAddress};
+pub(crate) use destination::origin_of;
 pub use destination::{Destination, DestinationError};
 pub use dns::NameFiles;
 pub(crate) use dns::Names;

@@ -6,7 +6,7 @@ use postrider_actors::Reason;
 use url::Host;
 
 use super::address::{AddressPolicy, PublicAddr};
-use super::destination::Destination;
+use super::destination::{Destination, is_localhost};
 use super::dns::Names;
 
 /// The most addresses that one attempt dials. All addresses of a name are judged, however many it has.
@@ -21,11 +21,15 @@ pub(super) async fn resolve(
     destination: &Destination,
     policy: &AddressPolicy,
 ) -> Result<Vec<PublicAddr>, Reason> {
-    let ips: Vec<IpAddr> = match destination.host() {
+    let mut ips: Vec<IpAddr> = match destination.host() {
         Host::Ipv4(v4) => vec![IpAddr::V4(*v4)],
         Host::Ipv6(v6) => vec![IpAddr::V6(*v6)],
         Host::Domain(name) => names.of_third_party(name).await.map_err(|_| Reason::Dns)?,
     };
+    // No third party chooses the addresses of `localhost`, and an operator who allows 127.0.0.0/8 means that name too.
+    if matches!(destination.host(), Host::Domain(name) if is_localhost(name)) && policy.admits_loopback() {
+        ips.retain(|ip| policy.admits(*ip));
+    }
     let admitted: Result<Vec<PublicAddr>, _> =
         ips.into_iter().map(|ip| policy.admit(SocketAddr::new(ip, destination.port()))).collect();
     let mut addresses = admitted.map_err(|_| Reason::RefusedDestination)?;

@@ -23,7 +23,7 @@ use crate::model::event::RecordError;
 use crate::model::limits::Limits;
 use crate::model::names;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
-use crate::outbound::{Destination, HeaderMap, HttpsClient, pass_on_trace};
+use crate::outbound::{Destination, HeaderMap, HttpsClient, origin_of, pass_on_trace};
 use crate::queue::{Effect, Reads, UNTIL_READABLE};
 
 /// Each attempt reads the database first, so more would only wait for a connection.
@@ -116,6 +116,12 @@ fn pushed(delivery: &StreamDelivery) -> Option<&str> {
     }
 }
 
+/// Whether `destination` may get the stream's secret. A delivery keeps its URL when the stream moves, but the secret may be
+/// the new server's.
+fn is_registered(stream: &EventStream, destination: &Destination) -> bool {
+    pushed(&stream.delivery).and_then(origin_of).is_some_and(|origin| Some(origin) == origin_of(destination.as_str()))
+}
+
 struct PushTransport {
     directory: Arc<dyn StreamDirectory>,
     sending: Option<Arc<Sending>>,
@@ -177,7 +183,8 @@ impl Sending {
         ]);
         pass_on_trace(&mut headers, &lease.delivery);
         // An operator can fix keys and secrets, so the delivery waits for them.
-        if let Some(reference) = &stream.authorization {
+        let authorization = stream.authorization.as_ref().filter(|_| is_registered(stream, &destination));
+        if let Some(reference) = authorization {
             match self.secrets.resolve(reference) {
                 Ok(secret) => headers.insert(AUTHORIZATION, secret.header_value()),
                 Err(error) => {
@@ -191,7 +198,7 @@ impl Sending {
             Err(reason) => return Outcome::retry(reason),
         };
         let outcome = judge_push(self.client.post(&destination, headers, token.into()).await, lease).await;
-        if let Some(secret) = &stream.authorization {
+        if let Some(secret) = authorization {
             self.refused.note(stream.id.0, secret, &outcome);
         }
         outcome
