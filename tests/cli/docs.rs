@@ -53,6 +53,7 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
         &["webhooks", "list"],
         &["webhooks", "add"],
         &["webhooks", "rotate"],
+        &["webhooks", "reseal"],
         &["webhooks", "resume"],
         &["webhooks", "replay"],
         &["test", "email"],

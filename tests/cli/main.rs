@@ -17,6 +17,7 @@ mod dns;
 mod docs;
 mod doctor;
 mod email;
+mod endpoints;
 mod examples;
 mod exit_codes;
 mod guides;

@@ -17,18 +17,18 @@ use crate::receiver::{Step, http};
 use crate::support::{self, TestDatabase, eventually};
 use crate::world::Receiving;
 
-const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
+pub const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
 /// A service without a login of its own: no issuer, no signing key.
-struct Site {
-    scratch: Scratch,
-    database: TestDatabase,
-    receiving: Receiving,
-    key: String,
+pub struct Site {
+    pub scratch: Scratch,
+    pub database: TestDatabase,
+    pub receiving: Receiving,
+    pub key: String,
 }
 
 impl Site {
-    async fn new(steps: Vec<Step>) -> Self {
+    pub async fn new(steps: Vec<Step>) -> Self {
         let (scratch, database) = (Scratch::new(), support::database().await);
         let receiving = Receiving::answering(&scratch, steps).await;
         let key = scratch.arg("webhook.key");
@@ -36,11 +36,11 @@ impl Site {
         Self { scratch, database, receiving, key }
     }
 
-    async fn serve(&self) -> Serve {
+    pub async fn serve(&self) -> Serve {
         self.serve_with("webhook=100ms..1s", &[]).await
     }
 
-    async fn serve_with(&self, backoff: &str, further: &[&str]) -> Serve {
+    pub async fn serve_with(&self, backoff: &str, further: &[&str]) -> Serve {
         let (url, roots) = (self.database.url(), self.receiving.roots());
         let mut all = vec!["--webhook-key", &self.key, "--database-url", &url, "--extra-roots", roots];
         all.extend(["--name-server", "127.0.0.1:9", "--backoff", backoff]);
@@ -48,21 +48,21 @@ impl Site {
         Serve::start(&self.scratch, &all).await
     }
 
-    async fn webhooks(&self, words: &[&str]) -> Done {
+    pub async fn webhooks(&self, words: &[&str]) -> Done {
         run(&[&["webhooks", "--database-url", &self.database.url()], words].concat()).await
     }
 
-    async fn add(&self, owner: &str, further: &[&str]) -> String {
+    pub async fn add(&self, owner: &str, further: &[&str]) -> String {
         let add = ["add", "--owner", owner, "--url", &self.receiving.uri()];
         self.webhooks(&[&add[..], &LOOPBACK, further].concat()).await.ok().trim().to_owned()
     }
 
-    async fn secret(&self, word: &str, id: &str) -> String {
+    pub async fn secret(&self, word: &str, id: &str) -> String {
         self.webhooks(&[word, id, "--webhook-key", &self.key]).await.ok().trim().to_owned()
     }
 
     /// What a host does in its own transaction.
-    async fn send(&self, owner: &str, kind: &str, data: Value) -> i64 {
+    pub async fn send(&self, owner: &str, kind: &str, data: Value) -> i64 {
         let send = sqlx::query_scalar("select postrider.send_webhook($1, $2, $3)").bind(owner).bind(kind).bind(data);
         send.fetch_one(self.database.pool()).await.unwrap()
     }
@@ -99,7 +99,7 @@ fn in_javascript(asked: &Value) -> bool {
     node.wait().unwrap().success()
 }
 
-fn accepted() -> Vec<Step> {
+pub fn accepted() -> Vec<Step> {
     vec![Step::Send(http("200 OK", &["content-length: 0"], ""))]
 }
 

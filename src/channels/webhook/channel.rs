@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
+use postrider_actors::{Attempted, ChannelName, ErrorKind, Lease, Outcome, QueueError, Reason, Transport};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::credentials::Unopened;
 use crate::channels::webhook::{EndpointId, Failures, Target, Targets, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::model::delivery::NewDelivery;
@@ -25,6 +26,11 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 const ID: HeaderName = HeaderName::from_static("webhook-id");
 const TIMESTAMP: HeaderName = HeaderName::from_static("webhook-timestamp");
 const SIGNATURE: HeaderName = HeaderName::from_static("webhook-signature");
+
+const WEBHOOK_KEY: ErrorKind = ErrorKind::new(
+    "webhook_key",
+    "no webhook key of this replica opens the endpoint's secret or headers; add the --webhook-key that sealed them",
+);
 
 /// The status of an endpoint that wants no more messages.
 pub(super) const GONE: u16 = 410;
@@ -83,6 +89,7 @@ impl Channel for Webhook {
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
+            .with_errors(&[WEBHOOK_KEY])
             .sharing([self.sending.key.setting()])
     }
 
@@ -109,11 +116,13 @@ struct WebhookTransport {
 #[async_trait]
 impl Transport<Effect> for WebhookTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        // An owner that is not a UUID gives the nil id, which no endpoint has.
-        let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
-        match self.targets.get(id, lease.age).await {
+        match self.target(lease).await {
             Ok(Some(target)) => {
-                let outcome = self.sending.post(lease, &target).await;
+                // A missing key is not the endpoint's failure, so it does not lead to a hold.
+                let Ok(headers) = self.sending.headers(lease, &target) else {
+                    return Outcome::retry(Reason::declared(&WEBHOOK_KEY)).into();
+                };
+                let outcome = self.sending.post(lease, headers).await;
                 let effect = self.failures.change(&self.targets, &target, lease, &outcome, self.sending.hold_after);
                 Attempted { outcome, effect }
             }
@@ -126,24 +135,45 @@ impl Transport<Effect> for WebhookTransport {
     }
 }
 
+impl WebhookTransport {
+    async fn target(&self, lease: &Lease) -> Result<Option<Arc<Target>>, QueueError> {
+        // An owner that is not a UUID gives the nil id, which no endpoint has.
+        let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
+        match self.targets.get(id, lease.age).await? {
+            // The delivery may have just been redirected, and then needs the headers of the new URL.
+            Some(kept) if kept.credentials.url != lease.delivery.destination => {
+                self.targets.get(id, Duration::ZERO).await
+            }
+            target => Ok(target),
+        }
+    }
+}
+
 impl Sending {
-    async fn post(&self, lease: &Lease, target: &Target) -> Outcome {
+    fn headers(&self, lease: &Lease, Target { credentials, now, .. }: &Target) -> Result<HeaderMap, Unopened> {
+        let mut headers = HeaderMap::new();
+        // `HeaderChanges` has checked these, and the signature's are printable ASCII.
+        for (name, value) in credentials.headers(&self.key, &lease.delivery.destination)? {
+            if let (Ok(name), Ok(mut value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+                value.set_sensitive(true);
+                headers.insert(name, value);
+            }
+        }
+        let (id, body) = (lease.delivery.id.to_string(), &lease.delivery.payload);
+        let signatures: Vec<String> =
+            credentials.signers(&self.key)?.iter().map(|secret| secret.sign(&id, *now, body)).collect();
+        let texts = [(ID, id), (TIMESTAMP, now.to_string()), (SIGNATURE, signatures.join(" "))];
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        headers.extend(texts.into_iter().filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
+        pass_on_trace(&mut headers, &lease.delivery);
+        Ok(headers)
+    }
+
+    async fn post(&self, lease: &Lease, headers: HeaderMap) -> Outcome {
         let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination);
         };
-        let (id, now, body) = (lease.delivery.id.to_string(), target.now, &lease.delivery.payload);
-        let generations = [Some(target.generation), target.is_rotating.then_some(target.generation - 1)];
-        let signatures: Vec<String> = generations
-            .into_iter()
-            .flatten()
-            .map(|generation| self.key.secret(target.id, generation).sign(&id, now, body))
-            .collect();
-        let texts = [(ID, id), (TIMESTAMP, now.to_string()), (SIGNATURE, signatures.join(" "))];
-        let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
-        // All of them are printable ASCII.
-        headers.extend(texts.into_iter().filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
-        pass_on_trace(&mut headers, &lease.delivery);
-        judge_webhook(&self.client.post(&destination, headers, body.clone().into()).await)
+        judge_webhook(&self.client.post(&destination, headers, lease.delivery.payload.clone().into()).await)
     }
 }
 

@@ -158,22 +158,6 @@ pub async fn endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<O
     sqlx::query_as(concat!(endpoints_with_state!(), " where e.id = $1")).bind(id).fetch_optional(connection).await
 }
 
-/// Gives an endpoint a new secret. For a day, messages have a signature with the old one too, so the receiver can change
-/// over without losing any. Returns the new generation, or `None` if there is no such endpoint.
-///
-/// # Errors
-/// The database failed.
-pub async fn rotate_secret(connection: &mut PgConnection, id: EndpointId) -> Result<Option<i32>, sqlx::Error> {
-    sqlx::query_scalar(
-        "update postrider.webhook_endpoints set generation = generation + 1, rotated_at = pg_catalog.statement_timestamp()
-          where id = $1
-      returning generation",
-    )
-    .bind(id)
-    .fetch_optional(connection)
-    .await
-}
-
 /// [Removes](receivers::remove) an endpoint in the name of `host`. False if there is no such endpoint.
 ///
 /// # Errors

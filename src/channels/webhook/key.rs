@@ -1,33 +1,38 @@
-//! The secrets of endpoints. All of them are derived from one key, so the database holds none.
+//! The webhook key. It derives the secrets of endpoints and seals their headers, so the database holds neither in clear.
 
 use std::fmt;
 use std::path::Path;
 
+use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
-use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use uuid::Uuid;
 
-use super::EndpointId;
+use super::{EndpointId, EndpointSecret};
 use crate::keys::link_key::{LinkKey, LinkKeyError, fingerprint};
 use crate::model::names;
 use crate::model::service::SharedSetting;
 use crate::queue::Replicas;
 
-/// The length of a secret, in bytes. Standard Webhooks allows 24 to 64.
-const SECRET_BYTES: usize = 32;
-const PURPOSE: &[u8] = b"postrider webhook secret";
+/// The length of a derived secret or key, in bytes. Standard Webhooks allows secrets of 24 to 64.
+const DERIVED_BYTES: usize = 32;
+const FOR_SECRETS: &[u8] = b"postrider webhook secret";
+const FOR_SEALING: &[u8] = b"postrider webhook sealing key";
+const FLAG: &str = "--webhook-key";
 
-/// The key that the secrets of all endpoints are derived from. `Debug` does not show it.
+/// The key that the secrets of all endpoints are derived from, and that seals their headers. `Debug` does not show it.
 #[derive(Clone)]
-pub struct WebhookKey(Prk);
+pub struct WebhookKey {
+    first: Prk,
+    further: Vec<Prk>,
+}
 
 impl WebhookKey {
-    /// Uses a key that was made like a [`LinkKey`], with `postrider keys generate-link-key`. Use another one than for
-    /// links, because each is rotated for its own reasons.
+    /// Uses a key that was made like a [`LinkKey`]. Use another one than for links, because each is rotated for its own
+    /// reasons.
     pub fn new(key: &LinkKey) -> Self {
-        Self(Salt::none(HKDF_SHA256).extract(key.secret()))
+        Self { first: Salt::none(HKDF_SHA256).extract(key.secret()), further: Vec::new() }
     }
 
     /// Reads a key like [`LinkKey::from_file`]. Blocks while it reads.
@@ -38,32 +43,93 @@ impl WebhookKey {
         LinkKey::from_file(path).map(|key| Self::new(&key))
     }
 
-    /// The secret of an endpoint. Each generation has another one.
-    #[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3)
+    /// Adds a key, while one replaces the other. The first key seals, and gives the secrets that receivers are shown. All
+    /// keys open sealed values and sign messages.
+    pub fn and(mut self, other: Self) -> Self {
+        self.further.push(other.first);
+        self.further.extend(other.further);
+        self
+    }
+
+    /// The secret that the first key derives for an endpoint. Each generation has another one. An endpoint may have a
+    /// stored secret instead, so show receivers that of [`endpoint_secret`](super::endpoint_secret).
     pub fn secret(&self, endpoint: EndpointId, generation: i32) -> EndpointSecret {
-        let (generation, mut secret) = (generation.to_be_bytes(), [0; SECRET_BYTES]);
-        let info = [PURPOSE, endpoint.0.as_bytes(), &generation];
-        let derived = self.0.expand(&info, Length(SECRET_BYTES)).and_then(|okm| okm.fill(&mut secret));
-        derived.expect("32 bytes are within HKDF's limit");
-        EndpointSecret(secret)
+        EndpointSecret(secret(&self.first, endpoint, generation).to_vec())
     }
 
-    /// Whether the processes that send webhooks now have this key. `None` if none is running.
+    /// Whether all processes that send webhooks now have the first key. `None` if none is running.
     pub fn is_used_by(&self, replicas: &Replicas) -> Option<bool> {
-        let own = self.setting();
-        Some(replicas.setting(names::WEBHOOK, &own.flag)? == own.values)
+        replicas.all_have(names::WEBHOOK, FLAG, &name(&self.first))
     }
 
-    /// No endpoint has the nil id, so the fingerprint is a part of no secret that is in use.
     pub(super) fn setting(&self) -> SharedSetting {
-        SharedSetting::binding("--webhook-key", fingerprint(&self.secret(EndpointId(Uuid::nil()), 0).0))
+        SharedSetting { values: self.all().map(name).collect(), ..SharedSetting::binding(FLAG, "") }
+    }
+
+    /// The secret that each key derives, in the keys' order.
+    pub(super) fn secrets(&self, endpoint: EndpointId, generation: i32) -> Vec<EndpointSecret> {
+        self.all().map(|key| EndpointSecret(secret(key, endpoint, generation).to_vec())).collect()
+    }
+
+    /// Encrypts with AES-256-GCM, and returns nonce, ciphertext and tag in base64. The result opens only for the same
+    /// endpoint and label. `None` if the operating system provides no randomness.
+    pub(super) fn seal(&self, endpoint: EndpointId, label: &str, mut content: Vec<u8>) -> Option<String> {
+        let nonce = cipher(&self.first)?.seal_in_place_append_tag(binding(endpoint, label), &mut content).ok()?;
+        Some(BASE64_STANDARD.encode([nonce.as_ref().as_slice(), content.as_slice()].concat()))
+    }
+
+    /// `None` unless one of the keys sealed it for this endpoint and label.
+    pub(super) fn open(&self, endpoint: EndpointId, label: &str, sealed: &str) -> Option<Vec<u8>> {
+        let sealed = BASE64_STANDARD.decode(sealed).ok()?;
+        let (nonce, ciphertext) = sealed.split_first_chunk::<NONCE_LEN>()?;
+        self.all().find_map(|key| {
+            let (nonce, mut content) = (Nonce::assume_unique_for_key(*nonce), ciphertext.to_vec());
+            Some(cipher(key)?.open_in_place(nonce, binding(endpoint, label), &mut content).ok()?.to_vec())
+        })
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Prk> {
+        std::iter::once(&self.first).chain(&self.further)
     }
 }
+
+impl PartialEq for WebhookKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.all().map(name).eq(other.all().map(name))
+    }
+}
+
+impl Eq for WebhookKey {}
 
 impl fmt::Debug for WebhookKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("WebhookKey")
     }
+}
+
+fn secret(key: &Prk, endpoint: EndpointId, generation: i32) -> [u8; DERIVED_BYTES] {
+    derive(key, &[FOR_SECRETS, endpoint.0.as_bytes(), &generation.to_be_bytes()])
+}
+
+/// No endpoint has the nil id, so the fingerprint is a part of no secret that is in use.
+fn name(key: &Prk) -> String {
+    fingerprint(&secret(key, EndpointId(Uuid::nil()), 0))
+}
+
+fn cipher(key: &Prk) -> Option<RandomizedNonceKey> {
+    RandomizedNonceKey::new(&AES_256_GCM, &derive(key, &[FOR_SEALING])).ok()
+}
+
+fn binding(endpoint: EndpointId, label: &str) -> Aad<Vec<u8>> {
+    Aad::from([endpoint.0.as_bytes().as_slice(), label.as_bytes()].concat())
+}
+
+#[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3)
+fn derive(key: &Prk, info: &[&[u8]]) -> [u8; DERIVED_BYTES] {
+    let mut derived = [0; DERIVED_BYTES];
+    let filled = key.expand(info, Length(DERIVED_BYTES)).and_then(|okm| okm.fill(&mut derived));
+    filled.expect("32 bytes are within HKDF's limit");
+    derived
 }
 
 struct Length(usize);
@@ -74,44 +140,10 @@ impl KeyType for Length {
     }
 }
 
-/// The secret that an endpoint verifies messages with. `Debug` does not show it.
-#[derive(Clone)]
-pub struct EndpointSecret([u8; SECRET_BYTES]);
-
-impl EndpointSecret {
-    /// The **secret** in the form that the libraries for Standard Webhooks take: `whsec_` and base64.
-    pub fn to_text(&self) -> String {
-        format!("whsec_{}", BASE64_STANDARD.encode(self.0))
-    }
-
-    /// The signature of a message, with its version: `v1,` and base64.
-    pub(crate) fn sign(&self, id: &str, timestamp: i64, body: &str) -> String {
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &self.0);
-        let signature = hmac::sign(&key, format!("{id}.{timestamp}.{body}").as_bytes());
-        format!("v1,{}", BASE64_STANDARD.encode(signature))
-    }
-}
-
-impl fmt::Debug for EndpointSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("EndpointSecret")
-    }
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-
-    /// The example of the specification of Standard Webhooks.
-    #[test]
-    fn a_signature_is_that_of_the_specification() {
-        let secret = BASE64_STANDARD.decode("MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &secret);
-        let signed = r#"msg_p5jXN8AQM9LWM0D4loKWxJek.1614265330.{"test": 2432232314}"#;
-        let signature = BASE64_STANDARD.encode(hmac::sign(&key, signed.as_bytes()));
-        assert_eq!(signature, "g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
-    }
 
     #[test]
     fn each_endpoint_and_generation_has_a_secret_of_its_own_that_is_always_the_same() {
@@ -122,6 +154,6 @@ mod tests {
         let distinct: std::collections::HashSet<_> = secrets.iter().collect();
         assert_eq!(distinct.len(), 4);
         // A change of this would break the verification of every receiver.
-        assert_eq!(secrets[0], key(1).secret(one, 1).to_text());
+        assert_eq!(secrets[0], "whsec_XJwIXZmIXBFpcYectzpU3LZxo2j3J0pE53oT0ZQIxGc=");
     }
 }

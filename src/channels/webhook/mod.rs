@@ -4,22 +4,27 @@
 //! [`Webhook`] sends the messages afterwards.
 
 mod channel;
+mod credentials;
 mod endpoints;
 mod failing;
+mod headers;
 mod key;
 mod receivers;
 mod replay;
+mod sealing;
+mod secret;
 mod send;
 mod targets;
 
 pub use self::channel::Webhook;
-pub use self::endpoints::{
-    Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints, remove_endpoint, rotate_secret,
-};
+pub use self::endpoints::{Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints, remove_endpoint};
 pub(crate) use self::failing::Failures;
-pub use self::key::{EndpointSecret, WebhookKey};
-pub use self::receivers::{EndpointSettings, Endpoints};
+pub use self::headers::HeaderChanges;
+pub use self::key::WebhookKey;
+pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
 pub use self::replay::{replay_accepted, replay_cancelled, replay_refused};
+pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret, rotate_secret};
+pub use self::secret::EndpointSecret;
 pub use self::send::{WebhookEvent, send, send_test};
 pub(crate) use self::targets::{Target, Targets};
 pub use crate::identity::directory::ids::EndpointId;

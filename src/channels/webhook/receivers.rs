@@ -1,14 +1,18 @@
 //! The endpoints as receivers.
 
+use std::collections::HashMap;
 use std::num::NonZeroU32;
 
 use async_trait::async_trait;
 use postrider_actors::DeliveryId;
+use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::endpoints::check;
+use super::sealing::{store_changes, store_first};
 use super::{
-    Endpoint, EndpointId, EndpointRefused, NewEndpoint, Webhook, add_endpoint, endpoint, endpoints, send_test,
+    Endpoint, EndpointId, EndpointRefused, EndpointSecret, HeaderChanges, NewEndpoint, Webhook, WebhookKey,
+    add_endpoint, endpoint, endpoints, send_test,
 };
 use crate::model::names;
 use crate::outbound::AddressPolicy;
@@ -33,6 +37,24 @@ pub struct EndpointSettings {
     pub is_ordered: Option<bool>,
     /// The most messages that it gets in a second. 0 leaves that to the channel's limits.
     pub per_second: Option<u32>,
+    /// Its own headers, such as its login. They are stored sealed, and sent only to the origin of its URL.
+    pub headers: HeaderChanges,
+    /// A secret that its receiver already has from another sender. It is stored sealed. In a change, it counts as a
+    /// rotation.
+    pub secret: Option<EndpointSecret>,
+    /// The key that seals `headers` and `secret`. An endpoint with headers needs it for a URL of another origin too.
+    pub key: Option<WebhookKey>,
+}
+
+/// An endpoint with all its settings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct EndpointDetails {
+    /// The state and most settings.
+    #[serde(flatten)]
+    pub endpoint: Endpoint,
+    /// The names of its own headers, in lower case. A login is `authorization`. Their values are never shown.
+    pub header_names: Vec<String>,
 }
 
 impl From<EndpointRefused> for ReceiverError {
@@ -69,7 +91,7 @@ impl Receivers for Endpoints {
 impl ReceiverKind for Endpoints {
     const NOUN: &'static str = "endpoint";
     type Settings = EndpointSettings;
-    type Details = Endpoint;
+    type Details = EndpointDetails;
 
     async fn insert(
         &self,
@@ -87,7 +109,9 @@ impl ReceiverKind for Endpoints {
             is_ordered: settings.is_ordered.unwrap_or_default(),
             per_second: settings.per_second.and_then(NonZeroU32::new),
         };
-        Ok(add_endpoint(connection, &endpoint, policy).await?.to_string())
+        let id = add_endpoint(connection, &endpoint, policy).await?;
+        store_first(connection, id, settings).await?;
+        Ok(id.to_string())
     }
 
     async fn update(
@@ -98,6 +122,7 @@ impl ReceiverKind for Endpoints {
         settings: &EndpointSettings,
     ) -> Result<(), ReceiverError> {
         check(settings.customer.as_deref(), settings.event_types.as_deref())?;
+        store_changes(connection, EndpointId(receiver.id.parse().unwrap_or_default()), url, settings).await?;
         // Failures at the old URL say nothing about the new one.
         sqlx::query(
             "update postrider.webhook_endpoints
@@ -124,8 +149,17 @@ impl ReceiverKind for Endpoints {
         &self,
         connection: &mut PgConnection,
         name: Option<&str>,
-    ) -> Result<Vec<(String, Endpoint)>, sqlx::Error> {
-        Ok(endpoints(connection, name).await?.into_iter().map(|endpoint| (endpoint.id.to_string(), endpoint)).collect())
+    ) -> Result<Vec<(String, EndpointDetails)>, sqlx::Error> {
+        let names = sqlx::query_as::<_, (EndpointId, Vec<String>)>(
+            "select e.id, e.header_names from postrider.webhook_endpoints e
+              where ($1::text is null or e.owner = $1) and e.header_names <> '{}'",
+        );
+        let mut names: HashMap<_, _> = names.bind(name).fetch_all(&mut *connection).await?.into_iter().collect();
+        let details = |endpoint: Endpoint| {
+            let header_names = names.remove(&endpoint.id).unwrap_or_default();
+            (endpoint.id.to_string(), EndpointDetails { endpoint, header_names })
+        };
+        Ok(endpoints(connection, name).await?.into_iter().map(details).collect())
     }
 
     async fn delete(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {

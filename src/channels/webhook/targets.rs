@@ -3,25 +3,25 @@
 //! A message is never signed by a state that is older than itself, so one that follows a rotation has the new secret.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use postrider_actors::QueueError;
 use sqlx::PgConnection;
 
 use super::EndpointId;
+use super::credentials::{Credentials, credential_columns};
 use crate::queue::Reads;
 
 /// A change of an endpoint reaches attempts after this time at the latest.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
 /// The part of an endpoint that a send needs.
-#[derive(Debug, Clone, Copy, sqlx::FromRow)]
+#[derive(Debug, sqlx::FromRow)]
 pub(crate) struct Target {
     pub(crate) id: EndpointId,
-    pub(crate) generation: i32,
-    /// The secret changed within the last day, so messages are signed with the old one too.
-    pub(crate) is_rotating: bool,
+    #[sqlx(flatten)]
+    pub(super) credentials: Credentials,
     /// The database's time, in seconds since 1970. Receivers refuse a message whose time is minutes off.
     pub(crate) now: i64,
     /// For how many seconds it has accepted nothing; `None` if the last attempt succeeded.
@@ -37,7 +37,7 @@ pub(crate) struct Targets {
 
 #[derive(Default)]
 struct Known {
-    kept: HashMap<EndpointId, (Target, Instant)>,
+    kept: HashMap<EndpointId, (Arc<Target>, Instant)>,
     /// The next read includes these: endpoints that an attempt waits for, and those in use that expire soon.
     wanted: HashSet<EndpointId>,
 }
@@ -49,7 +49,7 @@ impl Targets {
 
     /// The endpoint for a message of this `age`, or `None` if it was removed. That answer is never kept, because it
     /// cancels a delivery.
-    pub(crate) async fn get(&self, id: EndpointId, age: Duration) -> Result<Option<Target>, QueueError> {
+    pub(crate) async fn get(&self, id: EndpointId, age: Duration) -> Result<Option<Arc<Target>>, QueueError> {
         let asked_at = Instant::now();
         if let Some(target) = self.kept(id, asked_at, age) {
             return Ok(Some(target));
@@ -61,10 +61,10 @@ impl Targets {
         let mut reading = self.reads.connection().await?;
         let (wanted, now): (Vec<_>, _) = (self.known().wanted.drain().map(|id| id.0).collect(), Instant::now());
         let targets = read(reading.get()?, &wanted).await;
-        let targets = reading.end(targets)?;
+        let targets: Vec<Arc<Target>> = reading.end(targets)?.into_iter().map(Arc::new).collect();
         let mut known = self.known();
         known.kept.retain(|_, (_, read_at)| now - *read_at < KEPT_FOR);
-        known.kept.extend(targets.iter().map(|target| (target.id, (*target, now))));
+        known.kept.extend(targets.iter().map(|target| (target.id, (Arc::clone(target), now))));
         Ok(targets.into_iter().find(|target| target.id == id))
     }
 
@@ -73,11 +73,14 @@ impl Targets {
         self.known().kept.remove(&id);
     }
 
-    fn kept(&self, id: EndpointId, asked_at: Instant, age: Duration) -> Option<Target> {
+    fn kept(&self, id: EndpointId, asked_at: Instant, age: Duration) -> Option<Arc<Target>> {
         let mut known = self.known();
-        let kept = known.kept.get(&id).map(|(target, read_at)| (*target, asked_at.saturating_duration_since(*read_at)));
+        let kept = known
+            .kept
+            .get(&id)
+            .map(|(target, read_at)| (Arc::clone(target), asked_at.saturating_duration_since(*read_at)));
         let kept = kept.filter(|(_, kept_for)| *kept_for <= age.min(KEPT_FOR));
-        if kept.is_none_or(|(_, kept_for)| kept_for > KEPT_FOR / 2) {
+        if kept.as_ref().is_none_or(|(_, kept_for)| *kept_for > KEPT_FOR / 2) {
             known.wanted.insert(id);
         }
         kept.map(|(target, _)| target)
@@ -89,13 +92,14 @@ impl Targets {
 }
 
 async fn read(connection: &mut PgConnection, ids: &[uuid::Uuid]) -> Result<Vec<Target>, sqlx::Error> {
-    sqlx::query_as(
-        "select e.id, e.generation,
-                coalesce(e.rotated_at > pg_catalog.statement_timestamp() - interval '1 day', false) as is_rotating,
+    sqlx::query_as(concat!(
+        "select ",
+        credential_columns!(),
+        ",
                 extract(epoch from pg_catalog.statement_timestamp())::bigint as now,
                 extract(epoch from pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for
            from postrider.webhook_endpoints e where e.id = any ($1)",
-    )
+    ))
     .bind(ids)
     .fetch_all(connection)
     .await

@@ -22,7 +22,10 @@ pub fn error_in_words(error: &str) -> String {
         Reason::Timeout => "the receiver did not answer in time",
         Reason::Tls => "no secure connection: the receiver's certificate is not valid, or the TLS handshake failed",
         Reason::Protocol => "the answer was not valid HTTP, SMTP or SCIM; a proxy may have answered instead",
-        Reason::RefusedDestination => "the receiver's URL is not HTTPS, or leads to an address that is not public",
+        Reason::RefusedDestination => {
+            "the receiver's URL is not HTTPS, or leads to an address that is not public; `serve` allows a network of your own \
+             with --private-network, and this machine with --allow-network-for-tests-and-demos 127.0.0.0/8"
+        }
         Reason::SigningKey => "no signing key has the algorithm that the receiver needs; add one with --signing-key",
         Reason::LinkKey => "no link key of this replica made the link; give all replicas the same link keys",
         Reason::InvalidAddress => "the e-mail address is not valid; correct it",

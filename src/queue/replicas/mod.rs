@@ -91,10 +91,12 @@ impl Replicas {
         })
     }
 
-    /// The values of the setting `flag` in the replica that the others of `channel` must agree with.
-    pub(crate) fn setting(&self, channel: &str, flag: &str) -> Option<&[String]> {
-        let (_, service) = self.oldest_sender(channel)?;
-        service.settings.iter().find(|setting| setting.flag == flag).map(|setting| setting.values.as_slice())
+    /// Whether each replica that sends in `channel` has `value` for the setting `flag`. `None` if none sends.
+    pub(crate) fn all_have(&self, channel: &str, flag: &str, value: &str) -> Option<bool> {
+        let senders = self.iter().filter(|replica| self.why_idle(replica, channel).is_none());
+        let settings = senders.filter_map(|replica| replica.channels.get(channel)).flat_map(|one| &one.settings);
+        let have = settings.filter(|one| one.flag == flag).map(|one| one.values.iter().any(|its| its == value));
+        have.reduce(|all, one| all && one)
     }
 
     pub(in crate::queue) fn disagreements(&self) -> impl Iterator<Item = Disagreement<'_>> {

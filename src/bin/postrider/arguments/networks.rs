@@ -2,7 +2,11 @@
 
 use clap::Args;
 use ipnet::IpNet;
-use postrider::outbound::AddressPolicy;
+use postrider::outbound::{AddressPolicy, Destination, DestinationError};
+
+use crate::failure::{Exit, Failure};
+
+const THIS_MACHINE: &str = "--allow-network-for-tests-and-demos";
 
 /// Without these flags, only receivers with public addresses are contacted.
 #[derive(Debug, Clone, Args)]
@@ -18,8 +22,13 @@ pub(crate) struct NetworkArguments {
 }
 
 fn private(text: &str) -> Result<IpNet, String> {
-    let network = text.trim().parse().map_err(|_| "expected a network such as 10.20.0.0/16".to_owned())?;
-    AddressPolicy::default().with_private_networks(vec![network]).map_err(|error| error.to_string())?;
+    let network: IpNet = text.trim().parse().map_err(|_| "expected a network such as 10.20.0.0/16".to_owned())?;
+    AddressPolicy::default().with_private_networks(vec![network]).map_err(|error| {
+        match network.addr().is_loopback() {
+            true => format!("{error}; for a receiver on this machine, pass {THIS_MACHINE} {network} instead"),
+            false => error.to_string(),
+        }
+    })?;
     Ok(network)
 }
 
@@ -29,5 +38,39 @@ impl NetworkArguments {
             AddressPolicy::allowing_networks_for_tests_and_demos(self.allow_network_for_tests_and_demos.clone());
         // The parser has checked each network, so this changes nothing.
         policy.clone().with_private_networks(self.private_networks.clone()).unwrap_or(policy)
+    }
+
+    /// Refuses a URL that a flag or https would make usable, and names what helps. The library names all other faults.
+    pub(crate) fn check(&self, url: Option<&str>) -> Result<(), Failure> {
+        let Some(url) = url else { return Ok(()) };
+        let Err(error) = Destination::parse_with(url, &self.policy()) else { return Ok(()) };
+        let loopback = ["127.0.0.0/8", "::1/128"].into_iter().find(|network| {
+            let policy =
+                AddressPolicy::allowing_networks_for_tests_and_demos(network.parse::<IpNet>().into_iter().collect());
+            Destination::parse_with(url, &policy).is_ok()
+        });
+        let next = match (error, loopback) {
+            (DestinationError::Scheme, _) => format!(
+                "a receiver on this machine needs https too, and `serve` then needs its certificate in --extra-roots \
+                 and {THIS_MACHINE} 127.0.0.0/8"
+            ),
+            (DestinationError::RefusedAddress, Some(network)) => {
+                format!("for a receiver on this machine, pass {THIS_MACHINE} {network} here and to `serve`")
+            }
+            (DestinationError::RefusedAddress, None) => {
+                "for a receiver in a network of your own, pass --private-network CIDR here and to `serve`".to_owned()
+            }
+            _ => return Ok(()),
+        };
+        Err(Failure::new(Exit::Usage, format!("cannot use the URL: {error}")).advise(next))
+    }
+
+    /// A reminder if only these flags admit the URL, because they apply to one process.
+    pub(crate) fn reminder(&self, url: Option<&str>) -> Option<String> {
+        url.filter(|url| Destination::parse(url).is_err())?;
+        let private = self.private_networks.iter().map(|network| format!(" --private-network {network}"));
+        let any = self.allow_network_for_tests_and_demos.iter().map(|network| format!(" {THIS_MACHINE} {network}"));
+        let flags: String = private.chain(any).collect();
+        Some(format!("`serve` needs{flags} too, and --extra-roots FILE if no public authority issued the certificate"))
     }
 }

@@ -58,6 +58,7 @@ impl Flags for ClientFlags {
     type Kind = Clients;
     type OnlyAdd = ClientId;
     const COMMAND: &'static str = "clients";
+    const HAS_UUID: bool = false;
     const URL_ALIASES: &'static [&'static str] = &["logout-uri"];
     const NO_URL: &'static str = "none: not told";
 

@@ -42,16 +42,28 @@ pub(crate) trait Flags: Args + Debug {
     const URL_ALIASES: &'static [&'static str] = &[];
     const HOLD_ALIASES: &'static [&'static str] = &[];
     const RELEASE_ALIASES: &'static [&'static str] = &[];
+    /// Whether Postrider chooses the ids, so that any other text is malformed.
+    const HAS_UUID: bool = true;
     /// The text in a list for a receiver without a URL.
     const NO_URL: &'static str = "";
 
     fn settings(&self, added: Option<&Self::OnlyAdd>) -> <Self::Kind as ReceiverKind>::Settings;
 
+    /// Adds the settings that come from files. `has_new_url` is true in a change that names a URL.
+    fn read_files(
+        &self,
+        settings: &mut <Self::Kind as ReceiverKind>::Settings,
+        has_new_url: bool,
+    ) -> Result<(), Failure> {
+        let _ = (settings, has_new_url);
+        Ok(())
+    }
+
     /// The state of a receiver that is not held, and a summary of its settings.
     fn cells(details: &<Self::Kind as ReceiverKind>::Details) -> (String, String);
 
     /// The next step after `add`.
-    fn after_add(id: &str) -> String {
+    fn after_add(&self, id: &str) -> String {
         format!("`postrider {} test {}` tries it", Self::COMMAND, quoted(id))
     }
 }
@@ -140,10 +152,13 @@ pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb
             return if *json { to_json(&listed) } else { Ok(table::<F>(listed)) };
         }
         Verb::Add { only, given } => {
-            let (settings, policy, by) =
+            let (mut settings, policy, by) =
                 (given.flags.settings(Some(only)), given.networks.policy(), given.by.or_user()?);
+            given.networks.check(given.url.as_deref())?;
+            given.flags.read_files(&mut settings, false)?;
             let id = receivers::add(kind, connection, given.url.as_deref(), &settings, &policy, &by).await?;
-            tell(format!("the {noun} gets events from now on; {}", F::after_add(&id)));
+            tell(format!("the {noun} gets events from now on; {}", given.flags.after_add(&id)));
+            given.networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
             return Ok(format!("{id}\n"));
         }
         Verb::Set { id, given, redirect_waiting } => set(connection, id, given, *redirect_waiting).await?,
@@ -187,6 +202,8 @@ async fn set<F: Flags>(
 ) -> Result<(), Failure> {
     let mut change = Change::default();
     (change.url, change.redirect_waiting, change.settings) = (given.url.clone(), redirect, given.flags.settings(None));
+    given.networks.check(given.url.as_deref())?;
+    given.flags.read_files(&mut change.settings, given.url.is_some())?;
     if change == Change::default() {
         let help = format!("name a setting; `postrider {} set --help` lists them", F::COMMAND);
         return Err(Failure::new(Exit::Usage, "there is nothing to change").advise(help));
@@ -195,6 +212,7 @@ async fn set<F: Flags>(
     let Changed { redirected, left, .. } =
         receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await?;
     tell(format!("changed {} {id}", F::Kind::NOUN));
+    given.networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
     if redirect {
         tell(format!("deliveries redirected: {redirected}"));
     } else if left > 0 {
@@ -223,6 +241,10 @@ fn table<F: Flags>(listed: Vec<Listed<<F::Kind as ReceiverKind>::Details>>) -> S
 
 /// The receiver with this id, or the failure that says where to find ids.
 pub(super) async fn known<F: Flags>(connection: &mut PgConnection, id: &str) -> Result<Receiver, Failure> {
+    if F::HAS_UUID && id.parse::<uuid::Uuid>().is_err() {
+        let what = format!("{id:?} is not an id: the id of each {} is a UUID", F::Kind::NOUN);
+        return Err(Failure::new(Exit::Usage, what).advise(format!("see `postrider {} list`", F::COMMAND)));
+    }
     let found = receivers::get(&F::Kind::default(), connection, id).await.map_err(failed("reading the receiver"))?;
     found.ok_or_else(|| unknown::<F>(id))
 }

@@ -106,7 +106,7 @@ impl ServeArguments {
 
     /// Whether any channel is switched on.
     pub(super) fn has_channel(&self) -> bool {
-        self.needs_identity().is_some() || self.webhooks.webhook_key.is_some()
+        self.needs_identity().is_some() || !self.webhooks.webhook_key.is_empty()
     }
 
     /// The secrets of receivers: in the folder of --secrets, or else among the credentials that systemd passed.

@@ -66,7 +66,7 @@ fn link_keys(arguments: &ServeArguments) -> Option<Check> {
 
 /// `None` if no webhooks are sent.
 fn webhook_key(arguments: &ServeArguments) -> Option<Check> {
-    Some(match crate::commands::webhooks::key(arguments.webhooks.webhook_key.as_ref()?) {
+    Some(match crate::commands::webhooks::key(&arguments.webhooks.webhook_key).transpose()? {
         Ok(_) => Check::pass("webhook key", "can be read"),
         Err(failure) => Check::failed("webhook key", &failure),
     })

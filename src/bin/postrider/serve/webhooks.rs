@@ -19,8 +19,10 @@ use crate::failure::Failure;
 pub(super) struct WebhookArguments {
     /// Send webhooks to the endpoints of `postrider webhooks` (channel webhook). Their secrets are derived from the key in
     /// this file, which `postrider keys generate-link-key` creates.
-    #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE")]
-    pub(super) webhook_key: Option<PathBuf>,
+    ///
+    /// Repeat it while one key replaces another. In the environment, separate files by commas.
+    #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]
+    pub(super) webhook_key: Vec<PathBuf>,
 
     /// Hold an endpoint that has accepted nothing for this long. One that answers 410, or whose order is blocked, is held
     /// sooner. 0s holds none.
@@ -30,8 +32,8 @@ pub(super) struct WebhookArguments {
 
 /// The channel, or `None` without `--webhook-key`.
 pub(super) fn channel(arguments: &ServeArguments, send_timeout: Duration) -> Result<Option<Arc<dyn Channel>>, Failure> {
-    let Some(file) = &arguments.webhooks.webhook_key else { return Ok(None) };
+    let Some(key) = key(&arguments.webhooks.webhook_key)? else { return Ok(None) };
     let hold_after = Some(arguments.webhooks.webhook_hold_after).filter(|longest| !longest.is_zero());
-    let webhook = Webhook::new(client(arguments, send_timeout)?, key(file)?).with_hold_after(hold_after);
+    let webhook = Webhook::new(client(arguments, send_timeout)?, key).with_hold_after(hold_after);
     Ok(Some(Arc::new(webhook.with_limits(arguments.limits.limits(&arguments.engine)))))
 }

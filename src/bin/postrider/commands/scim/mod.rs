@@ -74,7 +74,7 @@ impl Flags for DestinationFlags {
         (format!("{status}: {unfinished} unfinished, {failed} failed{error}"), format!("--method {method}"))
     }
 
-    fn after_add(id: &str) -> String {
+    fn after_add(&self, id: &str) -> String {
         format!("`postrider scim sync {id}` sends the existing accounts and groups")
     }
 }

@@ -1,23 +1,28 @@
 //! `postrider webhooks`: manages the endpoints that receive webhooks.
 
 mod replay;
+mod sealed;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
 use postrider::channels::webhook::{
-    Endpoint, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, rotate_secret,
+    Endpoint, EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, endpoint_secret, reseal,
+    rotate_endpoint_secret,
 };
-use postrider::queue::replicas;
+use postrider::queue::{Operator, replicas};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use self::replay::ReplayArguments;
+use self::sealed::SealedFlags;
 use super::receivers::{self, BULK_TIMEOUT, Flags, HINT, Nothing, Verb, unknown};
 use crate::arguments::Global;
 use crate::connection::{ask, ask_for, failed};
 use crate::failure::{Exit, Failure};
+use crate::operator::By;
+use crate::shell::quoted;
 use crate::tell::tell;
 
 #[derive(Debug, Subcommand)]
@@ -27,7 +32,19 @@ pub(crate) enum WebhooksCommand {
     /// Print the secret with which an endpoint verifies messages.
     Secret(SecretArguments),
     /// Give an endpoint a new secret and print it. For a day, messages are signed with the old one too.
-    Rotate(SecretArguments),
+    Rotate {
+        #[command(flatten)]
+        of: SecretArguments,
+        #[command(flatten)]
+        by: By,
+    },
+    /// Seal the secrets and headers of all endpoints under the first key, so that the other keys can be removed.
+    Reseal {
+        #[command(flatten)]
+        keys: KeyFiles,
+        #[command(flatten)]
+        by: By,
+    },
     /// Send the messages of a period again that have failed.
     Replay(ReplayArguments),
 }
@@ -36,12 +53,27 @@ pub(crate) enum WebhooksCommand {
 pub(crate) struct SecretArguments {
     /// The endpoint's id.
     id: Uuid,
-    /// The file with the key that `serve` has too.
-    #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE")]
-    webhook_key: PathBuf,
+    #[command(flatten)]
+    keys: KeyFiles,
     /// Print the secret even if the running replicas have another key, to prepare a change of the key.
     #[arg(long)]
     new_key: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct KeyFiles {
+    /// The file with the key that `serve` has too. Repeat it if `serve` has several, in the same order.
+    #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]
+    webhook_key: Vec<PathBuf>,
+}
+
+impl KeyFiles {
+    fn required(&self) -> Result<WebhookKey, Failure> {
+        key(&self.webhook_key)?.ok_or_else(|| {
+            Failure::new(Exit::Usage, "--webhook-key (POSTRIDER_WEBHOOK_KEY) is missing")
+                .advise("pass the file that `serve` has")
+        })
+    }
 }
 
 #[derive(Debug, Args)]
@@ -66,6 +98,10 @@ pub(crate) struct EndpointFlags {
     /// Send at most this many messages in a second. 0 removes the limit.
     #[arg(long, value_name = "N")]
     per_second: Option<u32>,
+    #[command(flatten)]
+    sealed: SealedFlags,
+    #[command(flatten)]
+    keys: KeyFiles,
 }
 
 impl Flags for EndpointFlags {
@@ -84,37 +120,54 @@ impl Flags for EndpointFlags {
         settings
     }
 
-    fn cells(endpoint: &Endpoint) -> (String, String) {
-        let since = endpoint.failing_since.map(|since| since.to_rfc3339_opts(SecondsFormat::Secs, true));
-        (since.map_or("enabled".to_owned(), |since| format!("failing since {since}")), endpoint.event_types.join(" "))
+    fn read_files(&self, settings: &mut EndpointSettings, has_new_url: bool) -> Result<(), Failure> {
+        (settings.headers, settings.secret) = self.sealed.read()?;
+        if has_new_url || settings.secret.is_some() || !settings.headers.is_empty() {
+            settings.key = key(&self.keys.webhook_key)?;
+        }
+        Ok(())
     }
 
-    fn after_add(id: &str) -> String {
-        format!("`postrider webhooks secret {id}` prints the secret for its receiver")
+    fn cells(EndpointDetails { endpoint, header_names, .. }: &EndpointDetails) -> (String, String) {
+        let since = endpoint.failing_since.map(|since| since.to_rfc3339_opts(SecondsFormat::Secs, true));
+        let mut settings = endpoint.event_types.join(" ");
+        if !header_names.is_empty() {
+            settings += &format!("; headers: {}", header_names.join(" "));
+        }
+        (since.map_or("enabled".to_owned(), |since| format!("failing since {since}")), settings)
+    }
+
+    fn after_add(&self, id: &str) -> String {
+        let flag = |file: &PathBuf| format!(" --webhook-key {}", quoted(&file.to_string_lossy()));
+        match self.keys.webhook_key.iter().map(flag).collect::<String>().as_str() {
+            "" => format!(
+                "with the file that `serve` has, `postrider webhooks secret {id} --webhook-key FILE` prints its secret"
+            ),
+            flags => format!("`postrider webhooks secret {id}{flags}` prints the secret for its receiver"),
+        }
     }
 }
 
 pub(crate) async fn run(global: &Global, command: &WebhooksCommand) -> Result<String, Failure> {
-    let secret = async |connection: &mut PgConnection, arguments: &SecretArguments, rotate: bool| {
-        let key = key(&arguments.webhook_key)?;
-        let Endpoint { id, mut generation, .. } = known(connection, arguments.id).await?;
-        let replicas = replicas(connection).await.map_err(failed("reading the replicas"))?;
-        if key.is_used_by(&replicas) == Some(false) && !arguments.new_key {
-            let what = "the running replicas sign with another --webhook-key, so this secret would verify nothing";
-            return Err(Failure::new(Exit::Usage, what)
-                .advise("pass the file that `serve` has, or add --new-key if you are about to change the key"));
-        }
-        if rotate {
-            let rotated = rotate_secret(connection, id).await.map_err(failed("changing the secret"))?;
-            generation = rotated.ok_or_else(|| unknown::<EndpointFlags>(&id.to_string()))?;
-            tell("give the receiver this secret within a day; until then, messages are signed with the old one too");
-        }
-        Ok(format!("{}\n", key.secret(id, generation).to_text()))
-    };
     match command {
         WebhooksCommand::Shared(verb) => receivers::run(global, verb).await,
-        WebhooksCommand::Secret(of) => ask(global, HINT, async |connection| secret(connection, of, false).await).await,
-        WebhooksCommand::Rotate(of) => ask(global, HINT, async |connection| secret(connection, of, true).await).await,
+        WebhooksCommand::Secret(of) => {
+            let key = of.keys.required()?;
+            ask(global, HINT, async |connection| secret(connection, of, &key, None).await).await
+        }
+        WebhooksCommand::Rotate { of, by } => {
+            let (key, by) = (of.keys.required()?, by.or_user()?);
+            ask(global, HINT, async |connection| secret(connection, of, &key, Some(&by)).await).await
+        }
+        WebhooksCommand::Reseal { keys, by } => {
+            let (key, by) = (keys.required()?, by.or_user()?);
+            ask_for(BULK_TIMEOUT, global, HINT, async |connection| {
+                let count = reseal(connection, &key, &by).await?;
+                tell(format!("endpoints resealed: {count}; they need none of these keys but the first any more"));
+                Ok(String::new())
+            })
+            .await
+        }
         WebhooksCommand::Replay(arguments) => {
             ask_for(BULK_TIMEOUT, global, HINT, async |connection| {
                 let endpoint = known(connection, arguments.id).await?;
@@ -125,13 +178,40 @@ pub(crate) async fn run(global: &Global, command: &WebhooksCommand) -> Result<St
     }
 }
 
-/// Reads the key that endpoints' secrets are derived from.
-pub(crate) fn key(file: &Path) -> Result<WebhookKey, Failure> {
-    WebhookKey::from_file(file).map_err(|error| {
+/// Prints an endpoint's secret, after a rotation if there is an operator who asks for one.
+async fn secret(
+    connection: &mut PgConnection,
+    arguments: &SecretArguments,
+    key: &WebhookKey,
+    rotated_by: Option<&Operator>,
+) -> Result<String, Failure> {
+    let id = known(connection, arguments.id).await?.id;
+    let replicas = replicas(connection).await.map_err(failed("reading the replicas"))?;
+    if key.is_used_by(&replicas) == Some(false) && !arguments.new_key {
+        let what = "a running replica signs with another --webhook-key, so this secret would not verify its messages";
+        return Err(Failure::new(Exit::Usage, what)
+            .advise("pass the file that `serve` has, or add --new-key if you are about to change the key"));
+    }
+    let secret = match rotated_by {
+        Some(by) => rotate_endpoint_secret(connection, key, id, by).await?,
+        None => endpoint_secret(connection, key, id).await?,
+    };
+    let secret = secret.ok_or_else(|| unknown::<EndpointFlags>(&id.to_string()))?;
+    if rotated_by.is_some() {
+        tell("give the receiver this secret within a day; until then, messages are signed with the old one too");
+    }
+    Ok(format!("{}\n", secret.to_text()))
+}
+
+/// Reads the files of `--webhook-key`. `None` if there are none.
+pub(crate) fn key(files: &[PathBuf]) -> Result<Option<WebhookKey>, Failure> {
+    let keys: Result<Vec<WebhookKey>, _> = files.iter().map(|file| WebhookKey::from_file(file)).collect();
+    let keys = keys.map_err(|error| {
         Failure::new(Exit::Usage, "cannot use --webhook-key (POSTRIDER_WEBHOOK_KEY)")
             .because(&error)
             .advise("create one with `postrider keys generate-link-key FILE`, and give every replica the same")
-    })
+    })?;
+    Ok(keys.into_iter().reduce(WebhookKey::and))
 }
 
 async fn known(connection: &mut PgConnection, id: Uuid) -> Result<Endpoint, Failure> {

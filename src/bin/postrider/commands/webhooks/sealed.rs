@@ -1,0 +1,99 @@
+//! The flags for an endpoint's own headers and secret. They name files, because other users can see a command's arguments.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use postrider::channels::webhook::{EndpointSecret, HeaderChanges};
+use postrider::keys::text_file::{self, SMALL, TextProblem};
+
+use crate::failure::{Exit, Failure};
+
+const STANDARD_INPUT: &str = "-";
+
+#[derive(Debug, Args)]
+pub(super) struct SealedFlags {
+    /// Send the headers in this file with each message: one `Name: value` in each line. Other headers stay. The file - is
+    /// standard input, in the next three flags too. All four need --webhook-key.
+    #[arg(long, value_name = "FILE")]
+    headers_file: Option<PathBuf>,
+    /// Log in with the `user:password` in this file.
+    #[arg(long, value_name = "FILE")]
+    basic_file: Option<PathBuf>,
+    /// Log in with the Bearer token in this file.
+    #[arg(long, value_name = "FILE", conflicts_with = "basic_file")]
+    bearer_file: Option<PathBuf>,
+    /// Sign with the whsec_ secret in this file, which the receiver has from another sender.
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+    /// Stop sending this header. A login is the header authorization. Repeat it for several.
+    #[arg(long, value_name = "NAME")]
+    remove_header: Vec<String>,
+}
+
+impl SealedFlags {
+    pub(super) fn read(&self) -> Result<(HeaderChanges, Option<EndpointSecret>), Failure> {
+        let files = [&self.headers_file, &self.basic_file, &self.bearer_file, &self.secret_file];
+        if files.into_iter().flatten().filter(|file| file.as_os_str() == STANDARD_INPUT).count() > 1 {
+            return Err(Failure::new(Exit::Usage, "only one flag can read standard input").advise("name a file"));
+        }
+        let mut changes = HeaderChanges::default();
+        if let Some(login) = line("--basic-file", self.basic_file.as_deref())? {
+            let no_colon = || Failure::new(Exit::Usage, "--basic-file has no colon").advise("write user:password");
+            let (user, password) = login.split_once(':').ok_or_else(no_colon)?;
+            changes.set_basic(user, password)?;
+        }
+        if let Some(token) = line("--bearer-file", self.bearer_file.as_deref())? {
+            changes.set_bearer(&token)?;
+        }
+        if let Some(file) = &self.headers_file {
+            add_headers(&mut changes, &text(file).map_err(unusable("--headers-file"))?)?;
+        }
+        for name in &self.remove_header {
+            refuse_repeated(&changes, name)?;
+            changes.remove(name)?;
+        }
+        let secret = line("--secret-file", self.secret_file.as_deref())?;
+        Ok((changes, secret.map(|secret| secret.parse::<EndpointSecret>()).transpose()?))
+    }
+}
+
+fn add_headers(changes: &mut HeaderChanges, text: &str) -> Result<(), Failure> {
+    if text.trim().is_empty() {
+        return Err(unusable("--headers-file")(TextProblem::Empty));
+    }
+    for (number, line) in text_file::lines(text) {
+        let correct = |failure: Failure| failure.advise(format!("correct line {number} of --headers-file"));
+        let no_colon = || correct(Failure::new(Exit::Usage, "a header is written as `Name: value`"));
+        let (name, value) = line.split_once(':').ok_or_else(no_colon)?;
+        refuse_repeated(changes, name).and_then(|()| Ok(changes.set(name, value)?)).map_err(correct)?;
+    }
+    Ok(())
+}
+
+fn refuse_repeated(changes: &HeaderChanges, name: &str) -> Result<(), Failure> {
+    match changes.names(name) {
+        true => Err(Failure::new(Exit::Usage, format!("the header {} is named twice", name.trim()))),
+        false => Ok(()),
+    }
+}
+
+fn line(flag: &'static str, file: Option<&Path>) -> Result<Option<String>, Failure> {
+    let read = |file: &Path| text(file).and_then(|text| text_file::only_line(&text).map(str::to_owned));
+    file.map(read).transpose().map_err(unusable(flag))
+}
+
+fn text(file: &Path) -> Result<String, TextProblem> {
+    match file.as_os_str() == STANDARD_INPUT {
+        true => text_file::read_from(std::io::stdin(), SMALL).and_then(text_file::decode),
+        false => text_file::read(file, SMALL).map_err(|error| error.problem),
+    }
+}
+
+/// The failure does not show the path, which may be a secret that was typed in its place.
+fn unusable(flag: &'static str) -> impl Fn(TextProblem) -> Failure {
+    move |problem| {
+        Failure::new(Exit::Usage, format!("cannot use {flag}"))
+            .because(&problem)
+            .advise("name a file, or - for standard input")
+    }
+}

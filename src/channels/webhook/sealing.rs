@@ -1,0 +1,265 @@
+//! Reads and changes the secrets and headers of endpoints. Each change locks the endpoint's row.
+
+use std::collections::HashSet;
+
+use serde_json::{Value, json};
+use sqlx::types::Json;
+use sqlx::{Connection, PgConnection};
+
+use super::credentials::{Credentials, credential_columns, headers_label, secrets_label};
+use super::headers::Headers;
+use super::{EndpointId, EndpointSecret, EndpointSettings, Endpoints, HeaderChanges, WebhookKey};
+use crate::queue::{Operator, note_event, replicas};
+use crate::receivers::{ReceiverError, ReceiverKind};
+
+/// Each rotation adds a signature to every message for a day, and servers limit the length of a header.
+const ROTATIONS_PER_DAY: i32 = 10;
+
+/// The secret that an endpoint's receiver verifies messages with. `None` if there is no such endpoint.
+///
+/// # Errors
+/// The secret is stored and `key` does not open it, or the database failed.
+pub async fn endpoint_secret(
+    connection: &mut PgConnection,
+    key: &WebhookKey,
+    id: EndpointId,
+) -> Result<Option<EndpointSecret>, ReceiverError> {
+    let read = concat!("select ", credential_columns!(), " from postrider.webhook_endpoints e where e.id = $1");
+    let found: Option<Credentials> = sqlx::query_as(read).bind(id).fetch_optional(connection).await?;
+    Ok(found.map(|credentials| credentials.secret(key)).transpose()?)
+}
+
+/// Gives an endpoint a new secret, records the act and returns the secret. `None` if there is no such endpoint.
+///
+/// Each earlier secret signs for a day after it was replaced, so the receiver can change over without losing a message.
+///
+/// # Errors
+/// The secret was rotated ten times within a day, or the database failed.
+pub async fn rotate_endpoint_secret(
+    connection: &mut PgConnection,
+    key: &WebhookKey,
+    id: EndpointId,
+    by: &Operator,
+) -> Result<Option<EndpointSecret>, ReceiverError> {
+    let mut transaction = connection.begin().await?;
+    let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(None) };
+    rotate(&mut transaction, &mut credentials).await?;
+    let act = json!({ "receiver": Endpoints::NOUN, "owner": id, "by": by.name() });
+    note_event(&mut transaction, "receiver_changed", &act).await?;
+    transaction.commit().await?;
+    Ok(Some(key.secret(id, credentials.generation)))
+}
+
+/// Like [`rotate_endpoint_secret`], for a caller without the key. Returns the new generation, and records no act.
+///
+/// # Errors
+/// [`sqlx::Error::InvalidArgument`] if the secret was rotated ten times within a day, or the database failed.
+pub async fn rotate_secret(connection: &mut PgConnection, id: EndpointId) -> Result<Option<i32>, sqlx::Error> {
+    let mut transaction = connection.begin().await?;
+    let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(None) };
+    rotate(&mut transaction, &mut credentials).await.map_err(|error| match error {
+        ReceiverError::Database(error) => error,
+        refused => sqlx::Error::InvalidArgument(refused.to_string()),
+    })?;
+    transaction.commit().await?;
+    Ok(Some(credentials.generation))
+}
+
+/// Seals the secrets and headers of all endpoints under the first key, so that the other keys can be removed. Returns the
+/// number of endpoints. Messages keep every signature that they had, so no receiver has to act.
+///
+/// # Errors
+/// A running replica lacks the first key, no key opens a value, or the database failed. Each endpoint is changed in a
+/// transaction of its own, and the call can be repeated.
+pub async fn reseal(connection: &mut PgConnection, key: &WebhookKey, by: &Operator) -> Result<usize, ReceiverError> {
+    sealing_key(connection, Some(key)).await?;
+    let all = sqlx::query_scalar("select e.id from postrider.webhook_endpoints e order by e.id");
+    let ids: Vec<EndpointId> = all.fetch_all(&mut *connection).await?;
+    for id in &ids {
+        reseal_one(connection, key, *id).await.map_err(|error| match error {
+            ReceiverError::Refused { why, next } => ReceiverError::Refused { why: format!("{id}: {why}"), next },
+            error => error,
+        })?;
+    }
+    note_event(connection, "endpoints_resealed", &json!({ "count": ids.len(), "by": by.name() })).await?;
+    Ok(ids.len())
+}
+
+async fn reseal_one(connection: &mut PgConnection, key: &WebhookKey, id: EndpointId) -> Result<(), ReceiverError> {
+    let mut transaction = connection.begin().await?;
+    let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(()) };
+    forget_unused(&mut transaction, &mut credentials, None).await?;
+    for label in credentials.sealed.keys().cloned().collect::<Vec<_>>() {
+        let content: Option<Value> = credentials.open(key, &label)?;
+        credentials.store(key, label, &content)?;
+    }
+    for generation in credentials.generations() {
+        // A receiver may have been shown the secret of any key. Most have that of the last, so it is shown from now on.
+        let mut derived = key.secrets(id, generation);
+        derived.reverse();
+        if derived.len() > 1 && !credentials.sealed.contains_key(&secrets_label(generation)) {
+            credentials.store_secrets(key, generation, &derived)?;
+        }
+    }
+    write(&mut transaction, &credentials).await?;
+    Ok(transaction.commit().await?)
+}
+
+/// Stores the secret and the headers of a new endpoint.
+pub(super) async fn store_first(
+    connection: &mut PgConnection,
+    id: EndpointId,
+    settings: &EndpointSettings,
+) -> Result<(), ReceiverError> {
+    if settings.secret.is_none() && settings.headers.is_empty() {
+        return Ok(());
+    }
+    let Some(mut credentials) = lock(connection, id).await? else { return Ok(()) };
+    if let Some(secret) = &settings.secret {
+        let key = sealing_key(connection, settings.key.as_ref()).await?;
+        credentials.store_secrets(key, credentials.generation, std::slice::from_ref(secret))?;
+    }
+    let url = credentials.url.clone();
+    change_headers(connection, &mut credentials, &url, &settings.headers, settings.key.as_ref()).await?;
+    Ok(write(connection, &credentials).await?)
+}
+
+/// Changes the secret and the headers of an endpoint, before its row gets the new `url`.
+pub(super) async fn store_changes(
+    connection: &mut PgConnection,
+    id: EndpointId,
+    url: Option<&str>,
+    settings: &EndpointSettings,
+) -> Result<(), ReceiverError> {
+    if url.is_none() && settings.secret.is_none() && settings.headers.is_empty() {
+        return Ok(());
+    }
+    let Some(mut credentials) = lock(connection, id).await? else { return Ok(()) };
+    if let Some(secret) = &settings.secret {
+        let key = sealing_key(connection, settings.key.as_ref()).await?;
+        if credentials.secret(key).ok().as_ref() != Some(secret) {
+            rotate(connection, &mut credentials).await?;
+            credentials.store_secrets(key, credentials.generation, std::slice::from_ref(secret))?;
+        }
+    }
+    let url = url.map_or_else(|| credentials.url.clone(), str::to_owned);
+    change_headers(connection, &mut credentials, &url, &settings.headers, settings.key.as_ref()).await?;
+    forget_unused(connection, &mut credentials, Some(&url)).await?;
+    Ok(write(connection, &credentials).await?)
+}
+
+/// Registers the changed headers with the origin of `url`. An origin that the endpoint leaves keeps those that it had, for
+/// the deliveries that still go there.
+async fn change_headers(
+    connection: &mut PgConnection,
+    credentials: &mut Credentials,
+    url: &str,
+    changes: &HeaderChanges,
+    key: Option<&WebhookKey>,
+) -> Result<(), ReceiverError> {
+    let label = headers_label(url);
+    if changes.is_empty() && label == headers_label(&credentials.url) {
+        return Ok(());
+    }
+    // Headers that are all replaced need no opening, so they can outlive a lost key.
+    let kept = match credentials.header_names.iter().all(|name| changes.names(name)) {
+        true => Headers::new(),
+        false => credentials.headers(key.ok_or_else(no_key)?, &credentials.url)?,
+    };
+    let headers = changes.applied_to(kept)?;
+    credentials.header_names = headers.keys().cloned().collect();
+    if headers.is_empty() {
+        credentials.sealed.remove(&label);
+        return Ok(());
+    }
+    credentials.store(sealing_key(connection, key).await?, label, &headers)
+}
+
+/// Drops the secrets whose day is over, and the headers of origins that no delivery goes to any more.
+async fn forget_unused(
+    connection: &mut PgConnection,
+    credentials: &mut Credentials,
+    new_url: Option<&str>,
+) -> Result<(), sqlx::Error> {
+    let mut used: HashSet<String> = credentials.generations().map(secrets_label).collect();
+    used.extend(new_url.into_iter().chain([credentials.url.as_str()]).map(headers_label));
+    if credentials.sealed.keys().any(|label| !used.contains(label)) {
+        let unfinished = sqlx::query_scalar(
+            "select distinct d.destination
+               from postrider.deliveries d
+              where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'",
+        );
+        let urls: Vec<String> = unfinished.bind(credentials.id.to_string()).fetch_all(connection).await?;
+        used.extend(urls.iter().map(|url| headers_label(url)));
+        credentials.sealed.retain(|label, _| used.contains(label));
+    }
+    Ok(())
+}
+
+async fn rotate(connection: &mut PgConnection, credentials: &mut Credentials) -> Result<(), ReceiverError> {
+    if credentials.rotations >= ROTATIONS_PER_DAY {
+        let why = format!(
+            "the secret was rotated {ROTATIONS_PER_DAY} times within a day, and each earlier one still signs every message"
+        );
+        return Err(ReceiverError::advised(why, "rotate again when the first of these rotations is a day old"));
+    }
+    sqlx::query(
+        "update postrider.webhook_endpoints e
+            set generation = e.generation + 1, rotated_at = pg_catalog.statement_timestamp(),
+                earlier_rotations = array(select r.at from pg_catalog.unnest(e.rotated_at || e.earlier_rotations) r (at)
+                                           where r.at > pg_catalog.statement_timestamp() - interval '1 day')
+          where e.id = $1",
+    )
+    .bind(credentials.id)
+    .execute(connection)
+    .await?;
+    credentials.generation += 1;
+    credentials.rotations += 1;
+    Ok(())
+}
+
+/// Returns `key` unless the processes that send are known to be unable to open what it seals.
+async fn sealing_key<'a>(
+    connection: &mut PgConnection,
+    key: Option<&'a WebhookKey>,
+) -> Result<&'a WebhookKey, ReceiverError> {
+    let key = key.ok_or_else(no_key)?;
+    if key.is_used_by(&replicas(connection).await?) == Some(false) {
+        let why = "a running replica lacks this webhook key, so it could not open what the key seals";
+        return Err(ReceiverError::advised(why, "name first a --webhook-key that every `serve` has"));
+    }
+    // Release 0.1.0 declares its channels, but neither registers nor notes that it serves them.
+    let only_older = sqlx::query_scalar(
+        "select exists (select from postrider.channels c where c.name = 'webhook' and c.first_served_at is null)
+                and not exists (select from postrider.replicas r where r.channels -> 'webhook' is not null)",
+    );
+    if only_older.fetch_one(connection).await? {
+        let why = "only release 0.1.0 has sent webhooks on this database, and it ignores stored secrets and headers";
+        return Err(ReceiverError::advised(why, "first replace its replicas by this release"));
+    }
+    Ok(key)
+}
+
+fn no_key() -> ReceiverError {
+    let why = "an endpoint's own secret and headers are sealed, so this change needs the webhook key";
+    ReceiverError::advised(why, "pass the --webhook-key that `serve` has")
+}
+
+async fn lock(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Credentials>, sqlx::Error> {
+    let lock = concat!(
+        "select ",
+        credential_columns!(),
+        " from postrider.webhook_endpoints e where e.id = $1 for no key update of e"
+    );
+    sqlx::query_as(lock).bind(id).fetch_optional(connection).await
+}
+
+async fn write(connection: &mut PgConnection, credentials: &Credentials) -> Result<(), sqlx::Error> {
+    sqlx::query("update postrider.webhook_endpoints set header_names = $2, sealed = $3 where id = $1")
+        .bind(credentials.id)
+        .bind(&credentials.header_names)
+        .bind(Json(&credentials.sealed))
+        .execute(connection)
+        .await
+        .map(drop)
+}
