@@ -7,3 +7,4 @@ pub mod limits;
 pub(crate) mod names;
 pub mod policy;
 pub(crate) mod service;
+pub(crate) mod tls_fault;

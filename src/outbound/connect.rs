@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use rustls::CertificateError;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -11,6 +12,9 @@ use tokio_rustls::client::TlsStream;
 use postrider_actors::Reason;
 
 use super::address::PublicAddr;
+use super::named_certificates::is_about_the_issuer;
+use super::note_tls_fault;
+use crate::model::tls_fault::TlsFault;
 
 /// Connects to the first admitted address that takes the connection. See [`dial`].
 pub(super) async fn connect(addresses: &[PublicAddr], deadline: Instant) -> Result<TcpStream, Reason> {
@@ -48,11 +52,24 @@ pub(crate) async fn handshake(
     name: &ServerName<'static>,
     stream: TcpStream,
 ) -> Result<TlsStream<TcpStream>, Reason> {
-    connector.connect(name.clone(), stream).await.map_err(
-        |error| {
-            if is_tls(&error) { Reason::Tls } else { Reason::Connection }
-        },
-    )
+    connector.connect(name.clone(), stream).await.map_err(|error| {
+        let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref()) else { return Reason::Connection };
+        note_tls_fault(fault_of(error));
+        Reason::Tls
+    })
+}
+
+fn fault_of(error: &rustls::Error) -> Option<TlsFault> {
+    use CertificateError as E;
+    let rustls::Error::InvalidCertificate(fault) = error else { return None };
+    match fault {
+        E::Expired | E::ExpiredContext { .. } => Some(TlsFault::Expired),
+        E::NotValidYet | E::NotValidYetContext { .. } => Some(TlsFault::NotYetValid),
+        E::NotValidForName | E::NotValidForNameContext { .. } => Some(TlsFault::WrongName),
+        // An authority with the name of a trusted one, but with another key.
+        E::BadSignature => Some(TlsFault::Untrusted),
+        _ => is_about_the_issuer(error).then_some(TlsFault::Untrusted),
+    }
 }
 
 /// Whether an I/O error comes from TLS and not from the connection under it.

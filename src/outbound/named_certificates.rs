@@ -48,7 +48,7 @@ impl CertificateVerifier {
 }
 
 /// Whether the certificate is an authority's, or was issued by an unknown one.
-fn is_about_the_issuer(error: &Error) -> bool {
+pub(super) fn is_about_the_issuer(error: &Error) -> bool {
     match error {
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => true,
         Error::InvalidCertificate(CertificateError::Other(other)) => {

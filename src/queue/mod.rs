@@ -309,6 +309,7 @@ impl Queue for PgQueue {
         let written = ended.iter().zip(&recorded.settled).filter(|(_, settled)| **settled != Settled::Unrecorded);
         self.attempts_ended(channel, written.map(|(one, _)| one.token));
         self.observers.tell_of(channel, ended, &recorded.settled);
+        self.watch.note(channel, ended);
         if !successors.is_empty() {
             self.note_claimed(channel, successors.len());
         }

@@ -108,3 +108,11 @@ macro_rules! unfinished {
     };
 }
 pub(super) use unfinished;
+
+/// The cause of the error `tls` in the last attempt of the delivery `d`, or null.
+macro_rules! tls_fault {
+    () => {
+        "pg_catalog.substring(d.history[pg_catalog.cardinality(d.history)], ' tls (tls_[a-z_]+)')"
+    };
+}
+pub(super) use tls_fault;

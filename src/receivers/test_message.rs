@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 use tokio::time::{Instant, sleep};
 
 use super::{Receiver, ReceiverError, Receivers};
-use crate::queue::{self, AttemptOutcome, AttemptRow, OperateError, Operator, declared};
+use crate::queue::{self, Attempt, AttemptOutcome, OperateError, Operator, declared};
 
 const RECHECK_DELAY: Duration = Duration::from_millis(100);
 
@@ -38,7 +38,7 @@ pub enum Tested {
     NotAccepted {
         /// The status code or kind of error.
         error: String,
-        /// The meaning of the error, if the channel declared one.
+        /// The meaning of the error, if the channel declared one or a TLS error has a known cause.
         meaning: Option<String>,
     },
     /// No attempt ended in time. The message is still pending.
@@ -55,12 +55,12 @@ pub async fn first_attempt(
     timeout: Duration,
 ) -> Result<Tested, sqlx::Error> {
     let until = Instant::now() + timeout;
-    let error = loop {
+    let (error, tls_fault) = loop {
         let is_late = Instant::now() >= until;
-        match queue::attempts(connection, delivery).await?.into_iter().rfind(|one| one.ended_at.is_some()) {
-            Some(AttemptRow { outcome: AttemptOutcome::Succeeded, .. }) => return Ok(Tested::Accepted),
-            Some(AttemptRow { outcome, error, .. }) if is_late || outcome != AttemptOutcome::Deferred => {
-                break error.unwrap_or_default();
+        match queue::attempt_log(connection, delivery).await?.into_iter().rfind(|one| one.ended_at.is_some()) {
+            Some(Attempt { outcome: AttemptOutcome::Succeeded, .. }) => return Ok(Tested::Accepted),
+            Some(Attempt { outcome, error, tls_fault, .. }) if is_late || outcome != AttemptOutcome::Deferred => {
+                break (error.unwrap_or_default(), tls_fault);
             }
             None if is_late => return Ok(Tested::NotSent),
             _ => sleep(RECHECK_DELAY).await,
@@ -74,5 +74,5 @@ pub async fn first_attempt(
     }
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
     let meaning = declared::error_meanings(connection, &channel).await?.remove(&error);
-    Ok(Tested::NotAccepted { error, meaning })
+    Ok(Tested::NotAccepted { error, meaning: tls_fault.map(|fault| fault.words().to_owned()).or(meaning) })
 }

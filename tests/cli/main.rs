@@ -50,6 +50,7 @@ mod streams;
 #[path = "../support/mod.rs"]
 mod support;
 mod test_messages;
+mod tls_faults;
 mod variants;
 mod webhooks;
 mod world;

@@ -240,6 +240,8 @@ impl Subsystem {
         tasks.spawn(GaugePublisher::new(engine.clone(), Arc::clone(&queue)).publish_gauges(end.clone()));
         let (registered, until) = (Arc::clone(&queue), end.clone());
         tasks.spawn(async move { registered.stay_registered(until).await });
+        let (watching, until) = (Arc::clone(&queue), end.clone());
+        tasks.spawn(async move { watching.log_failures_early(until).await });
         if config.wake_ups {
             waker.attach(engine.clone());
             tasks.spawn(waker.clone().notify_others(pool.clone(), end.clone()));

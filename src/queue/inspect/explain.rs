@@ -6,7 +6,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::inspect::messages::{ago, at, error_in_words};
-use crate::queue::sql::{is_ready, marked_attempts, owners_attempts};
+use crate::queue::sql::{is_ready, marked_attempts, owners_attempts, tls_fault};
 
 /// A delivery that has been due for longer than this should have been claimed.
 const LATE: TimeDelta = TimeDelta::seconds(30);
@@ -200,14 +200,15 @@ pub async fn explain(
 }
 
 async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing>, sqlx::Error> {
-    sqlx::query_as(
+    sqlx::query_as(concat!(
         "select d.channel, d.status, d.owner,
                 case when d.status = 'pending' then greatest(d.status_since, c.released_at, l.released_at) else d.status_since end as status_since,
                 d.ordering_key, d.ordinal, d.claimable or d.claim_token is not null as claimable,
                 d.parked and not d.claimable as in_lane, d.claim_token is not null as claimed, d.due_at, d.attempt,
                 d.attempts_at_retry,
                 -- The channel's own error kinds are shown with the meaning that it declared.
-                coalesce((c.errors ->> d.last_error) || ' (' || d.last_error || ')', d.last_error) as last_error,
+                coalesce((c.errors ->> d.last_error) || ' (' || d.last_error || ')',
+                         case when d.last_error = 'tls' then ", tls_fault!(), " end, d.last_error) as last_error,
                 (extract(epoch from c.max_age) * 1000)::bigint as max_age_millis, d.expires_at,
                 -- An attempt that cancels writes both times in one statement.
                 coalesce(pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 4) = 'cancelled'
@@ -222,7 +223,7 @@ async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing
            left join postrider.delivery_holds h on h.channel = d.channel and h.owner = d.owner
            left join postrider.delivery_lanes l on l.channel = d.channel and l.owner = d.owner
           where d.id = $1",
-    )
+    ))
     .bind(id)
     .fetch_optional(connection)
     .await

@@ -4,6 +4,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use postrider_actors::Reason;
 
+use crate::model::tls_fault::TlsFault;
 use crate::queue::DeliveryRow;
 
 /// An instant as people compare it with their logs.
@@ -14,7 +15,9 @@ pub(crate) fn at(time: DateTime<Utc>) -> String {
 /// Explains the error of a delivery or an attempt, such as [`DeliveryRow::last_error`]. Returns a text that is no error
 /// of this release as it is.
 pub fn error_in_words(error: &str) -> String {
-    let Ok(reason) = error.parse::<Reason>() else { return error.to_owned() };
+    let Ok(reason) = error.parse::<Reason>() else {
+        return TlsFault::stored(error).map_or(error, |fault| fault.words()).to_owned();
+    };
     let words = match reason {
         Reason::Code(code) => return format!("the receiver answered {}", code.get()),
         Reason::Dns => "the receiver's host name could not be resolved",

@@ -10,7 +10,7 @@ use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::inspect::late::{LATE_AFTER, Late, late};
 use crate::queue::inspect::messages::error_in_words;
 use crate::queue::replicas::{Replicas, replicas};
-use crate::queue::sql::unfinished;
+use crate::queue::sql::{tls_fault, unfinished};
 
 /// If an error has more owners than this, they are one problem. Most likely something that they share is broken, such as the
 /// mail relay.
@@ -106,6 +106,8 @@ struct Group {
     owner: Option<String>,
     error: Option<String>,
     meaning: Option<String>,
+    #[sqlx(default)]
+    tls_fault: Option<String>,
     held_by: Option<String>,
     deliveries: i64,
     blocked: i64,
@@ -134,6 +136,11 @@ pub async fn problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sql
     );
     problems.sort_by_key(|problem| std::cmp::Reverse((problem.blocked + problem.deliveries, problem.since)));
     Ok(problems)
+}
+
+/// Lists only the problems of deliveries whose last attempt did not succeed.
+pub(in crate::queue) async fn failing(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
+    Ok(in_trouble(connection).await?.into_iter().map(Problem::from).collect())
 }
 
 /// Lists the problems that concern one owner. If a problem has many owners, only this one's deliveries are counted.
@@ -223,9 +230,21 @@ fn waiting(channel: &str, mut late: Vec<Late>, known: &[Problem], replicas: &Rep
 
 impl From<Group> for Problem {
     fn from(group: Group) -> Self {
-        let Group { channel, state, owner, error, meaning, held_by, deliveries, blocked, since, next_attempt } = group;
+        let Group {
+            channel,
+            state,
+            owner,
+            error,
+            meaning,
+            tls_fault,
+            held_by,
+            deliveries,
+            blocked,
+            since,
+            next_attempt,
+        } = group;
         let cause = match (&error, held_by) {
-            (Some(error), _) => meaning.unwrap_or_else(|| error_in_words(error)),
+            (Some(error), _) => meaning.unwrap_or_else(|| error_in_words(tls_fault.as_ref().unwrap_or(error))),
             (None, Some(by)) => format!("{by} holds it"),
             (None, None) => "held automatically, because the receiver does not answer".to_owned(),
         };
@@ -271,12 +290,15 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
          several as (select g.channel, g.status, g.last_error from groups g where g.nth > $1)
          select g.channel, case g.status when 'pending' then 'retrying' else 'failed' end as state,
                 case when g.nth <= $1 then g.owner end as owner, g.last_error as error, c.errors ->> g.last_error as meaning,
-                null::text as held_by, s.deliveries, coalesce(s.blocked, 0)::bigint as blocked, s.since, s.next_attempt
+                s.tls_fault, null::text as held_by, s.deliveries, coalesce(s.blocked, 0)::bigint as blocked, s.since, s.next_attempt
            from groups g
            left join postrider.channels c on c.name = g.channel
           cross join lateral (
                 select pg_catalog.count(*) as deliveries, pg_catalog.min(d.due_at) filter (where g.status = 'pending') as next_attempt,
                        pg_catalog.sum(", unfinished!(), " - 1) as blocked,
+                       -- Of one owner the latest cause counts, and of several only one that they share.
+                       case when g.nth <= $1 or pg_catalog.min(t.fault) = pg_catalog.max(t.fault) then pg_catalog.split_part(pg_catalog.max(
+                           pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 2) || ' ' || t.fault), ' ', 2) end as tls_fault,
                        -- The end of the first attempt that was noted, or of the last one of a failed delivery.
                        pg_catalog.min(case when g.status = 'failed' then d.status_since else coalesce(
                            pg_catalog.to_timestamp(pg_catalog.split_part(d.history[1], ' ', 2)::double precision / 1000),
@@ -292,6 +314,7 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
                           where g.nth > $1 and d.last_error is not null and d.status in ('pending', 'failed')
                             and d.channel = g.channel and d.status = g.status and d.last_error = g.last_error
                           limit $3)) d
+                 cross join lateral (select case when g.last_error = 'tls' then ", tls_fault!(), " end as fault) t
                   left join postrider.delivery_orderings o on o.channel = g.channel and o.ordering_key = d.ordering_key and d.claimable
                  where (g.status = 'failed' or d.attempt > d.attempts_at_retry)
                    -- The sender of a test message sees its result.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use postrider_actors::{Ended, Reason, ReplyCode, Verdict};
 use sqlx::PgConnection;
 
+use crate::model::tls_fault::TlsFault;
 use crate::queue::connection::database_error::fault;
 use crate::queue::outcome::transaction_guard::NotCommitted;
 
@@ -79,18 +80,23 @@ pub struct Effect {
     closure: Option<Arc<Closure>>,
     /// The code of the receiver's answer. It travels here because hosts build the engine's types, which can gain no field.
     code: Option<ReplyCode>,
+    tls_fault: Option<TlsFault>,
 }
 
 impl Effect {
     /// Creates an effect that runs `apply` on the recording connection.
     pub fn new(apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static) -> Self {
-        Self { closure: Some(Arc::new(apply)), code: None }
+        Self { closure: Some(Arc::new(apply)), code: None, tls_fault: None }
     }
 
-    /// Adds the code of the receiver's answer to an attempt's effect, if there is a code.
-    pub(crate) fn with_code(effect: Option<Self>, code: Option<ReplyCode>) -> Option<Self> {
+    /// Adds the code of the receiver's answer, or the cause of a TLS error, to an attempt's effect.
+    pub(crate) fn with_code(
+        effect: Option<Self>,
+        code: Option<ReplyCode>,
+        tls_fault: Option<TlsFault>,
+    ) -> Option<Self> {
         let closure = effect.and_then(|effect| effect.closure);
-        (closure.is_some() || code.is_some()).then_some(Self { closure, code })
+        (closure.is_some() || code.is_some() || tls_fault.is_some()).then_some(Self { closure, code, tls_fault })
     }
 
     pub(in crate::queue) const fn has_closure(&self) -> bool {
@@ -117,6 +123,16 @@ pub(super) fn code_of(ended: &Ended<Effect>) -> Option<i16> {
         _ => None,
     };
     in_reason.or_else(|| ended.effect.as_ref()?.code)?.get().try_into().ok()
+}
+
+/// The cause of the error, if that is `tls`.
+pub(super) fn tls_fault_of(ended: &Ended<Effect>) -> Option<TlsFault> {
+    match ended.verdict {
+        Verdict::Retry { reason: Reason::Tls, .. }
+        | Verdict::Defer { reason: Reason::Tls, .. }
+        | Verdict::Failed { reason: Reason::Tls } => ended.effect.as_ref()?.tls_fault,
+        _ => None,
+    }
 }
 
 impl fmt::Debug for Effect {

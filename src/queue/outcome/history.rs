@@ -5,6 +5,8 @@ use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
 
+use crate::model::tls_fault::TlsFault;
+
 /// Only the latest attempts are shown, up to this many.
 const SHOWN: usize = 20;
 
@@ -85,6 +87,9 @@ pub struct Attempt {
     pub code: Option<u16>,
     /// How long it took, in milliseconds.
     pub duration_ms: Option<u32>,
+    /// The cause of the error `tls`, if it is known.
+    #[serde(skip)]
+    pub(crate) tls_fault: Option<TlsFault>,
 }
 
 impl From<Attempt> for AttemptRow {
@@ -96,7 +101,7 @@ impl From<Attempt> for AttemptRow {
 impl Attempt {
     const fn unknown(number: u32, outcome: AttemptOutcome) -> Self {
         let (started_at, ended_at, code, duration_ms) = (None, None, None, None);
-        Self { number, started_at, ended_at, outcome, error: None, replica: None, code, duration_ms }
+        Self { number, started_at, ended_at, outcome, error: None, replica: None, code, duration_ms, tls_fault: None }
     }
 
     fn ended(self, ended_at: Option<DateTime<Utc>>, duration_ms: Option<u32>) -> Self {
@@ -113,9 +118,11 @@ impl Attempt {
         let outcome = AttemptOutcome::recorded(words.next()?);
         let replica = words.next().map(str::to_owned);
         let error = words.next().map(str::to_owned);
+        let detail = words.next();
+        let tls_fault = detail.and_then(TlsFault::stored);
         // Release 0.1 wrote a code only as the error.
-        let code = words.next().or(error.as_deref()).and_then(|code| code.parse().ok());
-        Some(Self { error, replica, code, ..Self::unknown(number, outcome) }.ended(Some(ended_at), took))
+        let code = detail.or(error.as_deref()).and_then(|code| code.parse().ok());
+        Some(Self { error, replica, code, tls_fault, ..Self::unknown(number, outcome) }.ended(Some(ended_at), took))
     }
 }
 

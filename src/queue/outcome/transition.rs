@@ -7,7 +7,7 @@ use sqlx::{FromRow, PgConnection, Postgres, Row};
 use uuid::Uuid;
 
 use crate::queue::ordering::unblock::EndedOrdered;
-use crate::queue::outcome::effect::{Effect, code_of};
+use crate::queue::outcome::effect::{Effect, code_of, tls_fault_of};
 use crate::queue::rows::interval;
 
 /// An outcome that was written: the first columns that [`write_outcomes`] returns.
@@ -56,7 +56,7 @@ macro_rules! write_outcomes {
                 attempt = d.attempt - o.given_back,
                 claim_token = null,
                 claimable = true, -- a delivery in a run was not yet
-                last_error = o.error,
+                last_error = split_part(o.error, ' ', 1), -- the cause of a TLS error follows, for the history
                 success_millis = case when o.status = 'succeeded' then o.took end,
                 success_code = case when o.status = 'succeeded' then o.code end,
                 -- A first attempt that succeeds needs no entry, because its row says everything.
@@ -137,7 +137,11 @@ pub(super) fn with_outcomes(
     let retries: Vec<bool> = written.iter().map(|one| one.retries).collect();
     let waits: Vec<_> = written.iter().map(|one| interval(one.wait)).collect();
     let given_back: Vec<i32> = written.iter().map(|one| one.given_back).collect();
-    let errors: Vec<Option<String>> = written.into_iter().map(|one| one.error).collect();
+    let error = |(columns, ended): (Columns, &&Ended<Effect>)| match tls_fault_of(ended) {
+        Some(fault) => Some(format!("{} {}", columns.error?, fault.as_str())),
+        None => columns.error,
+    };
+    let errors: Vec<Option<String>> = written.into_iter().zip(outcomes).map(error).collect();
     sqlx::query(statement)
         .bind(ids)
         .bind(tokens)

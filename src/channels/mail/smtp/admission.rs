@@ -11,6 +11,8 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::judge::is_of_the_login;
+use crate::model::tls_fault::TlsFault;
+use crate::outbound::{last_tls_fault, note_tls_fault};
 
 /// How long a relay's limit of connections is believed.
 const LIMITED_FOR: Duration = Duration::from_secs(60);
@@ -36,6 +38,8 @@ struct State {
     limit: Option<(usize, Failure)>,
     /// The last try to open a connection, if it failed.
     failure: Option<Failure>,
+    /// The cause of that failure, for the attempts that share it.
+    tls_fault: Option<TlsFault>,
     refused_logins: u32,
 }
 
@@ -89,7 +93,12 @@ impl Admission {
             drop(
                 self.state.subscribe().wait_for(|state| state.has_room(idle()) || state.refusal(since).is_some()).await,
             );
-            if let Some(refusal) = self.state.borrow().refusal(since) {
+            let (refusal, tls_fault) = {
+                let state = self.state.borrow();
+                (state.refusal(since), state.tls_fault)
+            };
+            if let Some(refusal) = refusal {
+                note_tls_fault(tls_fault.or_else(last_tls_fault));
                 return Err(refusal);
             }
             self.state.send_modify(|state| state.opening += 1);
@@ -130,6 +139,7 @@ impl Permit<'_> {
         let is_login = matches!(reason, Reason::Code(code) if is_of_the_login(code));
         self.state.send_modify(|state| {
             state.failure = Some(Failure { reason, at: Instant::now() });
+            state.tls_fault = last_tls_fault().filter(|_| reason == Reason::Tls);
             state.refused_logins = if is_login { state.refused_logins.saturating_add(1) } else { 0 };
         });
     }

@@ -15,7 +15,9 @@ use super::guard::{Fault, Guarded};
 use super::judge::{reason_of, unexpected};
 use super::relay::{Relay, Security};
 use super::resolver::Resolver;
+use crate::model::tls_fault::TlsFault;
 use crate::outbound::connect::{dial, handshake};
+use crate::outbound::note_tls_fault;
 
 /// A TCP stream, with or without TLS.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -117,6 +119,7 @@ impl Opener {
     ) -> Result<(Client<Box<dyn Stream>>, EhloResponse<String>), Reason> {
         let (mut client_in_clear, offers_in_clear) = self.greeted(tcp, deadline).await?;
         if !offers_in_clear.has_capability(EXT_START_TLS) {
+            note_tls_fault(Some(TlsFault::NoStartTls));
             return Err(Reason::Tls);
         }
         within(deadline, self.stages.reply, command(&mut client_in_clear, "STARTTLS\r\n")).await?;

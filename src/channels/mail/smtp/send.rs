@@ -286,7 +286,8 @@ impl Smtp {
 
     fn note_failure(&self, relay: usize, reason: Reason) {
         if self.standing.failed(relay) {
-            tracing::warn!(relay, %reason, "a mail relay failed; for 30 s the other relays are tried first");
+            let cause = crate::outbound::last_tls_fault().filter(|_| reason == Reason::Tls).map(|fault| fault.words());
+            tracing::warn!(relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
         }
     }
 }
