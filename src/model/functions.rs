@@ -26,6 +26,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
     "join_order_of_subject",
     "key_of_subject",
     "last_unfinished_ordinal",
+    "mail_address",
     "new_id",
     "read_traceparent",
     "record_delivery",
@@ -38,7 +39,6 @@ pub(crate) const QUEUE: &[Function] = functions! {
 pub(crate) const IDENTITY: &[Function] = functions! {
     "identity":
     "log_out",
-    "mail_address",
     "note_session_client",
     "order_by_scim_subject",
     "refuse_change_of_sent",
