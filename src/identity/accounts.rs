@@ -4,6 +4,7 @@ use sqlx::PgConnection;
 
 use super::AccountId;
 use super::acts::{ActError, Missing};
+use crate::queue::pooler::statement;
 
 /// The state of an account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +34,7 @@ impl AccountState {
 /// The handle is taken, or the database failed.
 pub async fn create_account(connection: &mut PgConnection, handle: &str) -> Result<AccountId, sqlx::Error> {
     let account = AccountId::generate();
-    sqlx::query("insert into postrider_identity.accounts (id, handle) values ($1, $2)")
+    statement::query("insert into postrider_identity.accounts (id, handle) values ($1, $2)")
         .bind(account)
         .bind(handle)
         .execute(connection)
@@ -55,7 +56,7 @@ pub async fn set_state(
     state: AccountState,
 ) -> Result<bool, ActError> {
     let before = lock(&mut *connection, account).await?;
-    sqlx::query("update postrider_identity.accounts set state = $2 where id = $1")
+    statement::query("update postrider_identity.accounts set state = $2 where id = $1")
         .bind(account)
         .bind(state.as_str())
         .execute(connection)
@@ -66,7 +67,7 @@ pub async fn set_state(
 /// Locks the account until the caller's transaction ends and returns its state. Callers lock the account before they
 /// change anything that belongs to it.
 async fn lock(connection: &mut PgConnection, account: AccountId) -> Result<String, ActError> {
-    sqlx::query_scalar("select a.state from postrider_identity.accounts a where a.id = $1 for no key update")
+    statement::query_scalar("select a.state from postrider_identity.accounts a where a.id = $1 for no key update")
         .bind(account)
         .fetch_optional(connection)
         .await?

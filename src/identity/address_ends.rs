@@ -11,6 +11,7 @@ use super::recovery::cancel_open;
 use crate::host::recorder::{Recorded, Recorder};
 use crate::identity::directory::Notice;
 use crate::identity::email_address::EmailAddress;
+use crate::queue::pooler::statement;
 
 /// Removes an address. The primary address cannot be removed.
 ///
@@ -55,7 +56,7 @@ pub async fn replace_address(
         cancel_open(&mut *connection, found.account_id).await?;
     }
     end(&mut *connection, old).await?;
-    sqlx::query("update postrider_identity.email_addresses set replaced_by = $2 where id = $1")
+    statement::query("update postrider_identity.email_addresses set replaced_by = $2 where id = $1")
         .bind(old)
         .bind(new)
         .execute(&mut *connection)
@@ -64,7 +65,7 @@ pub async fn replace_address(
 }
 
 async fn end(connection: &mut PgConnection, address: AddressId) -> Result<(), sqlx::Error> {
-    sqlx::query(
+    statement::query(
         "update postrider_identity.email_addresses set removed_at = pg_catalog.statement_timestamp(), is_primary = false
           where id = $1",
     )

@@ -11,6 +11,7 @@ use super::{AccountId, AddressId};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::Notice;
 use crate::identity::email_address::EmailAddress;
+use crate::queue::pooler::statement;
 
 /// An address that an account has and that was not removed.
 #[derive(Clone, PartialEq, Eq, sqlx::FromRow)]
@@ -65,7 +66,7 @@ pub(super) async fn insert(
     address: &EmailAddress,
 ) -> Result<AddressId, ActError> {
     let id = AddressId::generate();
-    let inserted = sqlx::query(
+    let inserted = statement::query(
         "insert into postrider_identity.email_addresses (id, account_id, address) values ($1, $2, $3)
              on conflict (account_id, pg_catalog.lower(address)) where removed_at is null do nothing",
     )
@@ -105,7 +106,7 @@ pub(super) async fn set_primary(
           where account_id = $1 and is_primary and id <> $2",
         "update postrider_identity.email_addresses set is_primary = true where account_id = $1 and id = $2",
     ] {
-        sqlx::query(statement).bind(account).bind(address).execute(&mut *connection).await?;
+        statement::query(statement).bind(account).bind(address).execute(&mut *connection).await?;
     }
     Ok(())
 }
@@ -115,10 +116,12 @@ pub(super) async fn set_primary(
 /// # Errors
 /// The database failed.
 pub async fn primary(connection: &mut PgConnection, account: AccountId) -> Result<Option<AddressId>, sqlx::Error> {
-    sqlx::query_scalar("select e.id from postrider_identity.email_addresses e where e.account_id = $1 and e.is_primary")
-        .bind(account)
-        .fetch_optional(connection)
-        .await
+    statement::query_scalar(
+        "select e.id from postrider_identity.email_addresses e where e.account_id = $1 and e.is_primary",
+    )
+    .bind(account)
+    .fetch_optional(connection)
+    .await
 }
 
 /// Returns the account's current addresses, the primary one first.
@@ -126,7 +129,7 @@ pub async fn primary(connection: &mut PgConnection, account: AccountId) -> Resul
 /// # Errors
 /// The database failed.
 pub async fn addresses(connection: &mut PgConnection, account: AccountId) -> Result<Vec<Address>, sqlx::Error> {
-    sqlx::query_as(
+    statement::query_as(
         "select e.id, e.account_id, e.address, e.is_primary, e.verified_at
            from postrider_identity.email_addresses e
           where e.account_id = $1 and e.removed_at is null
@@ -141,10 +144,11 @@ pub async fn addresses(connection: &mut PgConnection, account: AccountId) -> Res
 /// other transactions, and no transaction can change the address until the caller's ends.
 pub(super) async fn lock_address(connection: &mut PgConnection, address: AddressId) -> Result<Address, ActError> {
     let find = "select e.account_id from postrider_identity.email_addresses e where e.id = $1";
-    let account: Option<AccountId> = sqlx::query_scalar(find).bind(address).fetch_optional(&mut *connection).await?;
+    let account: Option<AccountId> =
+        statement::query_scalar(find).bind(address).fetch_optional(&mut *connection).await?;
     let account = account.ok_or(ActError::NoSuch(Missing::Address))?;
     lock_any(&mut *connection, account).await?;
-    let found: Option<Address> = sqlx::query_as(
+    let found: Option<Address> = statement::query_as(
         "select e.id, e.account_id, e.address, e.is_primary, e.verified_at
            from postrider_identity.email_addresses e
           where e.id = $1 and e.removed_at is null",

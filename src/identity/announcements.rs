@@ -8,6 +8,7 @@ use sqlx::PgConnection;
 use super::acts::{ActError, Acted, Missing};
 use super::{AnnouncementId, AnnouncementSent};
 use crate::host::recorder::Recorder;
+use crate::queue::pooler::statement;
 
 /// The longest subject, in characters.
 const MAX_SUBJECT: usize = 200;
@@ -60,7 +61,7 @@ pub async fn draft_announcement(
 ) -> Result<AnnouncementId, ActError> {
     draft.check()?;
     let announcement = AnnouncementId::generate();
-    sqlx::query(
+    statement::query(
         "insert into postrider_identity.announcements (id, subject, text, essential, created_by)
          values ($1, $2, $3, $4, $5)",
     )
@@ -101,8 +102,8 @@ pub async fn preview_announcement(
     announcement: AnnouncementId,
 ) -> Result<Reach, ActError> {
     let find = "select an.essential, an.sent_at is not null from postrider_identity.announcements an where an.id = $1";
-    let essential = unsent(sqlx::query_as(find).bind(announcement).fetch_optional(&mut *connection).await?)?;
-    let counts: (i64, i64, i64) = sqlx::query_as(
+    let essential = unsent(statement::query_as(find).bind(announcement).fetch_optional(&mut *connection).await?)?;
+    let counts: (i64, i64, i64) = statement::query_as(
         "select pg_catalog.count(*), pg_catalog.count(*) filter (where e.id is null),
                 pg_catalog.count(*) filter (where e.id is not null and not p.announcements)
            from postrider_identity.accounts a
@@ -134,12 +135,14 @@ pub async fn send_announcement(
 ) -> Result<Acted<Reach>, ActError> {
     let lock = "select an.essential, an.sent_at is not null from postrider_identity.announcements an
                  where an.id = $1 for update";
-    let essential = unsent(sqlx::query_as(lock).bind(announcement).fetch_optional(&mut *connection).await?)?;
+    let essential = unsent(statement::query_as(lock).bind(announcement).fetch_optional(&mut *connection).await?)?;
     write_to_inboxes(&mut *connection, announcement).await?;
-    sqlx::query("update postrider_identity.announcements set sent_at = pg_catalog.statement_timestamp() where id = $1")
-        .bind(announcement)
-        .execute(&mut *connection)
-        .await?;
+    statement::query(
+        "update postrider_identity.announcements set sent_at = pg_catalog.statement_timestamp() where id = $1",
+    )
+    .bind(announcement)
+    .execute(&mut *connection)
+    .await?;
     let reach = reach(count_written(&mut *connection, announcement).await?, essential);
     let recorded = recorder.record_reporting(connection, &AnnouncementSent { announcement }, progress).await?;
     Ok(Acted::new(reach, vec![recorded]))
@@ -149,7 +152,7 @@ pub async fn send_announcement(
 /// `postrider_identity.uuid_v7`, because that function makes calls of its own, which the search path of a host's
 /// connection could redirect.
 async fn write_to_inboxes(connection: &mut PgConnection, announcement: AnnouncementId) -> Result<(), sqlx::Error> {
-    sqlx::query(
+    statement::query(
         "with recipients as materialized (
              select a.id from postrider_identity.accounts a where a.state = 'active' order by a.id for share)
          insert into postrider_identity.notifications (id, account_id, kind, announcement_id)
@@ -173,7 +176,7 @@ async fn count_written(
     connection: &mut PgConnection,
     announcement: AnnouncementId,
 ) -> Result<(i64, i64, i64), sqlx::Error> {
-    sqlx::query_as(
+    statement::query_as(
         "select pg_catalog.count(*), pg_catalog.count(*) filter (where e.id is null),
                 pg_catalog.count(*) filter (where e.id is not null and not p.announcements)
            from postrider_identity.notifications n

@@ -7,6 +7,7 @@ use super::SessionId;
 use crate::identity::directory::{LogoutOptions, SessionClient};
 use crate::keys::signing::SigningAlgorithm;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
+use crate::queue::pooler::statement;
 
 /// A client to register.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +58,7 @@ pub async fn register_client(
         Some(Ok(destination)) => Some(destination.as_str().to_owned()),
         Some(Err(source)) => return Err(RegistrationError::Uri { client: client.id.into(), source }),
     };
-    sqlx::query(
+    statement::query(
         "insert into postrider_identity.oidc_clients
                 (id, name, backchannel_logout_uri, backchannel_logout_session_required, id_token_signed_response_alg)
          values ($1, $2, $3, $4, $5)
@@ -108,7 +109,7 @@ impl ListedClient {
 /// # Errors
 /// The database failed.
 pub async fn clients(connection: &mut PgConnection) -> Result<Vec<ListedClient>, sqlx::Error> {
-    sqlx::query_as(
+    statement::query_as(
         "select c.id, c.name, c.backchannel_logout_uri, c.id_token_signed_response_alg as algorithm,
                 c.logout_jti_per_attempt as jti_per_attempt, c.logout_omit_typ as omit_typ,
                 c.logout_retry_400 as retry_400
@@ -129,7 +130,7 @@ pub async fn set_logout_options(
     client: &str,
     options: LogoutOptions,
 ) -> Result<bool, sqlx::Error> {
-    let set = sqlx::query(
+    let set = statement::query(
         "update postrider_identity.oidc_clients
             set logout_jti_per_attempt = $2, logout_omit_typ = $3, logout_retry_400 = $4
           where id = $1",
@@ -160,7 +161,7 @@ pub(super) async fn of_session(
     connection: &mut PgConnection,
     session: SessionId,
 ) -> Result<Vec<(SessionClient, LogoutOptions)>, sqlx::Error> {
-    let rows: Vec<SessionClientRow> = sqlx::query_as(
+    let rows: Vec<SessionClientRow> = statement::query_as(
         "select c.id, c.backchannel_logout_uri, sc.sub, sc.sid, c.id_token_signed_response_alg,
                 c.logout_jti_per_attempt, c.logout_omit_typ, c.logout_retry_400
            from postrider_identity.oidc_session_clients sc

@@ -6,6 +6,7 @@ use super::acts::{ActError, Acted, Missing};
 use super::{AccountId, GroupId};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::events::GroupChanged;
+use crate::queue::pooler::statement;
 
 /// Creates a group without members.
 ///
@@ -18,7 +19,7 @@ pub async fn create_group(
 ) -> Result<Acted<GroupId>, ActError> {
     let group = GroupId::generate();
     let insert = "insert into postrider_identity.groups (id, name) values ($1, $2)";
-    sqlx::query(insert).bind(group).bind(name).execute(&mut *connection).await?;
+    statement::query(insert).bind(group).bind(name).execute(&mut *connection).await?;
     tell(connection, recorder, group, group).await
 }
 
@@ -33,7 +34,7 @@ pub async fn rename_group(
     name: &str,
 ) -> Result<Acted<()>, ActError> {
     let update = "update postrider_identity.groups set name = $2 where id = $1";
-    if sqlx::query(update).bind(group).bind(name).execute(&mut *connection).await?.rows_affected() == 0 {
+    if statement::query(update).bind(group).bind(name).execute(&mut *connection).await?.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Group));
     }
     tell(connection, recorder, group, ()).await
@@ -49,7 +50,7 @@ pub async fn delete_group(
     group: GroupId,
 ) -> Result<Acted<()>, ActError> {
     let delete = "delete from postrider_identity.groups where id = $1";
-    if sqlx::query(delete).bind(group).execute(&mut *connection).await?.rows_affected() == 0 {
+    if statement::query(delete).bind(group).execute(&mut *connection).await?.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Group));
     }
     tell(connection, recorder, group, ()).await
@@ -67,12 +68,13 @@ pub async fn join_group(
 ) -> Result<Acted<bool>, ActError> {
     super::accounts::lock_any(&mut *connection, account).await?;
     let exists = "select from postrider_identity.groups g where g.id = $1 for key share";
-    if sqlx::query(exists).bind(group).fetch_optional(&mut *connection).await?.is_none() {
+    if statement::query(exists).bind(group).fetch_optional(&mut *connection).await?.is_none() {
         return Err(ActError::NoSuch(Missing::Group));
     }
     let insert = "insert into postrider_identity.group_members (group_id, account_id) values ($1, $2)
                       on conflict (group_id, account_id) do nothing";
-    let joined = sqlx::query(insert).bind(group).bind(account).execute(&mut *connection).await?.rows_affected() == 1;
+    let joined =
+        statement::query(insert).bind(group).bind(account).execute(&mut *connection).await?.rows_affected() == 1;
     if joined { tell(connection, recorder, group, true).await } else { Ok(Acted::new(false, Vec::new())) }
 }
 
@@ -87,7 +89,7 @@ pub async fn leave_group(
     account: AccountId,
 ) -> Result<Acted<bool>, ActError> {
     let delete = "delete from postrider_identity.group_members where group_id = $1 and account_id = $2";
-    let left = sqlx::query(delete).bind(group).bind(account).execute(&mut *connection).await?.rows_affected() == 1;
+    let left = statement::query(delete).bind(group).bind(account).execute(&mut *connection).await?.rows_affected() == 1;
     if left { tell(connection, recorder, group, true).await } else { Ok(Acted::new(false, Vec::new())) }
 }
 

@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::notice::stored_notice;
 use super::{AccountId, AnnouncementId, NotificationId, RecoveryId};
 use crate::identity::directory::Notice;
+use crate::queue::pooler::statement;
 
 /// A notification in an inbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,7 +75,7 @@ pub async fn inbox(
     before: Option<NotificationId>,
     limit: u32,
 ) -> Result<Vec<InboxEntry>, sqlx::Error> {
-    let rows: Vec<EntryRow> = sqlx::query_as(
+    let rows: Vec<EntryRow> = statement::query_as(
         "select n.id, n.kind, n.facts, n.created_at, n.read_at, r.id as undoable,
                 an.id as announcement, an.subject, an.text
            from postrider_identity.notifications n
@@ -103,7 +104,7 @@ pub async fn mark_read(
     account: AccountId,
     notification: NotificationId,
 ) -> Result<bool, sqlx::Error> {
-    let marked = sqlx::query(
+    let marked = statement::query(
         "update postrider_identity.notifications set read_at = pg_catalog.statement_timestamp()
           where id = $1 and account_id = $2 and read_at is null",
     )

@@ -7,6 +7,7 @@ use super::notice::stored;
 use super::{AccountId, AddressId, NotificationId, Notified, credentials};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::Notice;
+use crate::queue::pooler::statement;
 
 /// The addresses of an account that a notification is mailed to.
 #[derive(Debug, Clone, Copy)]
@@ -56,7 +57,7 @@ pub(super) async fn write(
 ) -> Result<Acted<NotificationId>, ActError> {
     let notification = NotificationId::generate();
     let (kind, facts) = stored(notice);
-    let written = sqlx::query(
+    let written = statement::query(
         "insert into postrider_identity.notifications (id, account_id, kind, facts)
          select $1, a.id, $3, $4 from postrider_identity.accounts a where a.id = $2",
     )
@@ -89,7 +90,7 @@ async fn address(
         To::One(address) => (Some(address), false),
         To::Nobody => return Ok(()),
     };
-    sqlx::query(
+    statement::query(
         "insert into postrider_identity.notification_addressees (notification_id, address_id)
          select $1, e.id from postrider_identity.email_addresses e
           where e.account_id = $2

@@ -3,13 +3,14 @@
 use sqlx::PgConnection;
 
 use super::AccountId;
+use crate::queue::pooler::statement;
 
 /// Returns whether `account` receives announcements that are not essential by e-mail. It does unless it opted out.
 ///
 /// # Errors
 /// The database failed.
 pub async fn wants_announcements(connection: &mut PgConnection, account: AccountId) -> Result<bool, sqlx::Error> {
-    let found = sqlx::query_scalar(
+    let found = statement::query_scalar(
         "select p.announcements from postrider_identity.email_preferences p where p.account_id = $1",
     )
     .bind(account)
@@ -28,7 +29,7 @@ pub async fn set_announcements(
     account: AccountId,
     wanted: bool,
 ) -> Result<bool, sqlx::Error> {
-    let changed = sqlx::query(
+    let changed = statement::query(
         "insert into postrider_identity.email_preferences as p (account_id, announcements)
          select a.id, $2 from postrider_identity.accounts a where a.id = $1
              on conflict (account_id) do update

@@ -9,6 +9,7 @@ use crate::host::recorder::Recorder;
 use crate::identity::directory::events::RevokedBy;
 use crate::model::names;
 use crate::queue::delete_of_owner;
+use crate::queue::pooler::statement;
 
 /// Purges an account in the caller's transaction.
 ///
@@ -29,7 +30,7 @@ pub async fn delete_account(
 ) -> Result<Revoked, RevokeError> {
     // Lock the account first. This waits for an announcement that is being sent to it, which the deletion below then
     // finds, and no new session can begin.
-    let exists = sqlx::query("select from postrider_identity.accounts a where a.id = $1 for update")
+    let exists = statement::query("select from postrider_identity.accounts a where a.id = $1 for update")
         .bind(account)
         .fetch_optional(&mut *connection)
         .await?
@@ -44,6 +45,6 @@ pub async fn delete_account(
     // Recorded first, because a receiver of security events may know the account by its address.
     let purged = recorder.record(&mut *connection, &AccountPurged { account, groups }).await?;
     let delete = "delete from postrider_identity.accounts where id = $1";
-    sqlx::query(delete).bind(account).execute(connection).await?;
+    statement::query(delete).bind(account).execute(connection).await?;
     Ok(revoked.and(purged))
 }

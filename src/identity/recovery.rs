@@ -17,6 +17,7 @@ use crate::identity::directory::TokenDigest;
 use crate::identity::directory::events::RevokedBy;
 use crate::identity::link_keys::LinkKeys;
 use crate::queue::interval;
+use crate::queue::pooler::statement;
 
 /// Requests a recovery link to the account's primary address. The link works for one hour and only while that address
 /// is the primary one. Earlier links stop working.
@@ -33,7 +34,7 @@ pub async fn request_recovery(
     let address = primary(&mut *connection, account).await?.ok_or(ActError::NoPrimary)?;
     cancel_open(&mut *connection, account).await?;
     let recovery = RecoveryId::generate();
-    sqlx::query(
+    statement::query(
         "insert into postrider_identity.recoveries (id, account_id, address_id, token_digest) values ($1, $2, $3, $4)",
     )
     .bind(recovery)
@@ -75,10 +76,10 @@ pub async fn use_recovery(
     let find = "select r.id, r.account_id from postrider_identity.recoveries r where r.token_digest = $1";
     let digest = TokenDigest::of_text(token);
     let found: Option<(RecoveryId, AccountId)> =
-        sqlx::query_as(find).bind(digest.0).fetch_optional(&mut *connection).await?;
+        statement::query_as(find).bind(digest.0).fetch_optional(&mut *connection).await?;
     let (recovery, account) = found.ok_or(ActError::NoSuch(Missing::Link))?;
     lock_active(&mut *connection, account).await?;
-    let used = sqlx::query(
+    let used = statement::query(
         "update postrider_identity.recoveries r
             set used_at = pg_catalog.statement_timestamp(), undo_until = pg_catalog.statement_timestamp() + $2
           where r.id = $1 and r.used_at is null and r.cancelled_at is null and r.expires_at > pg_catalog.statement_timestamp()
@@ -107,7 +108,7 @@ pub async fn use_recovery(
 /// The recovery does not exist, was used or cancelled, or has expired; or the database failed.
 pub async fn cancel_recovery(connection: &mut PgConnection, recovery: RecoveryId) -> Result<(), ActError> {
     lock_account_of(&mut *connection, recovery).await?;
-    let cancelled = sqlx::query(
+    let cancelled = statement::query(
         "update postrider_identity.recoveries set cancelled_at = pg_catalog.statement_timestamp()
           where id = $1 and used_at is null and cancelled_at is null and expires_at > pg_catalog.statement_timestamp()",
     )
@@ -131,7 +132,7 @@ pub async fn undo_recovery(
     recovery: RecoveryId,
 ) -> Result<Acted<NotificationId>, ActError> {
     let account = lock_account_of(&mut *connection, recovery).await?;
-    let undone = sqlx::query(
+    let undone = statement::query(
         "update postrider_identity.recoveries set undo_until = pg_catalog.statement_timestamp()
           where id = $1 and undo_until > pg_catalog.statement_timestamp()",
     )
@@ -146,7 +147,8 @@ pub async fn undo_recovery(
 
 async fn lock_account_of(connection: &mut PgConnection, recovery: RecoveryId) -> Result<AccountId, ActError> {
     let find = "select r.account_id from postrider_identity.recoveries r where r.id = $1";
-    let account: Option<AccountId> = sqlx::query_scalar(find).bind(recovery).fetch_optional(&mut *connection).await?;
+    let account: Option<AccountId> =
+        statement::query_scalar(find).bind(recovery).fetch_optional(&mut *connection).await?;
     let account = account.ok_or(ActError::NoSuch(Missing::Recovery))?;
     lock_any(connection, account).await?;
     Ok(account)
@@ -154,7 +156,7 @@ async fn lock_account_of(connection: &mut PgConnection, recovery: RecoveryId) ->
 
 /// Cancels the account's open recoveries and returns their number. The caller has locked the account.
 pub(super) async fn cancel_open(connection: &mut PgConnection, account: AccountId) -> Result<u64, sqlx::Error> {
-    let cancelled = sqlx::query(
+    let cancelled = statement::query(
         "update postrider_identity.recoveries set cancelled_at = pg_catalog.statement_timestamp()
           where account_id = $1 and used_at is null and cancelled_at is null and expires_at > pg_catalog.statement_timestamp()",
     )

@@ -12,6 +12,7 @@ use crate::identity::directory::{
     Addressee, AnnouncementMail, Directory, LinkRecipient, LogoutOptions, NotificationMail, RecoveryRecipient,
     SessionClient,
 };
+use crate::queue::pooler::statement;
 
 /// The reference domain, for use as the directory of Postrider's own channels.
 #[derive(Debug, Clone, Copy, Default)]
@@ -42,7 +43,7 @@ impl Directory for ReferenceDirectory {
         account: AccountId,
         address: AddressId,
     ) -> Result<Option<LinkRecipient>, sqlx::Error> {
-        let found: Option<LinkRow> = sqlx::query_as(
+        let found: Option<LinkRow> = statement::query_as(
             "select e.address, a.handle, e.verification_digest as digest
                from postrider_identity.email_addresses e
                join postrider_identity.accounts a on a.id = e.account_id
@@ -62,7 +63,7 @@ impl Directory for ReferenceDirectory {
         recovery: RecoveryId,
         address: AddressId,
     ) -> Result<Option<RecoveryRecipient>, sqlx::Error> {
-        let found: Option<RecoveryRow> = sqlx::query_as(
+        let found: Option<RecoveryRow> = statement::query_as(
             "select e.address, a.handle, r.token_digest as digest, r.expires_at
                from postrider_identity.recoveries r
                join postrider_identity.accounts a on a.id = r.account_id
@@ -83,7 +84,7 @@ impl Directory for ReferenceDirectory {
         connection: &mut PgConnection,
         notification: NotificationId,
     ) -> Result<Option<NotificationMail>, sqlx::Error> {
-        let found: Option<NotificationRow> = sqlx::query_as(
+        let found: Option<NotificationRow> = statement::query_as(
             "select n.account_id, a.handle, n.created_at, n.kind, n.facts,
                     (select r.id from postrider_identity.recoveries r
                       where n.kind = 'account_recovered' and r.id = (n.facts->>'recovery')::uuid
@@ -96,7 +97,7 @@ impl Directory for ReferenceDirectory {
         .fetch_optional(&mut *connection)
         .await?;
         let Some(found) = found else { return Ok(None) };
-        let addressees: Vec<(AddressId, String)> = sqlx::query_as(
+        let addressees: Vec<(AddressId, String)> = statement::query_as(
             "select e.id, e.address
                from postrider_identity.notification_addressees na
                join postrider_identity.email_addresses e on e.id = na.address_id
@@ -123,7 +124,7 @@ impl Directory for ReferenceDirectory {
         // Step from one account id to the next. The recipients were written in this same transaction, so the planner
         // has no statistics on them, and with a plain query it might sort all of them for each page. The search starts
         // at the nil UUID, which is below every id and belongs to no account.
-        sqlx::query_scalar(
+        statement::query_scalar(
             "with recursive step (account_id) as (
                  (select n.account_id from postrider_identity.notifications n
                    where n.announcement_id = $1 and n.account_id > $2
@@ -158,7 +159,7 @@ impl Directory for ReferenceDirectory {
         announcement: AnnouncementId,
         account: AccountId,
     ) -> Result<Option<AnnouncementMail>, sqlx::Error> {
-        let found: Option<AnnouncementRow> = sqlx::query_as(
+        let found: Option<AnnouncementRow> = statement::query_as(
             "select e.address, a.handle, an.subject, an.text, an.essential, n.id as notification
                from postrider_identity.notifications n
                join postrider_identity.announcements an on an.id = n.announcement_id

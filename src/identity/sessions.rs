@@ -5,6 +5,7 @@ use sqlx::PgConnection;
 use super::{AccountId, SessionId};
 use crate::host::recorder::{RecordError, Recorded, Recorder};
 use crate::identity::directory::events::{RevokedBy, SessionRevoked};
+use crate::queue::pooler::statement;
 
 /// The sessions to revoke.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,7 +80,7 @@ pub async fn revoke_sessions(
         Sessions::OfAccount(account) => (None, Some(account), None),
         Sessions::OfAccountExcept(account, session) => (None, Some(account), Some(session)),
     };
-    let ended: Vec<(SessionId, AccountId)> = sqlx::query_as(
+    let ended: Vec<(SessionId, AccountId)> = statement::query_as(
         "update postrider_identity.sessions s
             set revoked_at = pg_catalog.statement_timestamp(), revoked_by = $4
           where s.revoked_at is null
@@ -106,7 +107,7 @@ pub async fn revoke_sessions(
 /// The account does not exist, or the database failed.
 pub async fn create_session(connection: &mut PgConnection, account: AccountId) -> Result<SessionId, sqlx::Error> {
     let session = SessionId::generate();
-    sqlx::query("insert into postrider_identity.sessions (id, account_id) values ($1, $2)")
+    statement::query("insert into postrider_identity.sessions (id, account_id) values ($1, $2)")
         .bind(session)
         .bind(account)
         .execute(connection)
@@ -124,7 +125,7 @@ pub async fn issue_code(
     client_id: &str,
     session: SessionId,
 ) -> Result<(), sqlx::Error> {
-    sqlx::query(
+    statement::query(
         "insert into postrider_identity.oidc_authorization_codes (code_digest, client_id, session_id) values ($1, $2, $3)",
     )
     .bind(code_digest)
@@ -141,7 +142,7 @@ pub async fn issue_code(
 /// # Errors
 /// The database failed.
 pub async fn redeem_code(connection: &mut PgConnection, code_digest: &[u8]) -> Result<bool, sqlx::Error> {
-    let redeemed = sqlx::query(
+    let redeemed = statement::query(
         "update postrider_identity.oidc_authorization_codes set redeemed_at = pg_catalog.statement_timestamp()
           where code_digest = $1 and redeemed_at is null",
     )

@@ -6,6 +6,7 @@ use sqlx::PgConnection;
 use super::{AccountId, ReferenceDirectory, StreamId};
 use crate::identity::directory::signals::{EventType, RiscEvent, SubjectClaim};
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
+use crate::queue::pooler::statement;
 
 #[derive(sqlx::FromRow)]
 struct StreamRow {
@@ -52,7 +53,7 @@ async fn recipients(
     event: &str,
     account: AccountId,
 ) -> Result<Vec<StreamRecipient>, sqlx::Error> {
-    let rows: Vec<RecipientRow> = sqlx::query_as(
+    let rows: Vec<RecipientRow> = statement::query_as(
         "select s.id, s.audience, s.endpoint, s.secret, s.algorithm, s.subject_format, s.status, e.address as email
            from postrider_identity.event_streams s
            left join postrider_identity.email_addresses e
@@ -95,7 +96,7 @@ impl StreamDirectory for ReferenceDirectory {
         stream: StreamId,
     ) -> Result<SubjectClaim, sqlx::Error> {
         let claim: Option<String> =
-            sqlx::query_scalar("select s.subject_claim from postrider_identity.event_streams s where s.id = $1")
+            statement::query_scalar("select s.subject_claim from postrider_identity.event_streams s where s.id = $1")
                 .bind(stream)
                 .fetch_optional(connection)
                 .await?;
@@ -107,7 +108,7 @@ impl StreamDirectory for ReferenceDirectory {
         connection: &mut PgConnection,
         stream: StreamId,
     ) -> Result<Option<EventStream>, sqlx::Error> {
-        let row: Option<StreamRow> = sqlx::query_as(
+        let row: Option<StreamRow> = statement::query_as(
             "select s.id, s.audience, s.endpoint, s.secret, s.algorithm, s.subject_format, s.status
                from postrider_identity.event_streams s where s.id = $1",
         )

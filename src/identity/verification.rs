@@ -9,6 +9,7 @@ use super::{AccountId, AddressId, VerificationRequested};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::TokenDigest;
 use crate::identity::link_keys::LinkKeys;
+use crate::queue::pooler::statement;
 
 /// Requests a verification link to `address`. A repeated request sends the same link, unless the first link key changed
 /// in between.
@@ -26,7 +27,7 @@ pub async fn request_verification(
     if found.verified_at.is_some() {
         return Err(ActError::AlreadyVerified);
     }
-    sqlx::query("update postrider_identity.email_addresses set verification_digest = $2 where id = $1")
+    statement::query("update postrider_identity.email_addresses set verification_digest = $2 where id = $1")
         .bind(address)
         .bind(keys.verification_token(address).digest().0)
         .execute(&mut *connection)
@@ -57,7 +58,8 @@ pub struct Verified {
 pub async fn verify_address(connection: &mut PgConnection, token: &str) -> Result<Verified, ActError> {
     let find = "select e.id from postrider_identity.email_addresses e where e.verification_digest = $1";
     let digest = TokenDigest::of_text(token);
-    let address: Option<AddressId> = sqlx::query_scalar(find).bind(digest.0).fetch_optional(&mut *connection).await?;
+    let address: Option<AddressId> =
+        statement::query_scalar(find).bind(digest.0).fetch_optional(&mut *connection).await?;
     let address = address.ok_or(ActError::NoSuch(Missing::Link))?;
     let found = lock_address(&mut *connection, address).await.map_err(|error| match error {
         ActError::NoSuch(_) => ActError::NoSuch(Missing::Link),
@@ -80,7 +82,7 @@ pub async fn verify_address(connection: &mut PgConnection, token: &str) -> Resul
 /// transaction. The savepoint catches a refusal, so the caller's transaction can continue.
 async fn note_verified(connection: &mut PgConnection, address: AddressId) -> Result<(), ActError> {
     let mut savepoint = Connection::begin(connection).await?;
-    let noted = sqlx::query(
+    let noted = statement::query(
         "update postrider_identity.email_addresses set verified_at = pg_catalog.statement_timestamp() where id = $1",
     )
     .bind(address)

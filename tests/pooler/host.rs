@@ -50,10 +50,10 @@ async fn hosts_record_through_a_session_pool() {
 }
 
 /// sqlx names a prepared statement by its number in the connection. So two connections that share one backend collide,
-/// inside a transaction or not. A connection without a statement cache still names them. If this test ever fails,
-/// docs/poolers.md may allow more.
+/// inside a transaction or not. A connection without a statement cache still names them. If this test ever fails, hosts
+/// may no longer need `record_through_transaction_pool`, which tests/identity/transaction_pool.rs tests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn hosts_cannot_record_through_a_transaction_pool_with_sqlx_statement_cache_or_not() {
+async fn named_statements_collide_in_a_transaction_pool_with_sqlx_statement_cache_or_not() {
     for capacity in [100, 0] {
         let database = support::database().await;
         let bouncer = Bouncer::start(&database, &Settings::new(Mode::Transaction, 1)).await;

@@ -7,6 +7,7 @@ use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::SecretRef;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::queue::Operator;
+use crate::queue::pooler::statement;
 use crate::receivers;
 
 /// A SCIM service provider that receives the host's accounts and groups.
@@ -151,7 +152,7 @@ pub async fn add_destination(
 /// # Errors
 /// The database.
 pub async fn destinations(connection: &mut PgConnection) -> Result<Vec<ScimDestination>, sqlx::Error> {
-    let rows: Vec<Row> = sqlx::query_as(concat!(select_rows!(), " order by d.id")).fetch_all(connection).await?;
+    let rows: Vec<Row> = statement::query_as(concat!(select_rows!(), " order by d.id")).fetch_all(connection).await?;
     rows.into_iter().map(|row| Ok(ScimDestination::read(row)?.0)).collect()
 }
 
@@ -172,7 +173,7 @@ pub(super) async fn with_method(
     id: DestinationId,
 ) -> Result<Option<(ScimDestination, ChangeMethod)>, sqlx::Error> {
     let row: Option<Row> =
-        sqlx::query_as(concat!(select_rows!(), " where d.id = $1")).bind(id).fetch_optional(connection).await?;
+        statement::query_as(concat!(select_rows!(), " where d.id = $1")).bind(id).fetch_optional(connection).await?;
     row.map(ScimDestination::read).transpose()
 }
 

@@ -13,6 +13,7 @@ use crate::identity::directory::signals::StreamStatus;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::RecordError;
 use crate::queue::Effect;
+use crate::queue::pooler::statement;
 
 /// A delivery whose turn has not come waits with this error.
 pub(crate) const EARLIER_EVENT: ErrorKind =
@@ -38,7 +39,7 @@ pub(crate) async fn in_order(
     let Some((account, _)) = told.iter().find_map(|told| told.account.as_ref()) else {
         return told.iter().map(StreamMessage::delivery).collect();
     };
-    let keys: Vec<String> = sqlx::query_scalar(
+    let keys: Vec<String> = statement::query_scalar(
         "select postrider.key_of_subject(t.stream, $1, t.sub)
            from unnest($2::text[], $3::text[]) with ordinality as t (stream, sub, nth)
           order by t.nth",

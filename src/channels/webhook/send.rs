@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::Endpoint;
 use crate::model::names;
+use crate::queue::pooler::statement;
 use crate::queue::{interval, now};
 
 /// The type of test messages.
@@ -60,7 +61,7 @@ impl<'a> WebhookEvent<'a> {
     /// # Errors
     /// Those of [`send`].
     pub async fn send(self, connection: &mut PgConnection) -> Result<u64, sqlx::Error> {
-        let recorded: i64 = sqlx::query_scalar("select postrider.send_webhook($1, $2, $3, $4, $5)")
+        let recorded: i64 = statement::query_scalar("select postrider.send_webhook($1, $2, $3, $4, $5)")
             .bind(self.owner)
             .bind(self.event_type)
             .bind(self.data)

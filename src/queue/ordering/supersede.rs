@@ -5,6 +5,7 @@ use postrider_actors::{DeliveryId, Reason};
 use sqlx::{Connection, PgConnection};
 
 use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, cancellation};
+use crate::queue::pooler::statement;
 
 /// The columns that decide which deliveries are older.
 #[derive(sqlx::FromRow)]
@@ -32,7 +33,7 @@ struct Newer {
 /// The database failed.
 pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Result<u64, sqlx::Error> {
     let mut transaction = Connection::begin(connection).await?;
-    let found: Option<Newer> = sqlx::query_as(
+    let found: Option<Newer> = statement::query_as(
         "select d.channel, d.owner, d.subject, d.ordering_key, d.ordinal, d.created_at
            from postrider.deliveries d
           where d.id = $1",

@@ -9,6 +9,7 @@
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
+use crate::queue::pooler::statement;
 use crate::queue::sql::key_times;
 
 /// An ordered delivery that succeeded or was cancelled in the current transaction.
@@ -54,7 +55,7 @@ pub(in crate::queue) async fn release(
     let keys: Vec<&str> = ended.iter().map(|one| one.ordering_key.as_str()).collect();
     let held: Vec<Option<DateTime<Utc>>> = ended.iter().map(|one| one.held_until).collect();
     let restart: Vec<bool> = ended.iter().map(|one| one.restarts_ages).collect();
-    let free: Vec<(String, String, bool)> = sqlx::query_as(
+    let free: Vec<(String, String, bool)> = statement::query_as(
         "with ended as materialized (
              select e.channel, e.ordering_key, pg_catalog.count(*) as ended, pg_catalog.bool_or(e.restarts_ages) as restarts_ages,
                     coalesce(pg_catalog.max(e.held_until), '-infinity') as held_until
@@ -165,7 +166,7 @@ pub(super) async fn make_heads_claimable(
               where o.channel = taken.channel and o.ordering_key = taken.ordering_key)
          select (select pg_catalog.count(*) from made), (select pg_catalog.count(*) from taken)");
     let (claimable, postponed): (i64, i64) =
-        sqlx::query_as(statement).bind(channels).bind(names).bind(has_locked).fetch_one(connection).await?;
+        statement::query_as(statement).bind(channels).bind(names).bind(has_locked).fetch_one(connection).await?;
     let number = |count: i64| usize::try_from(count).unwrap_or_default();
     Ok(Released { claimable: number(claimable), postponed: number(postponed) })
 }

@@ -17,6 +17,7 @@
 //! Response times do not count, so load never makes a session look shared.
 
 mod error;
+pub(crate) mod statement;
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 pub use self::error::{PoolerError, SessionError};
+pub use self::statement::record_through_transaction_pool;
 
 /// The number of rounds. Each opens a new second connection, because several poolers may share an address and only one
 /// of them serves the first connection.

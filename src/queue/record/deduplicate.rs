@@ -8,6 +8,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::model::delivery::metadata::Metadata;
+use crate::queue::pooler::statement;
 use crate::queue::record::insert::{FEW, ROWS, Row};
 use crate::queue::rows::interval;
 
@@ -117,7 +118,7 @@ async fn place(
     .bind(rows.iter().map(|(_, row)| row.traceparent.map(|parent| parent.to_string())).collect::<Vec<_>>())
     .bind(rows.iter().map(|(_, row)| row.max_age.map(interval)).collect::<Vec<_>>())
     // For a few rows, a cached plan is good enough.
-    .persistent(rows.len() <= FEW)
+    .persistent(rows.len() <= FEW && statement::may_persist())
     .fetch_all(connection)
     .await?;
     let placed = |(nth, id, is_new): (i64, Uuid, bool)| {

@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use crate::model::delivery::NewDelivery;
 use crate::model::delivery::metadata::Metadata;
+use crate::queue::pooler::statement;
 use crate::queue::record::deduplicate::insert_once;
 use crate::queue::rows::interval;
 
@@ -107,7 +108,7 @@ async fn draw_ordinals(connection: &mut PgConnection, deliveries: &[Row<'_>]) ->
     let channels: Vec<&str> = by_key.keys().map(|(channel, _)| *channel).collect();
     let keys: Vec<&str> = by_key.keys().map(|(_, key)| *key).collect();
     let counts: Vec<i64> = by_key.values().map(|indexes| indexes.len() as i64).collect();
-    let drawn: Vec<Drawn> = sqlx::query_as(
+    let drawn: Vec<Drawn> = statement::query_as(
         "select k.channel, k.ordering_key, p.last_ordinal, p.waits, p.held_until
            from unnest($1::text[], $2::text[], $3::bigint[]) as k (channel, ordering_key, added)
           cross join lateral postrider.draw_ordinals(k.channel, k.ordering_key, k.added) p",
@@ -202,6 +203,6 @@ async fn insert_rows(
         all.push_bind(rows.iter().map(|(_, row)| row.max_age.map(interval)).collect::<Vec<_>>());
         all.push_unseparated(")");
     }
-    insert.push(ROWS_OF).build().execute(connection).await?;
+    insert.push(ROWS_OF).build().persistent(statement::may_persist()).execute(connection).await?;
     Ok(ids)
 }
