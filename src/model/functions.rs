@@ -48,6 +48,23 @@ pub(crate) const IDENTITY: &[Function] = functions! {
     "uuid_v7",
 };
 
+const DELIVERIES: &[&str] = &["postrider.deliveries"];
+const ACCOUNTS: &[&str] = &["postrider.deliveries", "postrider_identity.accounts"];
+
+/// Functions for hosts that do more than record to registered receivers. `migrate` grants each only to roles that have this
+/// privilege on these tables. Postrider itself calls none of them.
+pub(crate) const RESTRICTED: &[(&str, &str, &[&str])] = &[
+    ("erase", "delete", ACCOUNTS),
+    ("log_out_client", "insert", DELIVERIES),
+    ("put_account", "insert", ACCOUNTS),
+    ("put_group", "insert", ACCOUNTS),
+    ("put_member", "insert", ACCOUNTS),
+    ("remove_account", "delete", ACCOUNTS),
+    ("remove_group", "delete", ACCOUNTS),
+    ("remove_member", "delete", ACCOUNTS),
+    ("results", "select", DELIVERIES),
+];
+
 /// The names of all functions.
 pub(crate) fn names() -> Vec<&'static str> {
     QUEUE.iter().chain(IDENTITY).map(|(name, _)| *name).collect()

@@ -105,7 +105,7 @@ pub(crate) use self::replicas::heartbeat::was_served;
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::interval;
 pub use self::upkeep::migrate::{
-    MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity,
+    MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity, migration_sql,
     oldest_supported_server,
 };
 use self::watch::ProblemWatch;

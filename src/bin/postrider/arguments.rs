@@ -24,7 +24,7 @@ use crate::commands::health::HealthArguments;
 use crate::commands::keys::KeysCommand;
 use crate::commands::mail::MailCommand;
 use crate::commands::manuals::{CompletionsArguments, ManArguments};
-use crate::commands::migrate::MigrateArguments;
+use crate::commands::migrate::MigrateCommand;
 use crate::commands::receivers::Verb;
 use crate::commands::scim::ScimCommand;
 use crate::commands::streams::StreamsCommand;
@@ -111,7 +111,7 @@ pub(super) enum LogFormat {
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
     /// Create or update the tables of Postrider in the database.
-    Migrate(MigrateArguments),
+    Migrate(MigrateCommand),
     /// Send deliveries, and serve the admin page, metrics and health over HTTP.
     Serve(Box<ServeArguments>),
     /// Try Postrider with local receivers that work, fail and hang. Takes about 20 seconds.

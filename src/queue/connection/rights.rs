@@ -1,6 +1,6 @@
 //! Checks at start that the role has the privileges on tables and functions that claims and recordings need.
 
-use sqlx::PgConnection;
+use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::model::functions;
 
@@ -101,14 +101,12 @@ fn judge(Refused { name, role, hidden }: &Refused, others: usize, schemas: &str)
 /// One of Postrider's functions in the database.
 #[derive(sqlx::FromRow)]
 pub(in crate::queue) struct Installed {
-    pub(in crate::queue) name: String,
+    name: String,
     /// With its schema and the types of its arguments.
-    pub(in crate::queue) signature: String,
-    /// It runs with its owner's privileges.
-    pub(in crate::queue) is_definer: bool,
-    /// It runs so, and is no trigger.
-    pub(in crate::queue) is_for_hosts: bool,
-    /// It runs so, and still has PostgreSQL's default, which lets every role call it.
+    signature: String,
+    /// It runs with its owner's privileges, and is no trigger.
+    is_for_hosts: bool,
+    /// It runs with its owner's privileges, and still has PostgreSQL's default, which lets every role call it.
     pub(in crate::queue) is_open: bool,
     /// The current role may change it.
     pub(in crate::queue) is_own: bool,
@@ -116,11 +114,11 @@ pub(in crate::queue) struct Installed {
     is_allowed: bool,
 }
 
-pub(in crate::queue) async fn installed_functions(
-    connection: &mut PgConnection,
-) -> Result<Vec<Installed>, sqlx::Error> {
-    sqlx::query_as(
-        "select p.proname::text as name,
+/// The statement that selects each function as [`Installed`], with its `oid` and `is_definer`.
+pub(in crate::queue) fn select_installed() -> String {
+    let names = functions::names().join("', '");
+    format!(
+        "select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
                 p.prosecdef as is_definer, p.prosecdef and p.prorettype <> 'pg_catalog.trigger'::pg_catalog.regtype as is_for_hosts,
                 -- The default comes first in the list. An operator's own grant to public comes after the owner's entry.
@@ -130,12 +128,15 @@ pub(in crate::queue) async fn installed_functions(
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname = any ($1::text[]::name[])
-          order by 2",
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('{names}')
+          order by signature"
     )
-    .bind(functions::names())
-    .fetch_all(connection)
-    .await
+}
+
+pub(in crate::queue) async fn installed_functions(
+    connection: &mut PgConnection,
+) -> Result<Vec<Installed>, sqlx::Error> {
+    sqlx::query_as(AssertSqlSafe(select_installed())).fetch_all(connection).await
 }
 
 /// Checks that the role of `connection` may call Postrider's SQL functions, and that roles without a grant may not record
@@ -153,7 +154,8 @@ pub async fn check_function_privileges(connection: &mut PgConnection) -> Result<
             "as the functions' owner: run `postrider migrate`, then grant execute to the roles that record".into();
         return Err(MissingRights { problem, fix }.into());
     }
-    let refused: Vec<&Installed> = installed.iter().filter(|one| !one.is_allowed).collect();
+    let is_needed = |one: &Installed| functions::RESTRICTED.iter().all(|(name, ..)| *name != one.name);
+    let refused: Vec<&Installed> = installed.iter().filter(|one| !one.is_allowed && is_needed(one)).collect();
     if refused.is_empty() {
         return Ok(());
     }

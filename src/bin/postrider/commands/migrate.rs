@@ -2,7 +2,7 @@
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
-use postrider::queue::{MigrateError, has_identity_schema};
+use postrider::queue::{MigrateError, has_identity_schema, migration_sql};
 use sqlx::{Connection, PgConnection};
 
 use crate::arguments::Global;
@@ -18,8 +18,22 @@ pub(crate) struct MigrateArguments {
     pub(crate) without_identity: bool,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct MigrateCommand {
+    #[command(flatten)]
+    schema: MigrateArguments,
+    /// Print the SQL for your own migration tool instead, without a database. Run it in one transaction. It applies only
+    /// what the database lacks.
+    #[arg(long)]
+    print_sql: bool,
+}
+
 /// Migrates the existing database and prints its versions.
-pub(crate) async fn run(global: &Global, arguments: &MigrateArguments) -> Result<String, Failure> {
+pub(crate) async fn run(global: &Global, command: &MigrateCommand) -> Result<String, Failure> {
+    let arguments = &command.schema;
+    if command.print_sql {
+        return Ok(migration_sql(!arguments.without_identity));
+    }
     let database = Database::existing(global).await?;
     let migrated = migrate(&database, global, arguments).await;
     let name = database.shown();

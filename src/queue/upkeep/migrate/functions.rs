@@ -1,13 +1,14 @@
 //! Installs the SQL functions, and keeps roles without a grant from calling those that run with their owner's privileges.
 //!
 //! Functions are replaced and never dropped, so grants and the host's objects that depend on them stay. For the same reason
-//! a released function keeps its arguments.
+//! a released function keeps its arguments. The rules stand in `functions.sql`, because `migrate --print-sql` needs them too.
 
-use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use sqlx::{AssertSqlSafe, PgConnection};
 
-use super::Part;
-use crate::model::functions::REVISION;
-use crate::queue::connection::rights::{Installed, installed_functions};
+use super::script::quoted;
+use super::{IDENTITY, Part, QUEUE};
+use crate::model::functions::{RESTRICTED, REVISION};
+use crate::queue::connection::rights::{installed_functions, select_installed};
 
 /// The revision of a part's functions in the database. The queue's migrations must be applied.
 pub(super) async fn revision(connection: &mut PgConnection, part: &Part) -> Result<i32, sqlx::Error> {
@@ -26,57 +27,33 @@ pub(super) async fn are_due(connection: &mut PgConnection, parts: &[&Part]) -> R
 }
 
 /// Replaces functions of a lower revision, all in one transaction. The caller holds the migration lock.
-pub(super) async fn install(connection: &mut PgConnection, parts: &[&Part]) -> Result<(), sqlx::Error> {
-    let mut transaction = connection.begin().await?;
-    let before = installed_functions(&mut transaction).await?;
-    // The functions that have no revision yet. Earlier releases did not ask for a grant on them.
-    let mut first = Vec::new();
-    for part in parts {
-        let found = revision(&mut transaction, part).await?;
-        if found >= REVISION {
-            continue;
-        }
-        for (name, text) in part.functions {
-            sqlx::raw_sql(*text).execute(&mut *transaction).await?;
-            first.extend((found == 0).then_some(*name));
-        }
-        let note = format!("update postrider.compatibility set {} = {REVISION}", part.revision);
-        sqlx::raw_sql(AssertSqlSafe(note)).execute(&mut *transaction).await?;
-    }
-    let writers = writers(&mut transaction).await?;
-    let mut statements = String::new();
-    for function in installed_functions(&mut transaction).await?.iter().filter(|function| function.is_own) {
-        let Installed { name, signature, is_open, is_for_hosts, .. } = function;
-        if *is_open {
-            statements += &format!("revoke execute on function {signature} from public;");
-        }
-        if *is_open && *is_for_hosts {
-            let next = format!("grant execute on function {signature} to ROLE");
-            tracing::warn!(
-                next,
-                "every role could call {name}, as after a restore without privileges; now only those with a grant can"
-            );
-        }
-        let grantees = match (is_for_hosts, &writers) {
-            (true, Some(writers)) if *is_open || first.contains(&name.as_str()) => writers,
-            // It has only its caller's privileges. Hosts in Rust need some of these, whatever the default privileges are.
-            (false, _) if !function.is_definer && before.iter().all(|old| old.signature != *signature) => "public",
-            _ => continue,
-        };
-        statements += &format!("grant execute on function {signature} to {grantees};");
-    }
-    sqlx::raw_sql(AssertSqlSafe(statements)).execute(&mut *transaction).await?;
-    transaction.commit().await
+pub(super) async fn install(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+    let statement = format!("do $postrider$ {} $postrider$", block());
+    sqlx::raw_sql(AssertSqlSafe(statement)).execute(connection).await.map(drop)
 }
 
-/// The roles that may insert deliveries, as a list for `grant`. The functions let them record nothing that they could not
-/// insert themselves.
-async fn writers(connection: &mut PgConnection) -> Result<Option<String>, sqlx::Error> {
-    sqlx::query_scalar(
-        "select string_agg(case a.grantee when 0 then 'public' else a.grantee::regrole::text end, ', ')
-           from pg_class c, aclexplode(c.relacl) a
-          where c.oid = 'postrider.deliveries'::regclass and a.grantee <> c.relowner and a.privilege_type = 'INSERT'",
+/// The block of PL/pgSQL that installs the functions of the parts that the database has.
+pub(super) fn block() -> String {
+    let restricted = RESTRICTED
+        .iter()
+        .map(|(name, privilege, tables)| format!("('{name}', '{privilege}', array['{}'])", tables.join("', '")));
+    format!(
+        include_str!("functions.sql"),
+        installed = select_installed(),
+        replacements = [&QUEUE, &IDENTITY].map(replacement).concat(),
+        restricted = restricted.collect::<Vec<_>>().join(", "),
     )
-    .fetch_one(connection)
-    .await
+}
+
+fn replacement(Part { table, functions, revision, .. }: &Part) -> String {
+    let names: Vec<&str> = functions.iter().map(|(name, _)| *name).collect();
+    let texts: Vec<String> = functions.iter().map(|(_, text)| format!("execute {};", quoted(text))).collect();
+    let (names, texts) = (names.join("', '"), texts.join("\n\n"));
+    format!(
+        "if to_regclass('{table}') is not null and (select {revision} from postrider.compatibility) < {REVISION} then\n\
+         unrevised := unrevised || (select array['{names}'] from postrider.compatibility where {revision} = 0);\n\n\
+         {texts}\n\n\
+         update postrider.compatibility set {revision} = {REVISION};\n\
+         end if;\n"
+    )
 }

@@ -7,17 +7,19 @@ use sqlx::PgConnection;
 use tokio::time::{Instant, sleep};
 
 /// The key of Postrider's own lock. An advisory lock belongs to one database, so each database has its own.
-const OWN: i64 = 0x706f_7374_7269_6465;
+pub(super) const OWN: i64 = 0x706f_7374_7269_6465;
+/// sqlx multiplies the checksum of the database's name by this.
+pub(super) const FACTOR_OF_SQLX: i64 = 0x3d32_ad9e;
 
 const BETWEEN_TRIES: Duration = Duration::from_millis(100);
 /// The pause between tries after the first ten seconds.
 const BETWEEN_LATER_TRIES: Duration = Duration::from_secs(1);
 const BETWEEN_LOG_LINES: Duration = Duration::from_secs(30);
 /// Longer than any migration takes that makes progress.
-const LONGEST_WAIT: Duration = Duration::from_secs(30 * 60);
+pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(30 * 60);
 /// For the lock of older releases. A host that migrates with sqlx uses the same lock, and may hold it until this call
 /// returns.
-const LONGEST_WAIT_FOR_OLDER: Duration = Duration::from_secs(5);
+pub(super) const LONGEST_WAIT_FOR_OLDER: Duration = Duration::from_secs(5);
 
 /// Another process has been migrating for too long.
 #[derive(Debug, thiserror::Error)]
@@ -112,7 +114,7 @@ async fn holder(connection: &mut PgConnection, key: i64) -> Result<Option<i32>, 
 
 /// The key that sqlx derives from a database's name. Releases up to 0.1.0 of Postrider migrate under it.
 fn key_of_sqlx(database: &str) -> i64 {
-    0x3d32_ad9e * i64::from(crc32(database.as_bytes()))
+    FACTOR_OF_SQLX * i64::from(crc32(database.as_bytes()))
 }
 
 /// CRC-32 as in ISO 3309.

@@ -2,11 +2,13 @@
 
 mod functions;
 mod lock;
+mod script;
 mod settings;
 
 use sqlx::migrate::{MigrateError as SqlxMigrateError, Migrator};
 use sqlx::{AssertSqlSafe, PgConnection};
 
+pub use self::script::migration_sql;
 use crate::model::functions::{Function, REVISION};
 use crate::queue::upkeep::migrate::lock::Locks;
 use crate::queue::upkeep::migrate::settings::Before;
@@ -161,7 +163,7 @@ async fn migrate_locked(connection: &mut PgConnection, adds_identity: bool) -> R
         // The process that had the lock may have added the identity schema.
         let parts = parts(connection, adds_identity).await?;
         apply_all(connection, &parts).await?;
-        functions::install(connection, &parts).await.map_err(failed)
+        functions::install(connection).await.map_err(failed)
     }
     .await;
     locks.release(connection).await;

@@ -4,7 +4,7 @@ use sqlx::PgConnection;
 
 /// A role or database may have limits that suit its requests. They would end a migration of a large table, or override
 /// the limits that a migration needs. `lock_timeout` is how long hosts queue behind a migration that waits for a lock.
-const WHILE_MIGRATING: [(&str, &str); 10] = [
+pub(super) const WHILE_MIGRATING: [(&str, &str); 10] = [
     ("statement_timeout", "0"),
     ("lock_timeout", "5s"),
     ("idle_in_transaction_session_timeout", "0"),

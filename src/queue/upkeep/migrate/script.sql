@@ -1,0 +1,92 @@
+-- Postrider {release}. Run this in one transaction. It applies only what the database lacks.
+
+-- A statement of its own, because statement_timeout is read when a statement begins.
+do $postrider$
+declare
+    wanted constant jsonb := {settings};
+    before jsonb := (select pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_object_agg(w.key, pg_catalog.current_setting(w.key, true)))
+                       from pg_catalog.jsonb_each_text(wanted) w);
+begin
+    perform pg_catalog.set_config('postrider.settings_before', before::text, true);
+    perform pg_catalog.set_config(b.key, wanted ->> b.key, true) from pg_catalog.jsonb_each_text(before) b;
+end
+$postrider$;
+
+do $postrider$
+declare
+    crc       bigint := 4294967295;
+    db_name   bytea := convert_to(current_database(), 'UTF8');
+    migration record;
+    listed    bytea;
+    newest    bigint;
+    started   timestamptz;
+begin
+    if current_setting('server_version_num')::integer < {oldest_server} then
+        raise exception 'postrider: PostgreSQL % is too old: use {oldest_major} or newer', current_setting('server_version');
+    end if;
+
+    -- The lock of `postrider migrate`.
+    perform set_config('lock_timeout', '{longest_wait}s', true);
+    perform pg_advisory_xact_lock({lock});
+    perform set_config('lock_timeout', '5s', true);
+    -- Older releases take the lock of sqlx, whose key comes from a CRC-32. A host's own migrations may hold it for long.
+    for place in 0 .. length(db_name) - 1 loop
+        crc := crc # get_byte(db_name, place);
+        for nth in 1 .. 8 loop
+            crc := (crc >> 1) # ((crc & 1) * 3988292384);
+        end loop;
+    end loop;
+    started := clock_timestamp();
+    while not pg_try_advisory_xact_lock({factor_of_sqlx} * (crc # 4294967295))
+          and clock_timestamp() < started + interval '{longest_wait_for_older} s' loop
+        perform pg_sleep(0.1);
+    end loop;
+
+    if to_regnamespace('postrider') is null then
+        create schema postrider;
+    end if;
+    for migration in
+        select m.list, m.is_added, m.version, m.description, decode(m.checksum, 'hex') as checksum, m.text,
+               max(m.version) over (partition by m.list) as known
+          from (values
+{migrations}
+               ) as m (part, list, is_added, version, description, checksum, text)
+         order by m.part, m.version
+    loop
+        if to_regclass(migration.list) is null then
+            continue when not migration.is_added;
+            execute format('create table %s (
+                                version bigint primary key, description text not null,
+                                installed_on timestamptz not null default now(), success boolean not null,
+                                checksum bytea not null, execution_time bigint not null)', migration.list);
+        end if;
+        execute format('select max(version), (select checksum from %1$s where version = $1) from %1$s', migration.list)
+           into newest, listed using migration.version;
+        if newest > migration.known then
+            raise exception 'postrider: a newer release has migrated the database (to % %; this release knows %): use that release',
+                migration.list, newest, migration.known;
+        elsif listed <> migration.checksum then
+            raise exception 'postrider: migration % in % was applied with another text', migration.version, migration.list;
+        elsif newest is null and migration.list = '{queue_list}' and to_regclass('postrider.compatibility') is not null then
+            raise exception using message = {unlisted};
+        elsif listed is null then
+            started := clock_timestamp();
+            execute migration.text;
+            execute format('insert into %s (version, description, success, checksum, execution_time) values ($1, $2, true, $3, $4)',
+                           migration.list)
+              using migration.version, migration.description, migration.checksum,
+                    (extract(epoch from clock_timestamp() - started) * 1e9)::bigint;
+        end if;
+    end loop;
+
+{functions}
+end
+$postrider$;
+
+-- Your migration tool may go on in this transaction.
+do $postrider$
+begin
+    perform pg_catalog.set_config(s.key, s.value, true)
+       from pg_catalog.jsonb_each_text(nullif(pg_catalog.current_setting('postrider.settings_before', true), '')::jsonb) s;
+end
+$postrider$;
