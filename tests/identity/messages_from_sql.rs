@@ -10,10 +10,11 @@ use postrider::signing::SigningAlgorithm;
 use postrider::ssf::{EventType, RiscEvent, SetPayload, SubjectFormat};
 use serde_json::{Value, json};
 use sqlx::postgres::PgDatabaseError;
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use uuid::Uuid;
 
 use crate::captured::Captured;
-use crate::support::database;
+use crate::support::{database, empty_database};
 
 /// Channel, owner, destination, ordering key and payload of each delivery, in their order.
 async fn recorded(connection: &mut PgConnection) -> Vec<(String, String, String, Option<String>, Value)> {
@@ -26,7 +27,7 @@ async fn call(connection: &mut PgConnection, call: &str) -> Result<(), PgDatabas
     done.map(drop).map_err(|error| *error.into_database_error().unwrap().downcast())
 }
 
-async fn refused(connection: &mut PgConnection, calls: &[(&str, &str)]) {
+pub async fn refused(connection: &mut PgConnection, calls: &[(&str, &str)]) {
     for (wrong, part) in calls {
         let error = call(&mut *connection, wrong).await.expect_err(wrong);
         let told = [Some(error.message()), error.detail(), error.hint()].map(Option::unwrap_or_default).join(" ");
@@ -64,8 +65,89 @@ async fn a_subject_is_logged_out_at_each_client_in_the_way_that_it_needs() {
     assert_eq!(serde_json::from_value::<LogoutPayload>(rows[2].4.clone()).unwrap(), payload(Some("session-1")));
     assert_eq!(rows[1].4["options"], json!({ "omit_typ": true }));
 
-    let wrong = [("log_out(null)", "a subject, a session or both"), ("log_out('a', client => 'cli')", "clients list")];
-    refused(&mut connection, &wrong).await;
+    refused(&mut connection, &[("log_out(null)", "a subject, a session or both")]).await;
+
+    let log = Captured::default();
+    let _capturing = log.everything_of_ours();
+    call(&mut connection, "log_out('user-7', client => 'cli')").await.expect("the sign-out must not fail");
+    assert!(log.text().contains("there is no client cli"), "{}", log.text());
+    assert_eq!(recorded(&mut connection).await.len(), 3);
+}
+
+#[tokio::test]
+async fn a_client_that_the_host_names_is_logged_out_without_a_registry() {
+    let database = empty_database().await;
+    let connection = &mut database.connect().await;
+    postrider::migrate_without_identity(connection).await.unwrap();
+    call(connection, "log_out_client('shop', 'https://shop.example/out', 'pairwise-1', 's1', 'RS256')").await.unwrap();
+    call(connection, "log_out_client('wiki', 'https://wiki.example/out', '', 's2')").await.unwrap();
+    let read = |(_, owner, uri, _, payload)| (owner, uri, serde_json::from_value::<LogoutPayload>(payload).unwrap());
+    let expected = |client: &str, sub: Option<&str>, sid: &str, algorithm| {
+        let (client_id, sub, sid) = (client.to_owned(), sub.map(str::to_owned), Some(sid.to_owned()));
+        (client_id.clone(), format!("https://{client}.example/out"), LogoutPayload { client_id, sub, sid, algorithm })
+    };
+    assert_eq!(
+        recorded(connection).await.into_iter().map(read).collect::<Vec<_>>(),
+        [
+            expected("shop", Some("pairwise-1"), "s1", SigningAlgorithm::Rs256),
+            expected("wiki", None, "s2", SigningAlgorithm::Es256),
+        ]
+    );
+    let wrong = [
+        ("log_out_client(null, 'https://a.example', 'a')", "needs a client"),
+        ("log_out_client('shop', 'https://a.example', '')", "a subject, a session or both"),
+        ("log_out_client('shop', null, 'a')", "skip a client that has none"),
+        ("log_out_client('shop', 'a.example/out', 'a')", "not an https URL"),
+        ("log_out_client('shop', 'https://a.example', 'a', algorithm => 'none')", "ES256, RS256 or EdDSA"),
+    ];
+    refused(connection, &wrong).await;
+}
+
+#[tokio::test]
+async fn a_role_without_privileges_on_tables_reads_the_ids_and_results_of_its_last_call() {
+    let database = database().await;
+    let connection = &mut database.connect().await;
+    // A role that every server has stands for the host's.
+    let set_up = "insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri)
+                  values ('shop', 'shop', 'https://127.0.0.1'), ('wiki', 'wiki', 'https://127.0.0.1');
+                  insert into postrider_identity.event_streams (id, receiver, audience, method, endpoint, events)
+                  values (gen_random_uuid(), 'r', 'a', 'push', 'https://127.0.0.1', '{session-revoked}');
+                  insert into postrider.webhook_endpoints (id, owner, url, event_types)
+                  select gen_random_uuid(), 'acme', 'https://127.0.0.1', '{*}' from generate_series(1, 3);
+                  grant usage on schema postrider to pg_monitor;
+                  grant execute on function postrider.log_out, postrider.tell_streams, postrider.send_webhook, postrider.results
+                     to pg_monitor;
+                  set role pg_monitor";
+    sqlx::raw_sql(set_up).execute(&mut *connection).await.unwrap();
+    let last = "select postrider.last_delivery_ids()";
+    let mut transaction = connection.begin().await.unwrap();
+    let mut all: Vec<Uuid> = Vec::new();
+    for (called, count) in [
+        ("send_webhook('acme', 'a', '1')", 3),
+        ("send_webhook('nobody', 'a', '1')", 0),
+        ("tell_streams('session-revoked', 'ada')", 1),
+        ("log_out('ada')", 2),
+    ] {
+        call(&mut transaction, called).await.unwrap();
+        let ids: Vec<Uuid> = sqlx::query_scalar(last).fetch_one(&mut *transaction).await.unwrap();
+        assert_eq!(ids.len(), count, "{called}");
+        all.extend(ids);
+    }
+    transaction.commit().await.unwrap();
+    assert!(sqlx::query_scalar::<_, Vec<Uuid>>(last).fetch_one(&mut *connection).await.unwrap().is_empty());
+
+    let fail =
+        "update postrider.deliveries set status = 'failed', attempt = 2, last_error = '400' where owner = 'wiki'";
+    sqlx::query(fail).execute(database.pool()).await.unwrap();
+    all.push(Uuid::nil());
+    all.reverse();
+    let results =
+        "select concat_ws(' ', channel, status, attempts, last_error, ended_at is not null) from postrider.results($1)";
+    let results: Vec<String> = sqlx::query_scalar(results).bind(all).fetch_all(&mut *connection).await.unwrap();
+    let first = ["backchannel_logout failed 2 400 t", "backchannel_logout pending 0 f", "ssf_push pending 0 f"];
+    assert_eq!(results, [first, ["webhook pending 0 f"; 3]].concat());
+    let denied = call(connection, "log_out_client('shop', 'https://a.example', 'ada')").await.unwrap_err();
+    assert_eq!(denied.code(), "42501", "{denied}");
 }
 
 #[tokio::test]

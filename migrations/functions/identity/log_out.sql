@@ -15,7 +15,7 @@ declare
     sid      text := nullif(log_out.session, '');
     event_id uuid := postrider.new_id();
     told     record;
-    recorded bigint := 0;
+    ids      uuid[] := '{}';
 begin
     if coalesce(sub, sid) is null then
         raise exception 'postrider: log_out needs a subject, a session or both'
@@ -38,14 +38,16 @@ begin
             raise warning 'postrider: the client % requires a session, but this logout names only a subject', told.id
                 using hint = 'The client may refuse it. Call log_out once for each session, with session => its sid.';
         end if;
-        perform postrider.record_delivery('backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid),
-                                          traceparent => log_out.traceparent, event_id => event_id);
-        recorded := recorded + 1;
+        ids := ids || postrider.record_delivery(
+            'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid),
+            traceparent => log_out.traceparent, event_id => event_id);
     end loop;
-    if recorded = 0 and log_out.client is not null then
-        raise exception 'postrider: there is no client % with a logout URI', log_out.client
-            using errcode = 'invalid_parameter_value', hint = 'See `postrider clients list`.';
+    -- An error would undo the sign-out itself.
+    if ids = '{}' and log_out.client is not null then
+        raise warning 'postrider: there is no client % with a logout URI, so it is not told', log_out.client
+            using hint = 'See `postrider clients list`, or call log_out_client, which needs no list.';
     end if;
-    return recorded;
+    perform set_config('postrider.last_delivery_ids', ids::text, true);
+    return cardinality(ids);
 end
 $$;

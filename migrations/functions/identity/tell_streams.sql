@@ -39,7 +39,7 @@ declare
     account  uuid;
     event_id uuid := postrider.new_id();
     told     record;
-    recorded bigint := 0;
+    ids      uuid[] := '{}';
 begin
     if optional is null then
         raise exception 'postrider: there is no event % for streams', coalesce(tell_streams.event, 'null')
@@ -106,7 +106,7 @@ begin
                     'user', jsonb_build_object('iss_sub', tell_streams.subject), 'session', sid))
             else jsonb_build_object('user', jsonb_build_object('iss_sub', tell_streams.subject)) end;
         -- Events about one subject are pushed in order. Those that the receiver fetches wait until it does.
-        perform postrider.record_delivery(
+        ids := ids || postrider.record_delivery(
             case told.method when 'push' then 'ssf_push' else 'ssf_poll' end, told.id, told.destination,
             told.payload || jsonb_build_object('subject', about),
             subject => tell_streams.subject,
@@ -114,8 +114,8 @@ begin
                 when 'push' then postrider.key_of_subject(told.id, tell_streams.subject, tell_streams.subject) end,
             delay => case told.method when 'push' then interval '0' else interval '10 years' end,
             traceparent => tell_streams.traceparent, event_id => event_id);
-        recorded := recorded + 1;
     end loop;
-    return recorded;
+    perform set_config('postrider.last_delivery_ids', ids::text, true);
+    return cardinality(ids);
 end
 $$;

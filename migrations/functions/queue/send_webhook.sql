@@ -14,7 +14,7 @@ declare
     event_id uuid := postrider.new_id();
     trace    text := postrider.read_traceparent(send_webhook.traceparent);
     message  jsonb;
-    recorded bigint;
+    ids      uuid[];
 begin
     if send_webhook.owner is null or send_webhook.data is null or send_webhook.delay is null
        or coalesce(send_webhook.type, '') !~ '^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$' then
@@ -40,16 +40,19 @@ begin
         -- All sessions lock the keys in the same order.
         select k.ordering_key, p.last_ordinal, p.waits, p.held_until
           from (select w.id::text as ordering_key from wanting w where w.is_ordered order by w.id) k
-         cross join lateral postrider.draw_ordinals('webhook', k.ordering_key, 1) p)
-    insert into postrider.deliveries
-           (id, event_id, channel, owner, subject, ordering_key, destination, payload, ordinal, claimable, due_at, ready_at,
-            traceparent)
-    select postrider.new_id(), event_id, 'webhook', w.id::text, send_webhook.owner, p.ordering_key, w.url, message,
-           p.last_ordinal, p.waits is not true,
-           greatest((select due.at from due), p.held_until), greatest((select due.at from due), p.held_until), trace
-      from wanting w
-      left join place p on p.ordering_key = w.id::text;
-    get diagnostics recorded = row_count;
-    return recorded;
+         cross join lateral postrider.draw_ordinals('webhook', k.ordering_key, 1) p),
+    inserted as (
+        insert into postrider.deliveries
+               (id, event_id, channel, owner, subject, ordering_key, destination, payload, ordinal, claimable, due_at, ready_at,
+                traceparent)
+        select postrider.new_id(), event_id, 'webhook', w.id::text, send_webhook.owner, p.ordering_key, w.url, message,
+               p.last_ordinal, p.waits is not true,
+               greatest((select due.at from due), p.held_until), greatest((select due.at from due), p.held_until), trace
+          from wanting w
+          left join place p on p.ordering_key = w.id::text
+     returning id)
+    select coalesce(array_agg(inserted.id), '{}') into ids from inserted;
+    perform set_config('postrider.last_delivery_ids', ids::text, true);
+    return cardinality(ids);
 end
 $$;

@@ -52,7 +52,13 @@ impl Receivers for Clients {
     }
 
     async fn record_test(&self, connection: &mut PgConnection, to: &str) -> Result<DeliveryId, ReceiverError> {
-        Ok(send_test(connection, to).await?)
+        send_test(connection, to).await.map_err(|error| match error {
+            sqlx::Error::RowNotFound => ReceiverError::advised(
+                format!("there is no client {to} with a logout URI"),
+                "See `postrider clients list`.",
+            ),
+            error => error.into(),
+        })
     }
 }
 
@@ -131,19 +137,16 @@ async fn write(
 /// Records a logout of a subject that does not exist, for one registered client.
 ///
 /// # Errors
-/// The client has no logout URI, or the database failed.
+/// [`RowNotFound`](sqlx::Error::RowNotFound) if there is no such client with a logout URI, or the database failed.
 pub async fn send_test(connection: &mut PgConnection, client: &str) -> Result<DeliveryId, sqlx::Error> {
-    let log_out = "select postrider.log_out($1, client => $2, session => (
-                       select $1 from postrider_identity.oidc_clients c where c.id = $2 and c.backchannel_logout_session_required))";
-    sqlx::query(log_out).bind(TEST_SUBJECT).bind(client).execute(&mut *connection).await?;
     let id: Uuid = sqlx::query_scalar(
-        "select d.id from postrider.deliveries d
-          where d.channel = 'backchannel_logout' and d.owner = $1 and d.subject = $2 and d.ordering_key is null
-          order by d.id desc
-          limit 1",
+        "select case when postrider.log_out($1, case when c.backchannel_logout_session_required then $1 end, c.id) = 1
+                     then (postrider.last_delivery_ids())[1] end
+           from postrider_identity.oidc_clients c
+          where c.id = $2 and c.backchannel_logout_uri is not null",
     )
-    .bind(client)
     .bind(TEST_SUBJECT)
+    .bind(client)
     .fetch_one(connection)
     .await?;
     Ok(DeliveryId::from_uuid(id))

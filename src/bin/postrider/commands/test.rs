@@ -48,7 +48,10 @@ pub(crate) async fn run(global: &Global, command: &TestCommand) -> Result<String
     ask(global, HINT, async |connection| {
         let (sent, receiver) = match command {
             TestCommand::Email { to, page } => (mail::send_test(connection, to, page).await, "the relay"),
-            TestCommand::Logout { client } => (logout::send_test(connection, client).await, "the client"),
+            TestCommand::Logout { client } => {
+                let sent = receivers::Receivers::record_test(&logout::Clients, connection, client).await?;
+                return first_attempt(connection, sent, "the client").await;
+            }
             TestCommand::Webhook { id } => {
                 return perform(connection, &Verb::<EndpointFlags>::Test { id: id.clone() }).await;
             }

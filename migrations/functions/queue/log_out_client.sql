@@ -1,0 +1,41 @@
+-- Tells one client, which need not be registered, that a subject or one of its sessions has ended. Returns the id of the
+-- delivery. The caller chooses where a signed token goes, so grant this function with care.
+create or replace function postrider.log_out_client(
+    client      text,
+    uri         text,
+    subject     text,
+    session     text default null,
+    algorithm   text default null,
+    traceparent text default null
+) returns uuid
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+declare
+    -- A token cannot have an empty claim, and some languages have no null.
+    sub     text := nullif(subject, '');
+    sid     text := nullif(session, '');
+    signing text := coalesce(nullif(algorithm, ''), 'ES256');
+begin
+    if coalesce(client, '') = '' or coalesce(sub, sid) is null then
+        raise exception 'postrider: log_out_client needs a client, and a subject, a session or both'
+            using errcode = 'null_value_not_allowed',
+                  hint = 'They are the aud, the sub and the sid of the ID tokens that your service issued to this client.';
+    end if;
+    if coalesce(uri, '') !~* '^https?://[^[:space:]/?#][^[:space:]]*$' then
+        raise exception 'postrider: the logout URI of the client % is not an https URL', client
+            using errcode = 'invalid_parameter_value', hint = 'Pass its backchannel_logout_uri, and skip a client that has none.';
+    end if;
+    if signing not in ('ES256', 'RS256', 'EdDSA') then
+        raise exception 'postrider: cannot sign a logout token with %', signing
+            using errcode = 'invalid_parameter_value', hint = 'Use ES256, RS256 or EdDSA.';
+    end if;
+    -- The sender judges the address. An error here would keep the session alive because of one client's settings.
+    if uri !~* '^(https://|http://(localhost|127[.][0-9.]+|\[::1\])([:/?]|$))' then
+        raise warning 'postrider: the logout of the client % will fail, because its URI does not use https', client;
+    end if;
+    return postrider.record_delivery(
+        'backchannel_logout', client, uri,
+        jsonb_strip_nulls(jsonb_build_object('client_id', client, 'sub', sub, 'sid', sid, 'algorithm', signing)),
+        subject => coalesce(sub, sid), traceparent => traceparent);
+end
+$$;
