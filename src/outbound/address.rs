@@ -12,6 +12,7 @@ use super::registry::{embedded_v4, is_global_v4, is_global_v6};
 pub struct AddressPolicy {
     extra: Vec<IpNet>,
     private: PrivateNetworks,
+    is_confined: bool,
 }
 
 /// An address that a policy admitted. Nothing else is ever dialled.
@@ -30,7 +31,7 @@ impl AddressPolicy {
     /// warning. An IPv4 network also admits the IPv6 addresses that embed one of its addresses. `localhost` is admitted
     /// if 127.0.0.1 is, and leads to ::1 too if that is admitted.
     pub fn allowing_networks_for_tests_and_demos(networks: Vec<IpNet>) -> Self {
-        Self { extra: networks, private: PrivateNetworks::default() }
+        Self { extra: networks, ..Self::default() }
     }
 
     /// Also admits receivers in these private networks, for a service whose receivers are in its own network.
@@ -45,6 +46,19 @@ impl AddressPolicy {
         Ok(Self { private: PrivateNetworks::new(networks)?, ..self })
     }
 
+    /// Dials only loopback addresses, and asks no name server for a request: **for development**.
+    ///
+    /// A URL on this machine may then begin with `http://`. Other URLs can still be registered, but a request to one is
+    /// refused before anything is sent.
+    #[must_use]
+    pub fn confined_to_this_machine(self) -> Self {
+        Self { is_confined: true, ..self }
+    }
+
+    pub(super) const fn is_confined(&self) -> bool {
+        self.is_confined
+    }
+
     /// The networks admitted for tests and demos; empty in production.
     pub fn extra_networks(&self) -> &[IpNet] {
         &self.extra
@@ -57,10 +71,15 @@ impl AddressPolicy {
     /// [`RefusedAddress`] if neither the registries nor an extra network admit it.
     pub fn admit(&self, address: SocketAddr) -> Result<PublicAddr, RefusedAddress> {
         let ip = address.ip();
-        if self.admits(ip) { Ok(PublicAddr(SocketAddr::new(ip, address.port()))) } else { Err(RefusedAddress) }
+        let is_admitted = if self.is_confined { ip.is_loopback() } else { self.admits(ip) };
+        if is_admitted { Ok(PublicAddr(SocketAddr::new(ip, address.port()))) } else { Err(RefusedAddress) }
     }
 
+    /// Whether a URL may name the address.
     pub(super) fn admits(&self, ip: IpAddr) -> bool {
+        if self.is_confined && ip.is_loopback() {
+            return true;
+        }
         if self.extra.iter().any(|network| network.contains(&ip)) || self.private.contain(ip) {
             return true;
         }

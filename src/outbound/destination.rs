@@ -14,7 +14,8 @@ use url::{Host, Url};
 use super::address::AddressPolicy;
 use super::spelling::{self, MAX_URL_BYTES};
 
-/// A URL to send requests to, in normal form (WHATWG URL, https only). Store this form: it is the one that is dialled.
+/// A URL to send requests to, in normal form (WHATWG URL). Store this form: it is the one that is dialled. Its scheme is
+/// https, unless the policy is [confined to this machine](AddressPolicy::confined_to_this_machine).
 ///
 /// One trailing dot of the host is removed, so that name server, SNI, certificate and Host header agree. A name that
 /// passes here may still resolve to a refused address; each attempt checks that.
@@ -23,6 +24,7 @@ use super::spelling::{self, MAX_URL_BYTES};
 #[derive(Clone, PartialEq, Eq)]
 pub struct Destination {
     normal: String,
+    is_plain: bool,
     host: Host<String>,
     port: u16,
     target: PathAndQuery,
@@ -86,7 +88,7 @@ impl Destination {
     /// # Errors
     /// The first fault found, as a closed kind.
     pub fn parse_with(raw: &str, policy: &AddressPolicy) -> Result<Self, DestinationError> {
-        let spelt_host = spelling::check(raw)?;
+        let spelt_host = spelling::check(raw, policy.is_confined())?;
         let url = Url::parse(raw).map_err(|fault| match fault {
             url::ParseError::InvalidPort => DestinationError::Port,
             _ => DestinationError::BadHost,
@@ -106,16 +108,20 @@ impl Destination {
             }
             None => return Err(DestinationError::BadHost),
         };
+        let is_plain = url.scheme() == "http";
+        if is_plain && !is_this_machine(&host) {
+            return Err(DestinationError::Scheme);
+        }
         let port = url.port_or_known_default().ok_or(DestinationError::Port)?;
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         let target = format!("{}{query}", url.path());
-        let normal = format!("https://{}{target}", authority(&host, port));
+        let normal = normal_form(is_plain, &host, port, &target);
         if normal.len() > MAX_URL_BYTES {
             return Err(DestinationError::TooLong);
         }
         let target = PathAndQuery::try_from(target).map_err(|_| DestinationError::BadSyntax)?;
         let server_name = server_name(&host).ok_or(DestinationError::BadHost)?;
-        Ok(Self { normal, host, port, target, server_name, base: None })
+        Ok(Self { normal, is_plain, host, port, target, server_name, base: None })
     }
 
     /// Makes the URL of a resource of the same receiver. Each segment is percent-encoded and added to this URL's path,
@@ -136,7 +142,7 @@ impl Destination {
         if let Some(query) = query {
             target.extend(["?", query]);
         }
-        let normal = format!("https://{}{target}", authority(&self.host, self.port));
+        let normal = normal_form(self.is_plain, &self.host, self.port, &target);
         if normal.len() > MAX_URL_BYTES {
             return Err(DestinationError::TooLong);
         }
@@ -165,14 +171,19 @@ impl Destination {
         self.port
     }
 
+    /// Whether requests go without TLS.
+    pub(super) const fn is_plain(&self) -> bool {
+        self.is_plain
+    }
+
     /// The request target in origin form (RFC 9112 3.2.1).
     pub(super) const fn target(&self) -> &PathAndQuery {
         &self.target
     }
 
-    /// The value of the Host header (RFC 9110 7.2), without the port if it is 443.
+    /// The value of the Host header (RFC 9110 7.2), without the port if it is the scheme's default.
     pub(super) fn host_header(&self) -> Option<HeaderValue> {
-        HeaderValue::try_from(authority(&self.host, self.port)).ok()
+        HeaderValue::try_from(authority(self.is_plain, &self.host, self.port)).ok()
     }
 
     /// The name for SNI and for the certificate. For an address, no SNI is sent and the certificate must name the
@@ -199,8 +210,27 @@ pub(crate) fn origin_of(url: &str) -> Option<String> {
 /// Every character except those that RFC 3986 2.3 calls unreserved.
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-fn authority(host: &Host<String>, port: u16) -> String {
-    if port == 443 { host.to_string() } else { format!("{host}:{port}") }
+fn normal_form(is_plain: bool, host: &Host<String>, port: u16, target: &str) -> String {
+    format!("{}://{}{target}", if is_plain { "http" } else { "https" }, authority(is_plain, host, port))
+}
+
+fn authority(is_plain: bool, host: &Host<String>, port: u16) -> String {
+    let default = if is_plain { 80 } else { 443 };
+    if port == default { host.to_string() } else { format!("{host}:{port}") }
+}
+
+/// Whether the host means this machine, whatever a name server says.
+pub(super) fn is_this_machine(host: &Host<String>) -> bool {
+    match host {
+        Host::Domain(name) => is_localhost(name),
+        Host::Ipv4(v4) => v4.is_loopback(),
+        Host::Ipv6(v6) => v6.is_loopback(),
+    }
+}
+
+/// RFC 6761 6.3.
+pub(super) fn is_localhost(name: &str) -> bool {
+    name == "localhost" || name.ends_with(".localhost")
 }
 
 fn server_name(host: &Host<String>) -> Option<ServerName<'static>> {
@@ -223,10 +253,6 @@ fn dns_name<'a>(parsed: &'a str, policy: &AddressPolicy) -> Result<&'a str, Dest
         return Err(DestinationError::BadHost);
     }
     if is_localhost(name) && !policy.admits_loopback() { Err(DestinationError::RefusedAddress) } else { Ok(name) }
-}
-
-pub(super) fn is_localhost(name: &str) -> bool {
-    name == "localhost" || name.ends_with(".localhost")
 }
 
 fn is_label(label: &str) -> bool {

@@ -215,6 +215,9 @@ impl HttpsClient {
     ) -> Result<Link, Reason> {
         let stream = connect(addresses, deadline).await?;
         let peer = stream.peer_addr().map_err(|_| Reason::Connection)?;
+        if destination.is_plain() {
+            return Link::new(stream, peer).await;
+        }
         Link::new(handshake(&self.connector, destination.server_name(), stream).await?, peer).await
     }
 

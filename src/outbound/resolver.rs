@@ -6,7 +6,7 @@ use postrider_actors::Reason;
 use url::Host;
 
 use super::address::{AddressPolicy, PublicAddr};
-use super::destination::{Destination, is_localhost};
+use super::destination::{Destination, is_localhost, is_this_machine};
 use super::dns::Names;
 
 /// The most addresses that one attempt dials. All addresses of a name are judged, however many it has.
@@ -21,6 +21,11 @@ pub(super) async fn resolve(
     destination: &Destination,
     policy: &AddressPolicy,
 ) -> Result<Vec<PublicAddr>, Reason> {
+    // The destination may have been parsed under another policy. Under a confined one, a look-up would leave the machine.
+    let is_refused = if policy.is_confined() { !is_this_machine(destination.host()) } else { destination.is_plain() };
+    if is_refused {
+        return Err(Reason::RefusedDestination);
+    }
     let mut ips: Vec<IpAddr> = match destination.host() {
         Host::Ipv4(v4) => vec![IpAddr::V4(*v4)],
         Host::Ipv6(v6) => vec![IpAddr::V6(*v6)],

@@ -9,7 +9,7 @@ use super::destination::DestinationError;
 pub(super) const MAX_URL_BYTES: usize = 8192;
 
 /// Checks the raw text and returns its host exactly as spelt, without a port.
-pub(super) fn check(raw: &str) -> Result<&str, DestinationError> {
+pub(super) fn check(raw: &str, allows_http: bool) -> Result<&str, DestinationError> {
     if raw.len() > MAX_URL_BYTES {
         return Err(DestinationError::TooLong);
     }
@@ -20,7 +20,7 @@ pub(super) fn check(raw: &str) -> Result<&str, DestinationError> {
     if !is_scheme(scheme) {
         return Err(DestinationError::NotAbsolute);
     }
-    if !scheme.eq_ignore_ascii_case("https") {
+    if !(scheme.eq_ignore_ascii_case("https") || allows_http && scheme.eq_ignore_ascii_case("http")) {
         return Err(DestinationError::Scheme);
     }
     let rest = rest.strip_prefix("//").ok_or(DestinationError::BadSyntax)?;
