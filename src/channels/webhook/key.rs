@@ -3,7 +3,6 @@
 use std::fmt;
 use std::path::Path;
 
-use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -11,11 +10,12 @@ use uuid::Uuid;
 
 use super::{EndpointId, EndpointSecret};
 use crate::keys::link_key::{LinkKey, LinkKeyError, fingerprint};
+use crate::keys::sealing;
 use crate::model::names;
 use crate::model::service::SharedSetting;
 use crate::queue::Replicas;
 
-/// The length of a derived secret or key, in bytes. Standard Webhooks allows secrets of 24 to 64.
+/// The length of a derived secret, in bytes. Standard Webhooks allows secrets of 24 to 64.
 const DERIVED_BYTES: usize = 32;
 const FOR_SECRETS: &[u8] = b"postrider webhook secret";
 const FOR_SEALING: &[u8] = b"postrider webhook sealing key";
@@ -73,19 +73,15 @@ impl WebhookKey {
 
     /// Encrypts with AES-256-GCM, and returns nonce, ciphertext and tag in base64. The result opens only for the same
     /// endpoint and label. `None` if the operating system provides no randomness.
-    pub(super) fn seal(&self, endpoint: EndpointId, label: &str, mut content: Vec<u8>) -> Option<String> {
-        let nonce = cipher(&self.first)?.seal_in_place_append_tag(binding(endpoint, label), &mut content).ok()?;
-        Some(BASE64_STANDARD.encode([nonce.as_ref().as_slice(), content.as_slice()].concat()))
+    pub(super) fn seal(&self, endpoint: EndpointId, label: &str, content: Vec<u8>) -> Option<String> {
+        sealing::seal(&self.first, FOR_SEALING, &binding(endpoint, label), content)
+            .map(|sealed| BASE64_STANDARD.encode(sealed))
     }
 
     /// `None` unless one of the keys sealed it for this endpoint and label.
     pub(super) fn open(&self, endpoint: EndpointId, label: &str, sealed: &str) -> Option<Vec<u8>> {
         let sealed = BASE64_STANDARD.decode(sealed).ok()?;
-        let (nonce, ciphertext) = sealed.split_first_chunk::<NONCE_LEN>()?;
-        self.all().find_map(|key| {
-            let (nonce, mut content) = (Nonce::assume_unique_for_key(*nonce), ciphertext.to_vec());
-            Some(cipher(key)?.open_in_place(nonce, binding(endpoint, label), &mut content).ok()?.to_vec())
-        })
+        self.all().find_map(|key| sealing::open(key, FOR_SEALING, &binding(endpoint, label), &sealed))
     }
 
     fn all(&self) -> impl Iterator<Item = &Prk> {
@@ -116,12 +112,8 @@ fn name(key: &Prk) -> String {
     fingerprint(&secret(key, EndpointId(Uuid::nil()), 0))
 }
 
-fn cipher(key: &Prk) -> Option<RandomizedNonceKey> {
-    RandomizedNonceKey::new(&AES_256_GCM, &derive(key, &[FOR_SEALING])).ok()
-}
-
-fn binding(endpoint: EndpointId, label: &str) -> Aad<Vec<u8>> {
-    Aad::from([endpoint.0.as_bytes().as_slice(), label.as_bytes()].concat())
+fn binding(endpoint: EndpointId, label: &str) -> Vec<u8> {
+    [endpoint.0.as_bytes().as_slice(), label.as_bytes()].concat()
 }
 
 #[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3)

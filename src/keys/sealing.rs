@@ -1,0 +1,24 @@
+//! Seals a secret that must wait in the database, with AES-256-GCM under a key that the database never sees.
+
+use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
+use aws_lc_rs::hkdf::{HKDF_SHA256, Prk};
+
+/// Returns nonce, ciphertext and tag. The result opens only with the same `purpose` and `binding`. `None` if the operating
+/// system provides no randomness.
+pub(crate) fn seal(key: &Prk, purpose: &[u8], binding: &[u8], mut content: Vec<u8>) -> Option<Vec<u8>> {
+    let nonce = cipher(key, purpose)?.seal_in_place_append_tag(Aad::from(binding), &mut content).ok()?;
+    Some([nonce.as_ref().as_slice(), content.as_slice()].concat())
+}
+
+/// `None` unless `key` sealed it for this purpose and binding.
+pub(crate) fn open(key: &Prk, purpose: &[u8], binding: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+    let (nonce, ciphertext) = sealed.split_first_chunk::<NONCE_LEN>()?;
+    let (nonce, mut content) = (Nonce::assume_unique_for_key(*nonce), ciphertext.to_vec());
+    Some(cipher(key, purpose)?.open_in_place(nonce, Aad::from(binding), &mut content).ok()?.to_vec())
+}
+
+fn cipher(key: &Prk, purpose: &[u8]) -> Option<RandomizedNonceKey> {
+    let mut derived = [0; 32];
+    key.expand(&[purpose], HKDF_SHA256).and_then(|material| material.fill(&mut derived)).ok()?;
+    RandomizedNonceKey::new(&AES_256_GCM, &derived).ok()
+}
