@@ -61,6 +61,8 @@ pub use self::recovery::{Recovered, cancel_recovery, request_recovery, undo_reco
 pub use self::reference_directory::ReferenceDirectory;
 pub use self::secure::secure_account;
 pub use self::sessions::{RevokeError, Revoked, Sessions, create_session, issue_code, redeem_code, revoke_sessions};
+#[cfg(feature = "http")]
+pub(crate) use self::streams::write_status as write_stream_status;
 pub use self::streams::{
     ListedStream, NewStream, StreamError, StreamOptions, add_stream, add_stream_with, remove_stream,
     request_verification as request_stream_verification, set_stream_status, set_subject_claim, streams, subject_claims,

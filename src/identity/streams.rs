@@ -175,10 +175,24 @@ pub async fn set_stream_status(
     status: StreamStatus,
     reason: Option<&str>,
 ) -> Result<Acted<bool>, ActError> {
+    if !write_status(connection, stream, status, reason).await? {
+        return Ok(Acted::new(false, Vec::new()));
+    }
+    let event = StreamUpdated { stream, status, reason: reason.map(str::to_owned) };
+    Ok(Acted::new(true, vec![recorder.record(connection, &event).await?]))
+}
+
+/// Changes the status without telling the receiver. Returns true if it changed.
+pub(crate) async fn write_status(
+    connection: &mut PgConnection,
+    stream: StreamId,
+    status: StreamStatus,
+    reason: Option<&str>,
+) -> Result<bool, ActError> {
     let find = "select s.status from postrider_identity.event_streams s where s.id = $1 for no key update";
     let before: Option<String> = sqlx::query_scalar(find).bind(stream).fetch_optional(&mut *connection).await?;
     if before.ok_or(ActError::NoSuch(Missing::Stream))? == status.as_str() {
-        return Ok(Acted::new(false, Vec::new()));
+        return Ok(false);
     }
     sqlx::query(
         "update postrider_identity.event_streams
@@ -194,8 +208,7 @@ pub async fn set_stream_status(
             cancel_unfinished(connection, &channel, &stream.to_string(), Reason::ReceiverDisabled).await?;
         }
     }
-    let event = StreamUpdated { stream, status, reason: reason.map(str::to_owned) };
-    Ok(Acted::new(true, vec![recorder.record(connection, &event).await?]))
+    Ok(true)
 }
 
 /// Sends a verification event over the stream (OpenID SSF 1.0, Stream Verification), after all events that already wait

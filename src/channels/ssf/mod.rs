@@ -12,6 +12,8 @@
 
 mod answer;
 mod fan_out;
+#[cfg(feature = "http")]
+pub mod management;
 mod order;
 mod payload;
 #[cfg(feature = "http")]
@@ -20,6 +22,7 @@ mod poll_channel;
 mod push_channel;
 mod receivers;
 mod stream_events;
+mod stream_key;
 mod subject;
 
 /// The example of docs/ssf.md is compiled with the documentation's tests.
@@ -33,6 +36,7 @@ pub use self::poll::{Poll, router};
 pub use self::poll_channel::SsfPoll;
 pub use self::push_channel::SsfPush;
 pub use self::receivers::{StreamDetails, StreamSettings, Streams};
+pub use self::stream_key::StreamKey;
 pub use self::subject::{Subject, User};
 pub use crate::identity::directory::signals::{
     AccountDisabledReason, Credential, CredentialChange, EventType, Initiator, RiscEvent, SecurityEvent, StreamStatus,

@@ -36,6 +36,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::answer::refusal;
+use super::management::{AccessTokens, admit_poll};
 use super::payload::StoredSet;
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::signals::StreamStatus;
@@ -59,16 +60,20 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The most requests of one stream that wait at a time. Further ones are answered at once.
 const WAITING: usize = 4;
 
+/// Stands for the secret of a stream whose receiver polls with its access token. No store resolves it, so an older release
+/// hands nothing out.
+pub(super) const BY_ACCESS_TOKEN: &str = "receiver:token";
+
 /// The settings and state of the endpoint.
 #[derive(Clone)]
-pub struct Poll(Arc<Parts>);
+pub struct Poll(pub(super) Arc<Parts>, pub(super) Option<Arc<dyn AccessTokens>>);
 
-struct Parts {
+pub(super) struct Parts {
     directory: Arc<dyn StreamDirectory>,
-    issuer: String,
-    keys: SigningKeys,
+    pub(super) issuer: String,
+    pub(super) keys: SigningKeys,
     secrets: Arc<dyn Secrets>,
-    pool: PgPool,
+    pub(super) pool: PgPool,
     /// The number of waiting requests of each stream.
     kept_waiting: Mutex<HashMap<StreamId, usize>>,
 }
@@ -83,7 +88,7 @@ impl Poll {
         secrets: Arc<dyn Secrets>,
         pool: PgPool,
     ) -> Self {
-        Self(Arc::new(Parts { directory, issuer, keys, secrets, pool, kept_waiting: Mutex::default() }))
+        Self(Arc::new(Parts { directory, issuer, keys, secrets, pool, kept_waiting: Mutex::default() }), None)
     }
 }
 
@@ -147,17 +152,23 @@ impl IntoResponse for Refused {
 }
 
 async fn answer(State(poll): State<Poll>, Path(stream): Path<String>, headers: HeaderMap, body: Bytes) -> Response {
-    match poll.0.answer(&stream, &headers, &body).await {
+    match poll.0.answer(poll.1.as_deref(), &stream, &headers, &body).await {
         Ok(handed) => ([(CACHE_CONTROL, "no-store")], Json(handed)).into_response(),
         Err(refused) => refused.into_response(),
     }
 }
 
 impl Parts {
-    async fn answer(&self, stream: &str, headers: &HeaderMap, body: &[u8]) -> Result<Handed, Refused> {
+    async fn answer(
+        &self,
+        tokens: Option<&dyn AccessTokens>,
+        stream: &str,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Result<Handed, Refused> {
         let id = Uuid::try_parse(stream).map(StreamId).map_err(|_| Refused::Unauthorized)?;
         let stream = self.stream(id).await?.ok_or(Refused::Unauthorized)?;
-        self.admit(&stream, headers)?;
+        self.admit(tokens, &stream, headers).await?;
         let asked: Asked = serde_json::from_slice(body).map_err(|_| Refused::Malformed)?;
         self.settle(id, &asked).await?;
         let most = asked.max_events.map_or(MOST, |most| u32::try_from(most).unwrap_or(MOST).min(MOST));
@@ -172,9 +183,18 @@ impl Parts {
     }
 
     /// Checks that the request has the stream's authorization.
-    fn admit(&self, stream: &EventStream, headers: &HeaderMap) -> Result<(), Refused> {
+    async fn admit(
+        &self,
+        tokens: Option<&dyn AccessTokens>,
+        stream: &EventStream,
+        headers: &HeaderMap,
+    ) -> Result<(), Refused> {
         let reference = stream.authorization.as_ref().filter(|_| stream.delivery == StreamDelivery::Poll);
         let reference = reference.ok_or(Refused::Unauthorized)?;
+        if reference.as_str() == BY_ACCESS_TOKEN {
+            let is_own = admit_poll(tokens.ok_or(Refused::Unauthorized)?, &self.pool, stream.id, headers).await;
+            return if is_own.ok_or(Refused::TryAgain)? { Ok(()) } else { Err(Refused::Unauthorized) };
+        }
         let secret = self.secrets.resolve(reference).map_err(|error| {
             tracing::warn!(stream = %stream.id, secret = %reference, error = %error, "the stream's secret is not available; its receiver is told to try again");
             Refused::TryAgain

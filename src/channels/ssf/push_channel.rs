@@ -9,13 +9,14 @@ use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reaso
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::channels::ssf::stream_key::{SEALED_HEADER, StreamKey, sealed_header};
 use crate::channels::ssf::{EARLIER_EVENT, StoredSet, in_order, judge_push, sent, told, unsent};
 use crate::channels::{left_for_newer, signing_settings};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
-use crate::keys::secrets::Secrets;
 use crate::keys::secrets::refused::RefusedSecrets;
+use crate::keys::secrets::{SecretText, Secrets};
 use crate::keys::signing::SigningKeys;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
@@ -37,6 +38,7 @@ pub struct SsfPush {
     directory: Arc<dyn StreamDirectory>,
     sending: Option<Arc<Sending>>,
     limits: Limits,
+    stream_key: Option<StreamKey>,
 }
 
 struct Sending {
@@ -67,12 +69,18 @@ impl SsfPush {
 
     /// For a process that records events and sends none. If it claims a delivery anyway, it defers it for another replica.
     pub fn recording(directory: Arc<dyn StreamDirectory>) -> Self {
-        Self { directory, sending: None, limits: Limits::default() }
+        Self { directory, sending: None, limits: Limits::default(), stream_key: None }
     }
 
     /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
+    }
+
+    /// Opens the Authorization headers of streams that their receivers set up. Without it, their deliveries wait.
+    #[must_use]
+    pub fn with_stream_key(self, key: StreamKey) -> Self {
+        Self { stream_key: Some(key), ..self }
     }
 
     /// Its name.
@@ -105,7 +113,7 @@ impl Channel for SsfPush {
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         let (directory, sending) = (Arc::clone(&self.directory), self.sending.clone());
-        Arc::new(PushTransport { directory, sending, reads: reads.clone() })
+        Arc::new(PushTransport { directory, sending, stream_key: self.stream_key.clone(), reads: reads.clone() })
     }
 }
 
@@ -125,6 +133,7 @@ fn is_registered(stream: &EventStream, destination: &Destination) -> bool {
 struct PushTransport {
     directory: Arc<dyn StreamDirectory>,
     sending: Option<Arc<Sending>>,
+    stream_key: Option<StreamKey>,
     reads: Reads,
 }
 
@@ -136,7 +145,9 @@ impl Transport<Effect> for PushTransport {
             return left_for_newer().into();
         };
         match self.turn(lease, &payload).await {
-            Ok(Turn::Now(stream)) => sent(lease, &payload, sending.push(lease, &payload, &stream).await),
+            Ok(Turn::Now(stream, header)) => {
+                sent(lease, &payload, sending.push(lease, &payload, &stream, header).await)
+            }
             Ok(Turn::Not(attempted)) => attempted,
             Err(error) => {
                 tracing::warn!(delivery = %lease.delivery.id, error = %error, "cannot read the event stream; the delivery waits and is tried again");
@@ -148,7 +159,8 @@ impl Transport<Effect> for PushTransport {
 
 /// Tells whether a delivery is sent now.
 enum Turn {
-    Now(EventStream),
+    /// With the header that the stream's receiver gave.
+    Now(EventStream, Option<SecretText>),
     Not(Attempted<Effect>),
 }
 
@@ -161,11 +173,23 @@ impl PushTransport {
         let mut reading = self.reads.connection().await?;
         let connection = reading.get()?;
         let turn = async {
-            let Some(stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
+            let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
                 return Ok(removed());
             };
-            let unsent = unsent(connection, lease, payload, stream.status).await?;
-            Ok(unsent.map_or(Turn::Now(stream), Turn::Not))
+            if let Some(unsent) = unsent(&mut *connection, lease, payload, stream.status).await? {
+                return Ok(Turn::Not(unsent));
+            }
+            let url = &lease.delivery.destination;
+            let sealed = match stream.authorization.take_if(|secret| secret.as_str() == SEALED_HEADER) {
+                Some(_) => sealed_header(connection, stream.id, url).await?,
+                None => None,
+            };
+            let Some(sealed) = sealed else { return Ok(Turn::Now(stream, None)) };
+            let Some(header) = self.stream_key.as_ref().and_then(|key| key.open(stream.id, url, &sealed)) else {
+                tracing::warn!(stream = %stream.id, "no --ssf-key opens the receiver's header for this URL; its deliveries are retried");
+                return Ok(Turn::Not(Outcome::retry(Reason::Secret).into()));
+            };
+            Ok(Turn::Now(stream, Some(header)))
         };
         let turn = turn.await;
         reading.end(turn)
@@ -173,7 +197,13 @@ impl PushTransport {
 }
 
 impl Sending {
-    async fn push(&self, lease: &Lease, payload: &StoredSet, stream: &EventStream) -> Outcome {
+    async fn push(
+        &self,
+        lease: &Lease,
+        payload: &StoredSet,
+        stream: &EventStream,
+        header: Option<SecretText>,
+    ) -> Outcome {
         let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination);
         };
@@ -181,6 +211,7 @@ impl Sending {
             (CONTENT_TYPE, HeaderValue::from_static("application/secevent+jwt")),
             (ACCEPT, HeaderValue::from_static("application/json")),
         ]);
+        headers.extend(header.map(|header| (AUTHORIZATION, header.header_value())));
         pass_on_trace(&mut headers, &lease.delivery);
         // An operator can fix keys and secrets, so the delivery waits for them.
         let authorization = stream.authorization.as_ref().filter(|_| is_registered(stream, &destination));

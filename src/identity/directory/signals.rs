@@ -236,9 +236,9 @@ impl SecurityEvent {
     /// Returns the URI of the event type, which is the event's key in the token's `events` claim.
     pub const fn uri(&self) -> &'static str {
         match self {
-            Self::SessionRevoked { .. } => "https://schemas.openid.net/secevent/caep/event-type/session-revoked",
-            Self::CredentialChange { .. } => "https://schemas.openid.net/secevent/caep/event-type/credential-change",
-            Self::AccountDisabled { .. } => "https://schemas.openid.net/secevent/risc/event-type/account-disabled",
+            Self::SessionRevoked { .. } => EventType::SessionRevoked.uri(),
+            Self::CredentialChange { .. } => EventType::CredentialChange.uri(),
+            Self::AccountDisabled { .. } => EventType::AccountDisabled.uri(),
             Self::Verification { .. } => "https://schemas.openid.net/secevent/ssf/event-type/verification",
             Self::StreamUpdated { .. } => "https://schemas.openid.net/secevent/ssf/event-type/stream-updated",
         }
@@ -268,6 +268,16 @@ impl SecurityEvent {
     /// Updated Event).
     pub const fn tells_of_status(&self) -> bool {
         matches!(self, Self::StreamUpdated { .. })
+    }
+}
+
+impl EventType {
+    pub(crate) const fn uri(self) -> &'static str {
+        match self {
+            Self::SessionRevoked => "https://schemas.openid.net/secevent/caep/event-type/session-revoked",
+            Self::CredentialChange => "https://schemas.openid.net/secevent/caep/event-type/credential-change",
+            Self::AccountDisabled => "https://schemas.openid.net/secevent/risc/event-type/account-disabled",
+        }
     }
 }
 

@@ -1,0 +1,192 @@
+//! Checks access tokens that are JWTs (RFC 9068) against the keys that their issuer publishes.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header, Validation};
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::access::{AccessToken, AccessTokens, TokenError};
+use super::split_issuer;
+use crate::outbound::header::{ACCEPT, HeaderValue};
+use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method, ReplyBody};
+
+/// A key that the issuer has withdrawn is refused after this time.
+const FRESH_FOR: Duration = Duration::from_secs(300);
+/// While the issuer does not answer, its last keys count for this long.
+const USABLE_FOR: Duration = Duration::from_secs(3600);
+/// Anyone can send a token with an unknown key id, so the issuer is asked at most once in this time.
+const BETWEEN_FETCHES: Duration = Duration::from_secs(10);
+
+/// Accepts the JWTs of one issuer for one audience. It finds the keys through the issuer's metadata (OpenID Connect
+/// Discovery 1.0, or RFC 8414) and keeps them for five minutes. Expiry is judged by this machine's clock, with a minute of
+/// leeway.
+pub struct IssuerTokens {
+    client: HttpsClient,
+    issuer: String,
+    audience: String,
+    jwks_uri: Option<String>,
+    published: Mutex<Option<Arc<Published>>>,
+    /// The end of the last fetch. A fetch holds the lock.
+    fetched: tokio::sync::Mutex<Option<Instant>>,
+}
+
+struct Published {
+    at: Instant,
+    keys: Vec<PublicKey>,
+}
+
+struct PublicKey {
+    id: Option<String>,
+    /// The only algorithm of the key, if the issuer names one.
+    algorithm: Option<Algorithm>,
+    key: DecodingKey,
+}
+
+#[derive(Deserialize)]
+struct Claims {
+    client_id: Option<String>,
+    #[serde(default)]
+    scope: String,
+}
+
+impl IssuerTokens {
+    /// Tokens must have `issuer` as their `iss`, and `audience` in their `aud`. `client` fetches the keys.
+    pub fn new(client: HttpsClient, issuer: impl Into<String>, audience: impl Into<String>) -> Self {
+        let (issuer, audience) = (issuer.into(), audience.into());
+        Self { client, issuer, audience, jwks_uri: None, published: Mutex::default(), fetched: Default::default() }
+    }
+
+    /// Fetches the keys from this URL, for an issuer without metadata.
+    #[must_use]
+    pub fn with_jwks_uri(self, jwks_uri: impl Into<String>) -> Self {
+        Self { jwks_uri: Some(jwks_uri.into()), ..self }
+    }
+
+    fn known(&self, longest: Duration) -> Option<Arc<Published>> {
+        let published = self.published.lock().unwrap_or_else(PoisonError::into_inner);
+        published.clone().filter(|published| published.at.elapsed() < longest)
+    }
+
+    /// The issuer's keys, fetched again if they are old or none fits the token.
+    async fn keys(&self, header: &Header) -> Result<Arc<Published>, TokenError> {
+        if let Some(known) = self.known(FRESH_FOR).filter(|known| known.keys.iter().any(|key| key.fits(header))) {
+            return Ok(known);
+        }
+        let mut fetched = self.fetched.lock().await;
+        if fetched.is_none_or(|at| at.elapsed() >= BETWEEN_FETCHES) {
+            // The request may be dropped during the fetch, which must count all the same.
+            *fetched = Some(Instant::now());
+            match self.fetch().await {
+                Ok(keys) => {
+                    let published = Arc::new(Published { at: Instant::now(), keys });
+                    *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(published);
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot fetch the issuer's keys, which check receivers' access tokens")
+                }
+            }
+            *fetched = Some(Instant::now());
+        }
+        self.known(USABLE_FOR).ok_or(TokenError::Unavailable)
+    }
+
+    async fn fetch(&self) -> Result<Vec<PublicKey>, String> {
+        let jwks_uri = match &self.jwks_uri {
+            Some(uri) => uri.clone(),
+            None => self.discover().await.map_err(|why| format!("its metadata: {why}"))?,
+        };
+        let set = self.get(&jwks_uri).await.map_err(|why| format!("its key set: {why}"))?;
+        let keys = set["keys"].as_array().ok_or("its key set has no member `keys`")?;
+        Ok(keys.iter().filter_map(PublicKey::read).collect())
+    }
+
+    async fn discover(&self) -> Result<String, String> {
+        let (origin, path) = split_issuer(&self.issuer);
+        let metadata = match self.get(&format!("{origin}{path}/.well-known/openid-configuration")).await {
+            Ok(metadata) => metadata,
+            Err(_) => self.get(&format!("{origin}/.well-known/oauth-authorization-server{path}")).await?,
+        };
+        if metadata["issuer"] != self.issuer.as_str() {
+            return Err("it names another issuer".to_owned());
+        }
+        Ok(metadata["jwks_uri"].as_str().ok_or("it names no jwks_uri")?.to_owned())
+    }
+
+    async fn get(&self, url: &str) -> Result<Value, String> {
+        let destination = Destination::parse_with(url, self.client.policy()).map_err(|error| error.to_string())?;
+        let headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static("application/json"))]);
+        let reply = self.client.send(Method::GET, &destination, headers, Bytes::new()).await;
+        let reply = reply.map_err(|reason| reason.to_string())?;
+        if reply.status.get() != 200 {
+            return Err(format!("the answer was {}", reply.status.get()));
+        }
+        match reply.body(MAX_BODY_BYTES).await {
+            ReplyBody::Complete(json) => serde_json::from_slice(&json).map_err(|_| "the answer is not JSON".to_owned()),
+            ReplyBody::Truncated(_) => Err("the answer broke off, or is over 64 KiB".to_owned()),
+        }
+    }
+}
+
+impl PublicKey {
+    /// `None` for a key that cannot verify a signature, and for a shared secret, with which every reader could sign.
+    fn read(jwk: &Value) -> Option<Self> {
+        let key = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
+        let algorithm = jwk["alg"].as_str().map(str::parse::<Algorithm>).transpose().ok()?;
+        let verifies =
+            key.family() != AlgorithmFamily::Hmac && jwk["use"].as_str().is_none_or(|purpose| purpose == "sig");
+        verifies.then(|| Self { id: jwk["kid"].as_str().map(str::to_owned), algorithm, key })
+    }
+
+    fn fits(&self, header: &Header) -> bool {
+        (header.kid.is_none() || header.kid == self.id)
+            && self.key.family() == header.alg.family()
+            && self.algorithm.is_none_or(|algorithm| algorithm == header.alg)
+    }
+}
+
+#[async_trait]
+impl AccessTokens for IssuerTokens {
+    async fn check(&self, token: &str) -> Result<AccessToken, TokenError> {
+        let header =
+            jsonwebtoken::decode_header(token).map_err(|_| TokenError::Invalid("the token is not a signed JWT"))?;
+        // The issuer's keys also sign ID tokens, logout tokens and security events.
+        let kind = header.typ.as_deref().unwrap_or_default().to_ascii_lowercase();
+        if !matches!(kind.as_str(), "at+jwt" | "application/at+jwt") || header.crit.is_some() {
+            return Err(TokenError::Invalid("the token's header must have the typ at+jwt, and no crit"));
+        }
+        let mut validation = Validation::new(header.alg);
+        validation.set_issuer(&[&self.issuer]);
+        validation.set_audience(&[&self.audience]);
+        validation.set_required_spec_claims(&["iss", "aud", "exp"]);
+        validation.validate_nbf = true;
+        let published = self.keys(&header).await?;
+        for key in published.keys.iter().filter(|key| key.fits(&header)) {
+            let why = match jsonwebtoken::decode::<Claims>(token, &key.key, &validation).map(|token| token.claims) {
+                Ok(Claims { client_id: Some(client_id), scope }) => return Ok(AccessToken::new(client_id, scope)),
+                Ok(_) => "the token has no client_id",
+                Err(error) => match error.kind() {
+                    ErrorKind::InvalidSignature => continue,
+                    ErrorKind::ExpiredSignature => "the token has expired",
+                    ErrorKind::ImmatureSignature => "the token is not valid yet",
+                    ErrorKind::InvalidIssuer => "the token is from another issuer",
+                    ErrorKind::InvalidAudience => "the token is for another audience",
+                    _ => "the token is malformed, or lacks iss, aud or exp",
+                },
+            };
+            return Err(TokenError::Invalid(why));
+        }
+        Err(TokenError::Invalid("no key that the issuer publishes has signed the token"))
+    }
+}
+
+impl fmt::Debug for IssuerTokens {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("IssuerTokens")
+    }
+}

@@ -1,0 +1,42 @@
+//! Reads a receiver's own streams. Every request finds its stream here, so none reaches another receiver's.
+
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::access::Client;
+use super::refusal::Refusal;
+use crate::identity::directory::ids::StreamId;
+
+#[derive(sqlx::FromRow)]
+pub(super) struct OwnStream {
+    pub(super) id: StreamId,
+    pub(super) audience: String,
+    /// `None` if the stream is polled.
+    pub(super) endpoint: Option<String>,
+    pub(super) events: Vec<String>,
+    pub(super) events_requested: Option<Vec<String>>,
+    pub(super) description: Option<String>,
+    pub(super) status: String,
+    pub(super) status_reason: Option<String>,
+    /// An operator has paused or disabled it.
+    pub(super) is_stopped: bool,
+}
+
+/// The oldest first.
+pub(super) async fn all(connection: &mut PgConnection, client: &Client) -> Result<Vec<OwnStream>, sqlx::Error> {
+    sqlx::query_as(
+        "select s.id, s.audience, s.endpoint, s.events, s.events_requested, s.description, s.status, s.status_reason,
+                s.status <> 'enabled' and s.status_chosen_at is distinct from s.status_since as is_stopped
+           from postrider_identity.event_streams s
+          where s.client_id = $1
+          order by s.id",
+    )
+    .bind(&client.id)
+    .fetch_all(connection)
+    .await
+}
+
+pub(super) async fn one(connection: &mut PgConnection, client: &Client, id: &str) -> Result<OwnStream, Refusal> {
+    let id = Uuid::try_parse(id).ok().map(StreamId);
+    all(connection, client).await?.into_iter().find(|stream| Some(stream.id) == id).ok_or(Refusal::NoSuchStream)
+}

@@ -1,0 +1,71 @@
+//! Seals the Authorization header that a receiver gives for its own stream.
+
+use std::fmt;
+
+use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
+use sqlx::PgConnection;
+
+use crate::identity::directory::ids::StreamId;
+use crate::keys::link_key::LinkKey;
+use crate::keys::sealing;
+use crate::keys::secrets::SecretText;
+
+/// Stands for the stream's secret if its header is sealed. No store resolves it, so an older release sends nothing.
+pub(super) const SEALED_HEADER: &str = "receiver:header";
+
+const PURPOSE: &[u8] = b"postrider stream sealing key";
+
+/// The key that seals the headers which receivers give for their pushes. `Debug` does not show it.
+#[derive(Clone)]
+pub struct StreamKey(Vec<Prk>);
+
+impl StreamKey {
+    /// Uses a key that was made like a [`LinkKey`].
+    pub fn new(key: &LinkKey) -> Self {
+        Self(vec![Salt::new(HKDF_SHA256, &[]).extract(key.secret())])
+    }
+
+    /// Adds an earlier key. The first key seals, and all of them open.
+    #[must_use]
+    pub fn and(mut self, other: Self) -> Self {
+        self.0.extend(other.0);
+        self
+    }
+
+    #[cfg(feature = "http")]
+    pub(super) fn seal(&self, stream: StreamId, url: &str, header: &SecretText) -> Option<Vec<u8>> {
+        sealing::seal(self.0.first()?, PURPOSE, &binding(stream, url), header.header_value().as_bytes().to_vec())
+    }
+
+    /// `None` unless one of the keys sealed it for this stream and URL.
+    pub(super) fn open(&self, stream: StreamId, url: &str, sealed: &[u8]) -> Option<SecretText> {
+        let header = self.0.iter().find_map(|key| sealing::open(key, PURPOSE, &binding(stream, url), sealed))?;
+        SecretText::new(std::str::from_utf8(&header).ok()?).ok()
+    }
+}
+
+impl fmt::Debug for StreamKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("StreamKey")
+    }
+}
+
+fn binding(stream: StreamId, url: &str) -> Vec<u8> {
+    [stream.0.as_bytes().as_slice(), url.as_bytes()].concat()
+}
+
+/// The sealed header for a push to `url`. `None` if the stream has moved to another URL.
+pub(super) async fn sealed_header(
+    connection: &mut PgConnection,
+    stream: StreamId,
+    url: &str,
+) -> Result<Option<Vec<u8>>, sqlx::Error> {
+    sqlx::query_scalar(
+        "select s.sealed_authorization from postrider_identity.event_streams s
+          where s.id = $1 and s.endpoint = $2 and s.sealed_authorization is not null",
+    )
+    .bind(stream)
+    .bind(url)
+    .fetch_optional(connection)
+    .await
+}
