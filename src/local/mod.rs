@@ -1,4 +1,4 @@
-//! Servers on this machine, for the demo and for tests. They listen on 127.0.0.1 at a port that the system chooses, and
+//! Servers on this machine, for the demo, `postrider dev` and tests. They listen on 127.0.0.1 at a port that the system chooses, and
 //! end when they are dropped.
 
 pub mod ca;

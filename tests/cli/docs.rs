@@ -12,6 +12,7 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
         &["announce"],
         &["audit"],
         &["demo"],
+        &["dev"],
         &["doctor"],
         &["health"],
         &["top"],

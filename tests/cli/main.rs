@@ -11,6 +11,7 @@ mod clients;
 mod database_url;
 mod deliveries;
 mod demo;
+mod dev;
 #[path = "../outbound/support/dns.rs"]
 #[allow(dead_code)]
 mod dns;
@@ -23,6 +24,7 @@ mod exit_codes;
 mod guides;
 mod health;
 mod hosts;
+mod http;
 mod issuer;
 mod keys;
 mod mail;
@@ -46,6 +48,7 @@ mod scim;
 mod serve;
 mod serve_ends;
 mod settings_file;
+mod stream_management;
 mod streams;
 #[path = "../support/mod.rs"]
 mod support;

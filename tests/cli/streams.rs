@@ -72,6 +72,9 @@ async fn a_stream_is_registered_verified_paused_and_removed() {
     let request = &receiving.receiver.seen()[0].request;
     assert!(request.contains("authorization: Bearer of-okta\r\n") && request.contains("secevent+jwt"), "{request}");
     assert_eq!(serve.get(&format!("/ssf/poll/{}", other.trim())).await.0, 405, "it is there, for POST");
+    for path in ["/.well-known/ssf-configuration/Tenant%20A", "/ssf/stream"] {
+        assert_eq!(serve.get(path).await.0, 404, "stream management is off");
+    }
     let told = serve.terminate().await;
     assert!(told.contains("ssf_push, ssf_poll"), "{told}");
 

@@ -14,7 +14,7 @@ use clap::{Args, Parser, Subcommand};
 
 use super::doctor::DoctorArguments;
 use super::duration;
-use super::serve::ServeArguments;
+use super::serve::{DevArguments, ServeArguments};
 use super::top::TopArguments;
 use crate::commands::announce::AnnounceArguments;
 use crate::commands::audit::AuditArguments;
@@ -32,6 +32,7 @@ use crate::commands::test::TestCommand;
 use crate::commands::webhooks::WebhooksCommand;
 
 const EXAMPLES: &str = "Examples:
+  postrider dev
   postrider migrate --database-url postgresql://host/db
   postrider keys generate signing.pem
   postrider serve --issuer https://id.example.com --signing-key signing.pem
@@ -114,6 +115,8 @@ pub(super) enum Command {
     Migrate(MigrateCommand),
     /// Send deliveries, and serve the admin page, metrics and health over HTTP.
     Serve(Box<ServeArguments>),
+    /// Develop against Postrider: catch all e-mail and webhooks, and show them in the browser. Needs no settings.
+    Dev(Box<DevArguments>),
     /// Try Postrider with local receivers that work, fail and hang. Takes about 20 seconds.
     Demo,
     /// List, explain, retry and cancel deliveries, and hold owners.

@@ -80,6 +80,11 @@ impl Database {
         self.server.as_ref().map(|server| server.psql_command(PRIVATE_DATABASE))
     }
 
+    /// The URL for applications, if this process runs the server.
+    pub(super) fn private_url(&self) -> Option<String> {
+        self.server.as_ref().map(|server| server.url(PRIVATE_DATABASE))
+    }
+
     /// Describes the database for people, without the password.
     pub(super) fn shown(&self) -> String {
         let (user, port) = (self.options.get_username(), self.options.get_port());

@@ -10,6 +10,7 @@ mod credentials;
 mod database;
 mod database_url;
 mod demo;
+mod dev_mark;
 mod doctor;
 mod duration;
 mod failure;
@@ -60,6 +61,9 @@ fn main() -> ExitCode {
         // The demo causes faults on purpose, and describes them itself.
         arguments.global.log = "error".into();
     }
+    if matches!(arguments.command, Command::Dev(_)) && has_usual_log {
+        arguments.global.log = "warn".into();
+    }
     match perform(&arguments, &warnings).and_then(|output| print(&output.text).map(|()| output.exit)) {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(exit)) => ExitCode::from(exit as u8),
@@ -106,6 +110,7 @@ async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output
         Command::Mail(command) => mail::run(command, &mut signals).await,
         // `serve` handles signals itself: the first one starts an orderly shutdown.
         Command::Serve(arguments) => serve::run(global, arguments, &mut signals).await.map(|()| String::new()),
+        Command::Dev(arguments) => serve::dev(global, arguments, &mut signals).await.map(|()| String::new()),
         Command::Demo => unless_interrupted(&mut signals, commands::demo::run(global)).await,
         Command::Migrate(arguments) => unless_interrupted(&mut signals, migrate::run(global, arguments)).await,
         Command::Deliveries(command) => deliveries::run(global, command, &mut signals).await,

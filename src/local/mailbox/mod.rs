@@ -20,8 +20,8 @@ use tokio_rustls::TlsAcceptor;
 pub use self::received::Received;
 use super::listener::{accept_all, bind, lock};
 
-/// Larger than any message of the demo and the tests.
-const LARGEST_MESSAGE: usize = 1024 * 1024;
+/// As much as common relays accept.
+const LARGEST_MESSAGE: usize = 25 * 1024 * 1024;
 const LONGEST_LINE: u64 = 4096;
 
 #[derive(Default)]
@@ -95,6 +95,11 @@ impl Mailbox {
     /// All accepted messages, in the order of arrival.
     pub fn received(&self) -> Vec<Received> {
         lock(&self.state.received).clone()
+    }
+
+    /// Returns the accepted messages and forgets them.
+    pub fn take(&self) -> Vec<Received> {
+        std::mem::take(&mut *lock(&self.state.received))
     }
 
     /// The accepted messages for one recipient.

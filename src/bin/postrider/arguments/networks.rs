@@ -19,6 +19,10 @@ pub(crate) struct NetworkArguments {
     /// Allow receivers in any network, also on this machine. Never in production.
     #[arg(long, value_name = "CIDR")]
     allow_network_for_tests_and_demos: Vec<IpNet>,
+
+    /// Set for `postrider dev` and its database. No flag sets it, so no setting can make `serve` send without TLS.
+    #[arg(skip)]
+    pub(crate) is_confined: bool,
 }
 
 fn private(text: &str) -> Result<IpNet, String> {
@@ -36,6 +40,7 @@ impl NetworkArguments {
     pub(crate) fn policy(&self) -> AddressPolicy {
         let policy =
             AddressPolicy::allowing_networks_for_tests_and_demos(self.allow_network_for_tests_and_demos.clone());
+        let policy = if self.is_confined { policy.confined_to_this_machine() } else { policy };
         // The parser has checked each network, so this changes nothing.
         policy.clone().with_private_networks(self.private_networks.clone()).unwrap_or(policy)
     }
@@ -44,6 +49,9 @@ impl NetworkArguments {
     pub(crate) fn check(&self, url: Option<&str>) -> Result<(), Failure> {
         let Some(url) = url else { return Ok(()) };
         let Err(error) = Destination::parse_with(url, &self.policy()) else { return Ok(()) };
+        if self.is_confined {
+            return Ok(());
+        }
         let loopback = ["127.0.0.0/8", "::1/128"].into_iter().find(|network| {
             let policy =
                 AddressPolicy::allowing_networks_for_tests_and_demos(network.parse::<IpNet>().into_iter().collect());
@@ -52,7 +60,7 @@ impl NetworkArguments {
         let next = match (error, loopback) {
             (DestinationError::Scheme, _) => format!(
                 "a receiver on this machine needs https too, and `serve` then needs its certificate in --extra-roots \
-                 and {THIS_MACHINE} 127.0.0.0/8"
+                 and {THIS_MACHINE} 127.0.0.0/8; the database of `postrider dev` accepts http://localhost"
             ),
             (DestinationError::RefusedAddress, Some(network)) => {
                 format!("for a receiver on this machine, pass {THIS_MACHINE} {network} here and to `serve`")
@@ -67,7 +75,7 @@ impl NetworkArguments {
 
     /// A reminder if only these flags admit the URL, because they apply to one process.
     pub(crate) fn reminder(&self, url: Option<&str>) -> Option<String> {
-        url.filter(|url| Destination::parse(url).is_err())?;
+        url.filter(|url| !self.is_confined && Destination::parse(url).is_err())?;
         let private = self.private_networks.iter().map(|network| format!(" --private-network {network}"));
         let any = self.allow_network_for_tests_and_demos.iter().map(|network| format!(" {THIS_MACHINE} {network}"));
         let flags: String = private.chain(any).collect();

@@ -13,6 +13,7 @@ use super::test::first_attempt;
 use crate::arguments::Global;
 use crate::arguments::networks::NetworkArguments;
 use crate::connection::{ask, ask_for, failed};
+use crate::dev_mark;
 use crate::failure::{Exit, Failure, exit_of};
 use crate::json::to_json;
 use crate::operator::By;
@@ -152,13 +153,13 @@ pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb
             return if *json { to_json(&listed) } else { Ok(table::<F>(listed)) };
         }
         Verb::Add { only, given } => {
-            let (mut settings, policy, by) =
-                (given.flags.settings(Some(only)), given.networks.policy(), given.by.or_user()?);
-            given.networks.check(given.url.as_deref())?;
+            let networks = dev_mark::networks(connection, &given.networks).await?;
+            let (mut settings, policy, by) = (given.flags.settings(Some(only)), networks.policy(), given.by.or_user()?);
+            networks.check(given.url.as_deref())?;
             given.flags.read_files(&mut settings, false)?;
             let id = receivers::add(kind, connection, given.url.as_deref(), &settings, &policy, &by).await?;
             tell(format!("the {noun} gets events from now on; {}", given.flags.after_add(&id)));
-            given.networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
+            networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
             return Ok(format!("{id}\n"));
         }
         Verb::Set { id, given, redirect_waiting } => set(connection, id, given, *redirect_waiting).await?,
@@ -202,17 +203,18 @@ async fn set<F: Flags>(
 ) -> Result<(), Failure> {
     let mut change = Change::default();
     (change.url, change.redirect_waiting, change.settings) = (given.url.clone(), redirect, given.flags.settings(None));
-    given.networks.check(given.url.as_deref())?;
+    let networks = dev_mark::networks(connection, &given.networks).await?;
+    networks.check(given.url.as_deref())?;
     given.flags.read_files(&mut change.settings, given.url.is_some())?;
     if change == Change::default() {
         let help = format!("name a setting; `postrider {} set --help` lists them", F::COMMAND);
         return Err(Failure::new(Exit::Usage, "there is nothing to change").advise(help));
     }
-    let (receiver, policy, by) = (known::<F>(connection, id).await?, given.networks.policy(), given.by.or_user()?);
+    let (receiver, policy, by) = (known::<F>(connection, id).await?, networks.policy(), given.by.or_user()?);
     let Changed { redirected, left, .. } =
         receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await?;
     tell(format!("changed {} {id}", F::Kind::NOUN));
-    given.networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
+    networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
     if redirect {
         tell(format!("deliveries redirected: {redirected}"));
     } else if left > 0 {

@@ -21,7 +21,9 @@ pub(super) async fn examine(connection: &mut PgConnection, secrets: &dyn Secrets
         .map(|destination| (format!("SCIM destination {}", destination.name), destination.secret))
         .collect();
     for stream in streams(connection).await?.into_iter().filter(|stream| stream.status == "enabled") {
-        if let Some(secret) = stream.secret.and_then(|secret| secret.parse().ok()) {
+        // A receiver that set up its own stream has no secret in a store.
+        let stored = stream.secret.filter(|secret| !secret.starts_with("receiver:"));
+        if let Some(secret) = stored.and_then(|secret| secret.parse().ok()) {
             used.push((format!("event stream of {}", stream.receiver), secret));
         }
     }

@@ -97,7 +97,7 @@ impl Access {
 
 /// Whether a request names this machine as its host and did not come through a proxy. This stops DNS rebinding: a
 /// foreign page whose name resolves to this machine still sends that name.
-fn is_local(headers: &HeaderMap) -> bool {
+pub(super) fn is_local(headers: &HeaderMap) -> bool {
     let forwarded =
         headers.contains_key(FORWARDED) || headers.keys().any(|name| name.as_str().starts_with("x-forwarded-"));
     let Some(host) = headers.get(HOST).and_then(|host| host.to_str().ok()) else { return false };

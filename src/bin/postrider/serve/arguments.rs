@@ -90,7 +90,7 @@ pub(crate) struct ServeArguments {
 impl ServeArguments {
     /// Whether tokens are signed. One of these flags is enough, so that a forgotten other one is an error.
     pub(super) fn signs(&self) -> bool {
-        !self.issuer.is_empty() || !self.signing_keys.is_empty() || self.ssf.ssf
+        !self.issuer.is_empty() || !self.signing_keys.is_empty() || self.ssf.ssf || self.ssf.management.is_on()
     }
 
     /// The first flag that switches on a channel of the identity schema, if there is one.

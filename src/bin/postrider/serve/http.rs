@@ -11,7 +11,6 @@ use axum::{Json, Router};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use postrider::HISTOGRAM_BUCKETS;
 use postrider::channels::mail::unsubscribe::Unsubscribe;
-use postrider::channels::ssf::Poll;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -55,7 +54,9 @@ pub(super) struct Pages {
     /// Present if there are link keys.
     pub(super) unsubscribe: Option<Unsubscribe>,
     /// Present with `--ssf`.
-    pub(super) ssf_poll: Option<Poll>,
+    pub(super) ssf: Option<Router>,
+    /// Present in `postrider dev`.
+    pub(super) inbox: Option<Router>,
     pub(super) admin: Option<Router>,
 }
 
@@ -68,7 +69,7 @@ struct Shared {
 
 impl Server {
     pub(super) fn start(listener: TcpListener, pages: Pages, readiness: Readiness) -> Self {
-        let Pages { jwks, metrics, unsubscribe, ssf_poll, admin } = pages;
+        let Pages { jwks, metrics, unsubscribe, ssf, inbox, admin } = pages;
         let (tasks, end, ended) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
         tasks.spawn(keep_up(metrics.clone(), end.clone()));
         let router = router(Shared { jwks, metrics, readiness });
@@ -82,10 +83,7 @@ impl Server {
             Some(admin) => router.nest("/admin", admin),
             None => router,
         };
-        let router = match ssf_poll {
-            Some(poll) => router.nest("/ssf/poll", postrider::channels::ssf::router(poll)),
-            None => router,
-        };
+        let router = [ssf, inbox].into_iter().flatten().fold(router, Router::merge);
         let serving = serve(listener, router, Limits::default(), end.clone());
         let says_so = ended.clone().drop_guard();
         tasks.spawn(async move {

@@ -3,6 +3,7 @@
 mod admin;
 mod arguments;
 mod connections;
+mod dev;
 mod engine;
 mod examine;
 mod health;
@@ -14,6 +15,7 @@ mod published_keys;
 mod reload;
 mod scim;
 mod ssf;
+mod ssf_management;
 mod start;
 mod starting;
 mod stop;
@@ -22,6 +24,7 @@ mod webhooks;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub(super) use self::arguments::ServeArguments;
+pub(super) use self::dev::{DevArguments, run as dev};
 pub(super) use self::examine::examine;
 use self::plan::Plan;
 use self::reload::Hangups;
@@ -52,7 +55,6 @@ pub(super) async fn run(global: &Global, arguments: &ServeArguments, signals: &m
         () = signals.next() => return Err(Failure::interrupted()),
     };
     running.announce();
-    let ended = Failure::new(Exit::Failed, "postrider stopped unexpectedly");
     let end = loop {
         tokio::select! {
             end = wait(&running, signals) => break end,
@@ -60,6 +62,11 @@ pub(super) async fn run(global: &Global, arguments: &ServeArguments, signals: &m
         }
         running.reload(global, arguments).await;
     };
+    finish(running, end, signals).await
+}
+
+async fn finish(running: Running, end: End, signals: &mut Signals) -> Result<(), Failure> {
+    let ended = Failure::new(Exit::Failed, "postrider stopped unexpectedly");
     match end {
         End::Asked => running.drain(signals).await,
         End::Actors => Err(ended.because(&Unexpected("the actors stopped; the log says why"))),

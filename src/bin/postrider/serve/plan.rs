@@ -9,7 +9,7 @@ use postrider::host::channel::{Channel, Channels};
 use postrider::host::subsystem::SubsystemConfig;
 use postrider::identity::ReferenceDirectory;
 use postrider::keys::signing::SigningKeys;
-use postrider::outbound::{HttpsClient, HttpsConfig, HttpsSetupError};
+use postrider::outbound::{AddressPolicy, Destination, HttpsClient, HttpsConfig, HttpsSetupError};
 use url::Url;
 
 use super::admin::Access;
@@ -35,6 +35,8 @@ pub(super) struct Plan {
     pub(super) admin: Option<Access>,
     /// A line for people about the sender and the relays.
     pub(super) mail: String,
+    /// The pages that `postrider dev` adds.
+    pub(super) inbox: Option<axum::Router>,
 }
 
 impl Plan {
@@ -63,7 +65,7 @@ impl Plan {
             (link_keys, mail) = (mail_plan.link_keys, mail_plan.told);
         }
         if let Some(Identity { issuer, keys }) = &identity {
-            ssf = SsfPlan::new(arguments, issuer, keys);
+            ssf = SsfPlan::new(arguments, issuer, keys, send_timeout)?;
             if let Some(ssf) = &ssf {
                 channels.extend(ssf.channels(arguments, send_timeout)?);
             }
@@ -73,7 +75,16 @@ impl Plan {
         let channels = Channels::new(channels).map_err(|error| engine::refused(&error.into()))?;
         let channels = channels.with_policies(|policy| arguments.policies.apply(arguments.engine.apply(policy)));
         config.prove(&channels).map_err(|error| engine::refused(&error))?;
-        Ok(Self { channels, config, keys: identity.map(|identity| identity.keys), link_keys, ssf, admin, mail })
+        Ok(Self {
+            channels,
+            config,
+            keys: identity.map(|identity| identity.keys),
+            link_keys,
+            ssf,
+            admin,
+            mail,
+            inbox: None,
+        })
     }
 }
 
@@ -85,7 +96,11 @@ struct Identity {
 
 impl Identity {
     fn new(arguments: &ServeArguments) -> Result<Self, Failure> {
-        Ok(Self { issuer: issuer(&arguments.issuer)?, keys: signing_keys(arguments)? })
+        let text = &arguments.issuer;
+        // Only the policy of `postrider dev` accepts an http URL, and only one on this machine.
+        let is_local =
+            text.starts_with("http://") && Destination::parse_with(text, &arguments.networks.policy()).is_ok();
+        Ok(Self { issuer: if is_local { text.clone() } else { issuer(text)? }, keys: signing_keys(arguments)? })
     }
 }
 
@@ -154,9 +169,17 @@ fn secrets_folder(arguments: &ServeArguments) -> Result<(), Failure> {
 }
 
 pub(super) fn client(arguments: &ServeArguments, send_timeout: Duration) -> Result<HttpsClient, Failure> {
+    client_with(arguments.networks.policy(), arguments, send_timeout)
+}
+
+pub(super) fn client_with(
+    policy: AddressPolicy,
+    arguments: &ServeArguments,
+    send_timeout: Duration,
+) -> Result<HttpsClient, Failure> {
     let config = HttpsConfig::default();
     let config = HttpsConfig {
-        policy: arguments.networks.policy(),
+        policy,
         extra_roots: arguments.extra_roots.clone(),
         name_server: arguments.name_server,
         connect_timeout: config.connect_timeout.min(send_timeout),

@@ -68,10 +68,22 @@ pub(super) async fn start(global: &Global, arguments: &ServeArguments, plan: Pla
     if database.is_private() || arguments.migrate {
         migrate(&database, global, &arguments.schema).await?;
     }
+    start_on(global, arguments, plan, (listener, listen), database, Some(starting)).await
+}
+
+/// The rest of the start, on a port that is bound and a database that is migrated.
+pub(super) async fn start_on(
+    global: &Global,
+    arguments: &ServeArguments,
+    plan: Plan,
+    (listener, listen): (TcpListener, SocketAddr),
+    database: Database,
+    starting: Option<Starting>,
+) -> Result<Running, Failure> {
     check(&database, global, arguments).await?;
     let metrics = super::http::install_metrics()?;
     let ground = Ground { database, listener, listen, metrics, timeout: global.database_timeout };
-    let service = ground.launch(arguments, plan, Some(starting)).await?;
+    let service = ground.launch(arguments, plan, starting).await?;
     Ok(Running { service, retired: JoinSet::new(), ground })
 }
 
@@ -85,7 +97,7 @@ impl Ground {
     ) -> Result<Service, Failure> {
         let Self { database, listener, metrics, timeout, .. } = self;
         let listener = shared(listener)?;
-        let Plan { channels, config, keys, link_keys, ssf, admin, mail } = plan;
+        let Plan { channels, config, keys, link_keys, ssf, admin, mail, inbox } = plan;
         let relays = arguments.mail.relays_alone(arguments)?;
         let queue_timeout = config.engine.queue_timeout;
         let names = channels.policies().iter().map(|policy| policy.name.to_string()).collect();
@@ -108,11 +120,11 @@ impl Ground {
             pool.connect_lazy_with(connect_options(database.options.clone()))
         };
         let unsubscribe = link_keys.map(|keys| Unsubscribe::new(Arc::new(ReferenceDirectory), keys, pool()));
-        let ssf_poll = ssf.map(|ssf| ssf.poll(pool()));
+        let ssf = ssf.map(|ssf| ssf.router(pool())).transpose()?;
         let admin = admin.map(|access| access.router(database.options.clone(), subsystem.clone())).transpose()?;
         let has_admin_page = admin.is_some();
         let jwks = keys.as_ref().map_or_else(|| "{\"keys\":[]}".to_owned(), |keys| keys.jwks().to_string());
-        let pages = Pages { jwks, metrics: metrics.clone(), unsubscribe, ssf_poll, admin };
+        let pages = Pages { jwks, metrics: metrics.clone(), unsubscribe, ssf, inbox, admin };
         if let Some(starting) = starting {
             starting.end().await;
         }
@@ -131,7 +143,7 @@ fn shared(listener: &TcpListener) -> Result<TcpListener, Failure> {
         .map_err(|error| Failure::new(Exit::Failed, "cannot share the port").because(&error))
 }
 
-async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
+pub(super) async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
     let bound = async {
         let listener = TcpListener::bind(address).await?;
         let listen = listener.local_addr()?;

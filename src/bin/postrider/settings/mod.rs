@@ -53,7 +53,7 @@ fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Er
     let with_names = command.clone();
     let named = settings_file(&given);
     let installed =
-        || Some(PathBuf::from(INSTALLED)).filter(|file| File::open(file).is_ok() && !is_demo(&command, &given));
+        || Some(PathBuf::from(INSTALLED)).filter(|file| File::open(file).is_ok() && !is_trial(&command, &given));
     let (file, secrets) = match named {
         Some(file) => (Some(file), Secrets::Refused),
         None => (installed(), Secrets::Ignored),
@@ -78,10 +78,10 @@ fn settings_file(given: &[OsString]) -> Option<PathBuf> {
     flag.or_else(|| std::env::var_os(FILE_VARIABLE).map(PathBuf::from)).filter(|path| !path.as_os_str().is_empty())
 }
 
-/// The demo never works in the service's database.
-fn is_demo(command: &Command, given: &[OsString]) -> bool {
+/// `demo` and `dev` never work in the service's database.
+fn is_trial(command: &Command, given: &[OsString]) -> bool {
     let matches = command.clone().ignore_errors(true).try_get_matches_from(given);
-    matches.is_ok_and(|matches| matches.subcommand_name() == Some("demo"))
+    matches.is_ok_and(|matches| matches!(matches.subcommand_name(), Some("demo" | "dev")))
 }
 
 /// Makes an empty variable count as unset, as Compose files write it, and takes quotes and white space off the others.

@@ -1,0 +1,157 @@
+//! An entry of the inbox: an e-mail, an HTTP request, or a delivery that was not sent.
+
+use std::borrow::Cow;
+
+use axum::http::request::Parts;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use chrono::{DateTime, Utc};
+use mail_parser::{Message, MessageParser, MessagePart, MimeHeaders};
+use postrider::local::mailbox::Received;
+use postrider::telemetry::observers::Transition;
+use serde::Serialize;
+use serde_json::Value;
+use uuid::Uuid;
+
+use crate::commands::deliveries::table::visible;
+
+const NOT_SENT: &str = "`postrider dev` sends nothing off this machine. Give the receiver a URL on localhost, or one of \
+                        the inbox that begins with /hooks/.";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Kind {
+    Mail,
+    Request,
+    Refused,
+}
+
+/// The part of an entry that the list shows.
+#[derive(Serialize)]
+pub(super) struct Summary {
+    pub(super) id: Uuid,
+    kind: Kind,
+    at: DateTime<Utc>,
+    /// The recipient of an e-mail, the path of a request, or the owner of a delivery.
+    to: String,
+    subject: String,
+}
+
+#[derive(Serialize)]
+pub(super) struct Caught {
+    #[serde(flatten)]
+    pub(super) summary: Summary,
+    from: Option<String>,
+    headers: Vec<(String, String)>,
+    text: Option<String>,
+    html: Option<String>,
+    attachments: Vec<String>,
+    /// The id of the delivery, if the message shows it.
+    delivery: Option<Uuid>,
+    /// An e-mail as it was sent, or the body of a request.
+    #[serde(skip)]
+    pub(super) raw: Vec<u8>,
+}
+
+impl Caught {
+    fn new(kind: Kind, to: String, subject: String) -> Self {
+        let summary = Summary { id: Uuid::now_v7(), kind, at: Utc::now(), to, subject };
+        let (headers, attachments, raw) = (Vec::new(), Vec::new(), Vec::new());
+        Self { summary, from: None, headers, text: None, html: None, attachments, delivery: None, raw }
+    }
+
+    pub(super) fn mail(received: Received) -> Self {
+        let mut caught = Self::new(Kind::Mail, received.to, String::new());
+        if let Some(message) = MessageParser::default().parse(&received.bytes) {
+            let unfolded = |value: &str| value.split_whitespace().collect::<Vec<_>>().join(" ");
+            let contents = |part: &MessagePart<'_>| part.text_contents().map(|text| text.replace("\r\n", "\n"));
+            let name = |part: &MessagePart<'_>| part.attachment_name().unwrap_or("attachment").to_owned();
+            caught.summary.subject = message.subject().unwrap_or_default().to_owned();
+            caught.from = sender(&message);
+            caught.headers = message.headers_raw().map(|(name, value)| (name.to_owned(), unfolded(value))).collect();
+            caught.text = message.text_part(0).filter(|part| !part.is_text_html()).and_then(contents);
+            caught.html = message.html_part(0).filter(|part| part.is_text_html()).and_then(contents);
+            caught.attachments = message.attachments().map(name).collect();
+            caught.delivery = message.message_id().and_then(|id| id.split('@').next()?.parse().ok());
+        }
+        Self { raw: received.bytes, ..caught }
+    }
+
+    pub(super) fn request(head: &Parts, body: Vec<u8>) -> Self {
+        let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
+        let json: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let subject = match json.get("type").and_then(Value::as_str) {
+            Some(event) => event.to_owned(),
+            None if body.starts_with(b"logout_token=") => "Logout".to_owned(),
+            None if header("content-type") == Some("application/secevent+jwt") => "Security event".to_owned(),
+            None => format!("{} request", head.method),
+        };
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        Self {
+            headers: head.headers.iter().map(|(name, value)| (name.to_string(), text(value.as_bytes()))).collect(),
+            text: Some(text(&body)),
+            delivery: header("webhook-id").and_then(|id| id.parse().ok()),
+            raw: body,
+            ..Self::new(Kind::Request, head.uri.to_string(), subject)
+        }
+    }
+
+    pub(super) fn refusal(transition: &Transition) -> Self {
+        let subject = format!("A delivery in {} was not sent", transition.channel);
+        Self {
+            text: Some(NOT_SENT.to_owned()),
+            delivery: Some(transition.delivery.as_uuid()),
+            ..Self::new(Kind::Refused, transition.owner.clone(), subject)
+        }
+    }
+
+    /// A line for the terminal. It has no subject and no query, because they may contain a code.
+    pub(super) fn line(&self) -> String {
+        let to = visible(&self.summary.to);
+        match self.summary.kind {
+            Kind::Mail => format!("caught an e-mail to {to}"),
+            Kind::Request => format!("caught a request to {}", to.split('?').next().unwrap_or_default()),
+            Kind::Refused => format!("{} to {to}: {NOT_SENT}", self.summary.subject),
+        }
+    }
+
+    /// The HTML for the frame: with its own images inside, and with links that open in a new tab.
+    pub(super) fn framed_html(&self) -> Option<String> {
+        let mut html = without_link_elements(self.html.as_deref()?);
+        let message = MessageParser::default().parse(&self.raw)?;
+        let mut images: Vec<_> = message.attachments().filter_map(|part| Some((part.content_id()?, part))).collect();
+        // One id may be the start of another.
+        images.sort_by_key(|(id, _)| std::cmp::Reverse(id.len()));
+        for (id, part) in images {
+            let subtype = part.content_type().and_then(|kind| kind.subtype()).unwrap_or("png");
+            let data = format!("data:image/{subtype};base64,{}", BASE64_STANDARD.encode(part.contents()));
+            html = html.replace(&format!("cid:{id}"), &data);
+        }
+        // Anything before the doctype would change the layout.
+        let has_doctype = html.trim_start().get(..9).is_some_and(|start| start.eq_ignore_ascii_case("<!doctype"));
+        let start = html.find('>').filter(|_| has_doctype).map_or(0, |end| end + 1);
+        html.insert_str(start, "<base target=\"_blank\">");
+        Some(html)
+    }
+
+    pub(super) fn attachment(&self, index: u32) -> Option<Vec<u8>> {
+        let message = MessageParser::default().parse(&self.raw).filter(|_| self.summary.kind == Kind::Mail)?;
+        message.attachment(index).map(|part| part.contents().to_vec())
+    }
+}
+
+fn sender(message: &Message<'_>) -> Option<String> {
+    let from = message.from()?.first()?;
+    let address = from.address()?;
+    Some(from.name().map_or_else(|| address.to_owned(), |name| format!("{name} <{address}>")))
+}
+
+/// Browsers connect to the host of `<link rel="preconnect">` whatever the content security policy says.
+fn without_link_elements(html: &str) -> String {
+    let is_link = |rest: &str| rest.get(..4).is_some_and(|name| name.eq_ignore_ascii_case("link"));
+    let pieces = html.split('<').enumerate().map(|(index, rest)| match index > 0 && is_link(rest) {
+        true => Cow::Owned(format!("wbr data-{rest}")),
+        false => Cow::Borrowed(rest),
+    });
+    pieces.collect::<Vec<_>>().join("<")
+}

@@ -1,0 +1,158 @@
+//! `postrider dev`: `serve` with keys of its own, a mailbox as its relay and an inbox in the browser. It sends nothing off
+//! this machine.
+
+mod caught;
+mod folder;
+mod inbox;
+mod pages;
+mod settings;
+mod tenancy;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use postrider::local::mailbox::Mailbox;
+use postrider::telemetry::observers::Observers;
+use tokio::task::JoinSet;
+
+use self::folder::Folder;
+use self::inbox::Inbox;
+use self::tenancy::Tenancy;
+use super::plan::Plan;
+use super::start::{Running, bind, start_on};
+use super::{finish, raise_limit_of_open_files, wait};
+use crate::arguments::{Global, addresses};
+use crate::commands::migrate::migrate;
+use crate::database::Database;
+use crate::failure::{Exit, Failure};
+use crate::shell::quoted;
+use crate::signals::Signals;
+use crate::tell::tell;
+
+#[derive(Debug, Args)]
+pub(crate) struct DevArguments {
+    /// The folder for keys, settings and the private PostgreSQL. It is kept across runs, and git ignores it.
+    #[arg(long, value_name = "DIR", default_value = ".postrider")]
+    folder: PathBuf,
+
+    /// The address of the inbox and the admin page, on this machine.
+    #[arg(long, env = "POSTRIDER_LISTEN", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
+          value_parser = addresses::listen)]
+    listen: SocketAddr,
+
+    /// The issuer of your ID tokens, which may be http://localhost. Default: the address of the inbox.
+    #[arg(long, env = "POSTRIDER_ISSUER", value_name = "URL")]
+    issuer: Option<String>,
+
+    /// A private key of your issuer, as for `serve`. Default: keys in the folder, published at /jwks.json.
+    #[arg(long = "signing-key", value_name = "FILE")]
+    signing_keys: Vec<PathBuf>,
+
+    /// The sender of e-mail that names none.
+    #[arg(long, env = "POSTRIDER_MAIL_FROM", value_name = "ADDRESS", default_value = "no-reply@example.com")]
+    mail_from: String,
+
+    /// Use the database although a real service has delivered from it, as in a copy of production.
+    #[arg(long)]
+    take_over: bool,
+}
+
+/// The parts of a running `dev` besides those of `serve`.
+struct Beside {
+    tenancy: Tenancy,
+    _catching: JoinSet<()>,
+}
+
+/// Serves until a signal comes, or until a real service starts on the same database.
+pub(crate) async fn run(global: &Global, arguments: &DevArguments, signals: &mut Signals) -> Result<(), Failure> {
+    raise_limit_of_open_files();
+    let (running, mut beside) = tokio::select! {
+        started = Box::pin(start(global, arguments)) => started?,
+        () = signals.next() => return Err(Failure::interrupted()),
+    };
+    let end = tokio::select! {
+        end = wait(&running, signals) => Ok(end),
+        failure = beside.tenancy.lost() => Err(failure),
+    };
+    match end {
+        Ok(end) => finish(running, end, signals).await,
+        Err(failure) => running.drain(signals).await.and(Err(failure)),
+    }
+}
+
+async fn start(global: &Global, dev: &DevArguments) -> Result<(Running, Beside), Failure> {
+    if !dev.listen.ip().is_loopback() {
+        let what = format!("--listen (POSTRIDER_LISTEN) {} would show caught e-mail to other machines", dev.listen);
+        return Err(Failure::new(Exit::Usage, what).advise(format!("use 127.0.0.1:{}", dev.listen.port())));
+    }
+    let (listener, listen) = bind(dev.listen).await?;
+    let folder = Folder::open(&dev.folder)?;
+    let mailbox = Mailbox::start(None).await;
+    let mailbox = mailbox.map_err(|error| Failure::new(Exit::Failed, "cannot start the mailbox").because(&error))?;
+    let arguments = settings::of_serve(dev, &folder, listen, mailbox.address())?;
+    let mut plan = Plan::new(&arguments)?;
+
+    let inbox = Arc::new(Inbox::default());
+    let commands = first_commands(&dev.folder, listen);
+    plan.inbox = Some(pages::router(Arc::clone(&inbox), &commands));
+    plan.config.observers = Observers::new(vec![inbox.clone()]);
+    let mut catching = JoinSet::new();
+    catching.spawn(inbox.catch_mail(mailbox));
+
+    let global = folder.with_database(global);
+    let database = Database::existing_or_new(&global).await?;
+    let mut tenancy = Tenancy::take(&database, &global, dev.take_over).await?;
+    migrate(&database, &global, &arguments.schema).await?;
+    folder.write_settings(&global, database.private_url().as_deref(), listen)?;
+    tenancy.before_start().await?;
+    let running = start_on(&global, &arguments, plan, (listener, listen), database, None).await;
+    let marked = tenancy.after_start().await;
+    let running = running?;
+    marked?;
+    announce(&running.ground.database, &folder, &arguments.issuer, listen, &commands);
+    Ok((running, Beside { tenancy, _catching: catching }))
+}
+
+/// Commands that put an e-mail and a webhook into the inbox.
+fn first_commands(folder: &std::path::Path, listen: SocketAddr) -> [String; 2] {
+    let postrider = format!("postrider --settings {}", quoted(&folder.join(folder::SETTINGS).to_string_lossy()));
+    let url = quoted(&format!("http://{listen}/hooks/acme"));
+    [
+        format!("{postrider} test email --to ada@example.com"),
+        format!("{postrider} webhooks test $({postrider} webhooks add --customer acme --url {url})"),
+    ]
+}
+
+fn announce(database: &Database, folder: &Folder, issuer: &str, listen: SocketAddr, commands: &[String; 2]) {
+    let path = |name| quoted(&folder.path(name).to_string_lossy());
+    let database = match database.private_url() {
+        Some(url) => format!("DATABASE_URL={}", quoted(&url)),
+        None => format!("DATABASE_URL stays as it is: {}", database.shown()),
+    };
+    tell(format!(
+        "postrider dev {version} catches all e-mail, and sends nothing off this machine.
+
+  Inbox       http://{listen}/
+  Admin page  http://{listen}/admin
+  Webhooks    http://{listen}/hooks/NAME catches requests; your own http://localhost URLs work too
+  Issuer      {issuer}
+  Keys        {root} (kept across runs, ignored by git)
+
+For your application:
+  {database}
+  POSTRIDER_SEAL_KEY={seal_key}
+
+Try it in another terminal:
+  {mail}
+  {webhook}
+
+listening on http://{listen}: Ctrl-C stops",
+        version = env!("CARGO_PKG_VERSION"),
+        root = path(""),
+        seal_key = path(folder::SEAL_KEY),
+        mail = commands[0],
+        webhook = commands[1],
+    ));
+}

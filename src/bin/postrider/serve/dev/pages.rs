@@ -1,0 +1,114 @@
+//! The routes of the inbox, and those that catch requests.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::{Path, Query, Request, State};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    X_DNS_PREFETCH_CONTROL,
+};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, StatusCode};
+use axum::middleware::{Next, from_fn};
+use axum::response::{Html, IntoResponse, Response};
+use axum::routing::{any, get};
+use axum::{Json, Router};
+use serde::Deserialize;
+use uuid::Uuid;
+
+use super::caught::Caught;
+use super::inbox::Inbox;
+use crate::serve::admin::is_local;
+
+const PAGE: &str = include_str!("../../../../../templates/dev/inbox.html");
+const STYLE: &str = include_str!("../../../../../templates/dev/inbox.css");
+const SCRIPT: &str = include_str!("../../../../../templates/dev/inbox.js");
+
+const PAGE_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
+                           frame-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'";
+/// An e-mail runs no script and loads nothing, even if it is opened outside its frame.
+const MAIL_POLICY: &str = "sandbox allow-popups allow-popups-to-escape-sandbox; default-src 'none'; \
+                           style-src 'unsafe-inline'; img-src data:; font-src data:; form-action 'none'; \
+                           frame-ancestors 'self'";
+
+type Shared = State<Arc<Inbox>>;
+
+/// The empty inbox shows `commands`.
+pub(super) fn router(inbox: Arc<Inbox>, commands: &[String]) -> Router {
+    let page = PAGE.replace("{commands}", &handlebars::html_escape(&commands.join("\n\n")));
+    Router::new()
+        .route("/", get(Html(page)))
+        .route("/inbox/inbox.css", get(([(CONTENT_TYPE, "text/css; charset=utf-8")], STYLE)))
+        .route("/inbox/inbox.js", get(([(CONTENT_TYPE, "text/javascript; charset=utf-8")], SCRIPT)))
+        .route("/inbox/messages", get(list).delete(clear))
+        .route("/inbox/messages/{id}", get(show))
+        .route("/inbox/messages/{id}/html", get(html))
+        .route("/inbox/messages/{id}/raw", get(raw))
+        .route("/inbox/messages/{id}/attachments/{index}", get(attachment))
+        .route_layer(from_fn(guard))
+        .route("/hooks/{*name}", any(catch))
+        .with_state(inbox)
+}
+
+async fn guard(request: Request, next: Next) -> Response {
+    if !is_local(request.headers()) {
+        return (StatusCode::FORBIDDEN, "the inbox answers only as localhost, and not through a proxy\n")
+            .into_response();
+    }
+    let mut response = next.run(request).await;
+    let headers = response.headers_mut();
+    headers.entry(CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static(PAGE_POLICY));
+    for (name, value) in [
+        (CACHE_CONTROL, "no-store"),
+        (REFERRER_POLICY, "no-referrer"),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (X_DNS_PREFETCH_CONTROL, "off"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+async fn list(State(inbox): Shared) -> Response {
+    let all = inbox.all();
+    Json(all.iter().map(|caught| &caught.summary).collect::<Vec<_>>()).into_response()
+}
+
+async fn clear(State(inbox): Shared) -> StatusCode {
+    inbox.clear();
+    StatusCode::NO_CONTENT
+}
+
+async fn show(State(inbox): Shared, Path(id): Path<Uuid>) -> Response {
+    found(inbox.get(id).as_deref().map(Json))
+}
+
+async fn html(State(inbox): Shared, Path(id): Path<Uuid>) -> Response {
+    let html = inbox.get(id).and_then(|caught| caught.framed_html());
+    found(html.map(|html| ([(CONTENT_SECURITY_POLICY, MAIL_POLICY)], Html(html))))
+}
+
+async fn raw(State(inbox): Shared, Path(id): Path<Uuid>) -> Response {
+    found(inbox.get(id).map(|caught| ([(CONTENT_TYPE, "text/plain; charset=utf-8")], caught.raw.clone())))
+}
+
+async fn attachment(State(inbox): Shared, Path((id, index)): Path<(Uuid, u32)>) -> Response {
+    let bytes = inbox.get(id).and_then(|caught| caught.attachment(index));
+    found(bytes.map(|bytes| ([(CONTENT_DISPOSITION, "attachment")], bytes)))
+}
+
+fn found(answer: Option<impl IntoResponse>) -> Response {
+    answer.ok_or((StatusCode::NOT_FOUND, "the inbox has no such message\n")).into_response()
+}
+
+/// `?status=503` in the URL makes the catcher play a receiver that fails.
+#[derive(Deserialize)]
+struct Wanted {
+    status: Option<u16>,
+}
+
+async fn catch(State(inbox): Shared, Query(wanted): Query<Wanted>, head: Parts, body: Bytes) -> StatusCode {
+    inbox.add(Caught::request(&head, body.to_vec()));
+    wanted.status.filter(|status| *status >= 200).and_then(|status| status.try_into().ok()).unwrap_or(StatusCode::OK)
+}

@@ -1,0 +1,82 @@
+//! Keeps `postrider dev` from catching messages that a real service, or another `dev`, should get.
+
+use std::time::Duration;
+
+use postrider::queue::replicas;
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{Connection, PgConnection};
+
+use crate::arguments::Global;
+use crate::connection::{Patience, connect, failed};
+use crate::database::Database;
+use crate::dev_mark::{ServedBy, mark, served_by};
+use crate::failure::{Exit, Failure};
+
+/// The advisory lock of a running `dev` ("dev" in ASCII).
+const LOCK: i64 = 0x64_6576;
+/// Longer than a start takes. If `dev` dies meanwhile, its next start still knows the database as its own.
+const START_SECONDS: f64 = 60.0;
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+const ANOTHER_DATABASE: &str = "unset DATABASE_URL to get a private PostgreSQL, or name another database";
+
+/// This process's use of a database. It ends when the value is dropped.
+pub(super) struct Tenancy {
+    connection: PgConnection,
+    options: PgConnectOptions,
+    shown: String,
+}
+
+impl Tenancy {
+    /// Changes nothing, so a refused database is not even migrated.
+    pub(super) async fn take(database: &Database, global: &Global, take_over: bool) -> Result<Self, Failure> {
+        let mut connection = connect(database, global, Patience::UntilTimeout).await?;
+        let shown = database.shown();
+        let refused = |what: String| Failure::new(Exit::Usage, what).advise(ANOTHER_DATABASE);
+        if !lock(&mut connection).await.map_err(failed("locking"))? {
+            return Err(refused(format!("another `postrider dev` is running on the {shown}")));
+        }
+        if served_by(&mut connection).await.map_err(failed("reading the channels"))? == ServedBy::Service {
+            let what = format!("a real service has delivered from the {shown}, and `dev` would catch its messages");
+            if !take_over {
+                return Err(refused(what).advise("if the database is a copy or your own, pass --take-over"));
+            }
+            // The schema of an older release has no list of replicas.
+            if replicas(&mut connection).await.is_ok_and(|running| running.iter().next().is_some()) {
+                return Err(refused(format!("{what}; it is still running, so --take-over does not apply")));
+            }
+        }
+        Ok(Self { connection, options: database.options.clone(), shown })
+    }
+
+    pub(super) async fn before_start(&mut self) -> Result<(), Failure> {
+        mark(&mut self.connection, START_SECONDS).await.map_err(failed("marking the database"))
+    }
+
+    pub(super) async fn after_start(&mut self) -> Result<(), Failure> {
+        mark(&mut self.connection, 0.0).await.map_err(failed("marking the database"))
+    }
+
+    /// Waits until a real service has started on the database.
+    pub(super) async fn lost(&mut self) -> Failure {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            match served_by(&mut self.connection).await {
+                Ok(ServedBy::Service) => break,
+                Ok(_) => {}
+                // The actors report an unreachable database.
+                Err(_) => {
+                    if let Ok(connection) = PgConnection::connect_with(&self.options).await {
+                        self.connection = connection;
+                        let _ = lock(&mut self.connection).await;
+                    }
+                }
+            }
+        }
+        let what = format!("stopped, because a real service has started on the {}", self.shown);
+        Failure::new(Exit::Failed, what).advise(ANOTHER_DATABASE)
+    }
+}
+
+async fn lock(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    sqlx::query_scalar("select pg_try_advisory_lock($1)").bind(LOCK).fetch_one(connection).await
+}
