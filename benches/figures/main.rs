@@ -37,6 +37,7 @@ mod record;
 mod report;
 mod rows;
 mod scale;
+mod sealed;
 mod served;
 mod settings;
 mod silent;
@@ -75,8 +76,8 @@ async fn measure(settings: &Settings) {
         };
     }
     cases!(
-        served, silent, busy_hosts, small, ceiling, drain, ordered, peers, http_peer, record, pickup, growth, fairness,
-        https, features, wal, memory, idle, herd, scale, soak
+        served, sealed, silent, busy_hosts, small, ceiling, drain, ordered, peers, http_peer, record, pickup, growth,
+        fairness, https, features, wal, memory, idle, herd, scale, soak
     );
     report.finish(settings).await;
 }

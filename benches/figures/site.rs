@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use postrider::channels::mail::SealKey;
 use postrider::identity::{NewClient, register_client};
 use postrider::local::mailbox::Mailbox;
 use postrider::outbound::AddressPolicy;
@@ -31,6 +32,7 @@ pub struct Site {
     pub serve: Serve,
     pub database: TestDatabase,
     pub receiver: Process,
+    pub seal_key: SealKey,
     message: Message,
     listening: Listening,
     relay: Mailbox,
@@ -50,6 +52,7 @@ impl Site {
             ["--issuer", "https://idp.example"],
             ["--signing-key", &signing],
             ["--link-key", &key],
+            ["--seal-key", &key],
             ["--webhook-key", &key],
             ["--smtp-url", &format!("smtp+plain://{}", relay.address())],
             ["--mail-from", "no-reply@idp.example"],
@@ -58,7 +61,8 @@ impl Site {
             ["--allow-network-for-tests-and-demos", LOOPBACK],
         ];
         let serve = Serve::start(&scratch, flags.as_flattened()).await;
-        Self { serve, database, receiver, message, listening, relay, _scratch: scratch }
+        let seal_key = SealKey::from_file(key.as_ref()).unwrap();
+        Self { serve, database, receiver, seal_key, message, listening, relay, _scratch: scratch }
     }
 
     /// Adds receivers, each with a URL of its own and its number as its name.
@@ -104,6 +108,11 @@ impl Site {
     /// Messages a second, from the commit of `count` until the last success is recorded.
     pub async fn rate(&self, receivers: Range<i64>, count: i64) -> f64 {
         self.record(receivers, count).await;
+        self.rate_from_now(count).await
+    }
+
+    /// Like [`Site::rate`], for messages that have just been committed.
+    pub async fn rate_from_now(&self, count: i64) -> f64 {
         let committed = now();
         self.until("not exists (select from postrider.deliveries where status = 'pending')").await;
         rows::check(&self.database, count, &postrider::channels::built_in()).await;

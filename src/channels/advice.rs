@@ -7,7 +7,8 @@ use crate::queue::{Problem, ProblemState};
 pub fn how_to_serve(channel: &str) -> String {
     let flags = match channel {
         names::BACKCHANNEL_LOGOUT => "--issuer and --signing-key",
-        names::EMAIL | names::ANNOUNCEMENT => "--smtp-url",
+        names::EMAIL => "--smtp-url",
+        names::ANNOUNCEMENT => "--smtp-url and --link-key",
         names::SSF_PUSH | names::SSF_POLL => "--ssf",
         names::SCIM => "--scim",
         names::WEBHOOK => "--webhook-key",

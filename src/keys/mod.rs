@@ -1,6 +1,7 @@
 //! Signing keys, link keys and secrets, and the files that hold them.
 
 pub mod link_key;
+pub(crate) mod seal_key;
 pub(crate) mod sealing;
 pub mod secrets;
 pub mod signing;

@@ -1,6 +1,7 @@
 //! The policy of a channel: name, maximum age, limits, backoff, send timeout, slots and error kinds. A channel returns
 //! it when it is registered.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
@@ -104,12 +105,19 @@ impl ChannelPolicy {
         self
     }
 
+    /// Tells the channel's SQL function what this process can send.
+    pub(crate) fn offering(mut self, offers: BTreeMap<String, Vec<String>>) -> Self {
+        self.service.offers = offers;
+        self
+    }
+
     pub(crate) fn service(&self) -> &Service {
         &self.service
     }
 
     /// Declares the channel's own error kinds, so that operators read their meanings in `postrider deliveries explain`
     /// and on the admin page. An attempt reports one with [`Reason::declared`](postrider_actors::Reason::declared).
+    /// A deferral counts as a problem only if its kind begins with `missing_`, as for a setting that an operator must add.
     pub fn with_errors(self, errors: &'static [ErrorKind]) -> Self {
         Self { errors, ..self }
     }

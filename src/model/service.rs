@@ -1,5 +1,7 @@
 //! Describes how one process serves a channel, so that other processes and operators can compare it with theirs.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// One process's service in one channel. Other releases read it from the database.
@@ -13,6 +15,9 @@ pub(crate) struct Service {
     /// It claims deliveries although it lacks something, and fails them.
     pub(crate) drops: bool,
     pub(crate) settings: Vec<SharedSetting>,
+    /// Named lists, such as senders' domains. The channel's SQL function refuses a value that no running process lists.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) offers: BTreeMap<String, Vec<String>>,
 }
 
 impl Service {

@@ -110,8 +110,13 @@ async fn what_no_mail_can_be_sent_with_is_named_and_no_password_repeated() {
     let relay = ["--smtp-url", "smtps://mailer:hunter2@relay.example"];
     let links = ["--link-key", &link];
     let absent = scratch.arg("absent");
-    let cases: [(&[&[&str]], &[&str]); 16] = [
-        (&[&relay], &["--link-key (POSTRIDER_LINK_KEYS)", "postrider keys generate-link-key"]),
+    let cases: [(&[&[&str]], &[&str]); 18] = [
+        (&[&relay, &["--seal-key", &absent]], &["--seal-key (POSTRIDER_SEAL_KEYS)", "postrider keys generate-secret"]),
+        (
+            &[&relay, &["--mail-domain", "shop.example:s1"]],
+            &["--mail-domain (POSTRIDER_MAIL_DOMAINS)", "SELECTOR:KEYFILE"],
+        ),
+        (&[&relay, &["--mail-templates", &absent]], &["--mail-templates (POSTRIDER_MAIL_TEMPLATES)", "absent"]),
         (&[&relay, &["--link-key", &absent]], &["--link-key (POSTRIDER_LINK_KEYS)", "absent"]),
         (
             &[&["--smtp-url", "http://u:hunter2@relay.example"], &links],

@@ -33,7 +33,7 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
         &["completions"],
         &["man"],
         &["keys", "generate"],
-        &["keys", "generate-link-key"],
+        &["keys", "generate-secret"],
         &["keys", "dkim-record"],
         &["keys", "hash-password"],
         &["mail", "preview"],

@@ -67,7 +67,7 @@ async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
         ["doctor", "--database-url", &url, "--issuer", "https://id.example"],
         ["--signing-key", &absent, "--name-server", "127.0.0.1:9", "--lease=15s"],
     ];
-    let relay = ["--smtp-url", "smtps://user:hunter2@127.0.0.1:9"];
+    let relay = ["--smtp-url", "smtps://user:hunter2@127.0.0.1:9", "--link-key", &absent];
     let arguments = [&settings.concat()[..], &relay].concat();
     let done = run(&[&arguments[..], &["--json"]].concat()).await;
     assert_eq!(done.code, Some(8), "{done:?}");

@@ -3,6 +3,7 @@
 
 mod admin;
 mod announce;
+mod any_mail;
 mod attempts;
 mod audit;
 mod bad_settings;
@@ -28,6 +29,7 @@ mod http;
 mod issuer;
 mod keys;
 mod mail;
+mod mail_templates;
 mod many;
 mod migrate;
 mod monitoring;

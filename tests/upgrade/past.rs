@@ -75,6 +75,8 @@ impl Host {
         self.leave_waiting(connection, ada, ben, staff).await;
         let crashed = r#"insert into postrider.replicas values ('0badc0de', '0.1.0', '{"email": {}}', now(), now())"#;
         sqlx::query(crashed).execute(&mut *connection).await.unwrap();
+        let erasure = "insert into postrider.erasures values (now() + interval '1 day', gen_random_uuid())";
+        sqlx::query(erasure).execute(&mut *connection).await.unwrap();
     }
 
     /// Claims a delivery as a process does that dies before it sends.

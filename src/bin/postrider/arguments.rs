@@ -147,7 +147,7 @@ pub(super) enum Command {
     /// Manage the endpoints that receive webhooks.
     #[command(subcommand)]
     Webhooks(WebhooksCommand),
-    /// Create signing keys, link keys and password hashes, and print public keys.
+    /// Create signing keys, secrets and password hashes, and print public keys.
     #[command(subcommand)]
     Keys(KeysCommand),
     /// Print a completion script for a shell, such as `postrider completions bash`.

@@ -24,10 +24,11 @@ enum Holds {
 }
 
 /// The file in the folder, the setting by its name in the program, and the use.
-const CREDENTIALS: [(&str, &str, Holds); 7] = [
+const CREDENTIALS: [(&str, &str, Holds); 8] = [
     ("database-url", "database_url", Holds::Line),
     ("signing.pem", "signing_keys", Holds::File),
     ("link.key", "link_keys", Holds::File),
+    ("seal.key", "seal_keys", Holds::File),
     ("dkim.pem", "dkim_key", Holds::File),
     ("smtp-urls", "smtp_urls", Holds::Lines),
     ("admin-credentials", "admin_credentials", Holds::File),

@@ -79,7 +79,7 @@ impl Channel for Announcement {
             .with_max_age(Self::MAX_AGE)
             .with_errors(ERRORS);
         match &self.sending {
-            Some((links, mailer)) => mailer.describe(policy, links),
+            Some((links, mailer)) => mailer.describe(policy, Some(links)),
             None => policy.lacking("a mailer", false),
         }
     }

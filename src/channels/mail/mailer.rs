@@ -1,17 +1,20 @@
 //! Renders a channel's letter into a message and hands it to the relays.
 
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use postrider_actors::{ChannelName, DeliveryId, Outcome, Reason};
+use postrider_actors::{ChannelName, DeliveryId, ErrorKind, Outcome, Reason};
 
 use super::dkim::DkimSigner;
 use super::links::Links;
-use super::message::{Draft, Mailbox, Message, compose};
+use super::message::{Draft, Mailbox, Message, compose_with};
 use super::smtp::{NO_RELAY, Patience, Smtp};
+use super::unsent::{MISSING_MAIL_DOMAIN, NoMessage};
 use crate::channels::mail::content::{Content, Renderer};
-use crate::identity::email_address::EmailAddress;
+use crate::identity::email_address::{AddressError, EmailAddress, host_name};
+use crate::keys::seal_key::SealKey;
 use crate::model::policy::ChannelPolicy;
 use crate::model::service::SharedSetting;
 
@@ -33,19 +36,27 @@ pub struct Mailer {
     from: Mailbox,
     renderer: Renderer,
     smtp: Option<Smtp>,
-    dkim: Option<Arc<DkimSigner>>,
+    /// The domains that mail may be from, each with its key if this mailer signs for it.
+    domains: BTreeMap<String, Option<Arc<DkimSigner>>>,
+    seal_keys: Vec<SealKey>,
+    /// The missing settings that the log has named.
+    named: Mutex<HashSet<String>>,
     answer_timeout: Duration,
     always_drops: bool,
 }
 
 /// RFC 5321 4.5.3.2.6.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
+/// Ids of missing keys come from the database, so their number needs a limit.
+const MOST_NAMED: usize = 100;
 
 impl Mailer {
     /// Sends as `from`. Without `smtp`, the channels leave their deliveries to other processes. If the database has never
     /// been served with a relay, the deliveries fail with `no_relay` instead, so that none waits for ever.
     pub fn new(from: Mailbox, renderer: Renderer, smtp: Option<Smtp>) -> Self {
-        Self { from, renderer, smtp, dkim: None, answer_timeout: ANSWER_TIMEOUT, always_drops: false }
+        let (domains, seal_keys, named) =
+            (BTreeMap::from([(from.address.domain().to_owned(), None)]), Vec::new(), Mutex::default());
+        Self { from, renderer, smtp, domains, seal_keys, named, answer_timeout: ANSWER_TIMEOUT, always_drops: false }
     }
 
     /// Makes a mailer without a relay drop e-mail even if the database has been served with one.
@@ -58,16 +69,78 @@ impl Mailer {
     }
 
     /// Adds to the `policy` of a channel what other processes must know about this mailer.
-    pub(super) fn describe(&self, policy: ChannelPolicy, links: &Links) -> ChannelPolicy {
-        match self.smtp {
-            Some(_) => policy.sharing([SharedSetting::advised("--link-key", links.keys.fingerprints())]),
-            None => policy.lacking("a mail relay (--smtp-url)", self.always_drops),
+    pub(super) fn describe(&self, policy: ChannelPolicy, links: Option<&Links>) -> ChannelPolicy {
+        if self.smtp.is_none() {
+            return policy.lacking("a mail relay (--smtp-url)", self.always_drops);
+        }
+        let links = links.map(|links| SharedSetting::advised("--link-key", links.keys.fingerprints()));
+        let seals = SharedSetting::advised("--seal-key", self.seal_keys.iter().map(SealKey::id));
+        policy.sharing(links.into_iter().chain(Some(seals).filter(|seals| !seals.values.is_empty())))
+    }
+
+    /// The senders' domains and the operator's templates, as `postrider.check_mail_offered` reads them.
+    pub(super) fn offers(&self) -> BTreeMap<String, Vec<String>> {
+        let templates = self.renderer.added().map(|(name, fields)| (format!("template {name}"), fields));
+        let domains = ("domains".to_owned(), self.domains.keys().cloned().collect());
+        templates.chain([domains]).filter(|_| self.has_relay()).collect()
+    }
+
+    /// Signs the messages from the default sender's domain with `dkim`, for relays that do not sign.
+    pub fn signing(mut self, dkim: Arc<DkimSigner>) -> Self {
+        self.domains.insert(self.from.address.domain().to_owned(), Some(dkim));
+        self
+    }
+
+    /// Allows mail from `domain` too, and signs it with `dkim` if there is one.
+    ///
+    /// # Errors
+    /// `domain` is not a host name.
+    pub fn with_domain(mut self, domain: &str, dkim: Option<Arc<DkimSigner>>) -> Result<Self, AddressError> {
+        let signer = self.domains.entry(host_name(domain).ok_or(AddressError::Domain)?).or_default();
+        *signer = dkim.or(signer.take());
+        Ok(self)
+    }
+
+    /// Opens [sealed mail](super::Mail::sealed) with these keys. Mail that is sealed with another key waits.
+    pub fn with_seal_keys(self, seal_keys: Vec<SealKey>) -> Self {
+        Self { seal_keys, ..self }
+    }
+
+    pub(super) fn seal_keys(&self) -> &[SealKey] {
+        &self.seal_keys
+    }
+
+    pub(super) fn default_sender(&self) -> &Mailbox {
+        &self.from
+    }
+
+    pub(super) fn renderer(&self) -> &Renderer {
+        &self.renderer
+    }
+
+    /// Checks that mail may be from `address`. The error does not name it, because it may come from inside a seal.
+    pub(super) fn allow(&self, address: &EmailAddress) -> Result<(), NoMessage> {
+        if self.domains.contains_key(address.domain()) {
+            return Ok(());
+        }
+        let allowed: Vec<&str> = self.domains.keys().map(String::as_str).collect();
+        Err(NoMessage::Missing(&MISSING_MAIL_DOMAIN, format!("add the domain; allowed are {}", allowed.join(", "))))
+    }
+
+    /// Signs with the key of the domain of `author`, if it has one.
+    pub(super) fn sign(&self, message: Message, author: &EmailAddress) -> Result<Message, Reason> {
+        match self.domains.get(author.domain()) {
+            Some(Some(dkim)) => dkim.sign(message).map_err(|_| Reason::SigningKey),
+            _ => Ok(message),
         }
     }
 
-    /// Signs every message with `dkim`, for relays that do not sign.
-    pub fn signing(self, dkim: Arc<DkimSigner>) -> Self {
-        Self { dkim: Some(dkim), ..self }
+    /// Logs a missing setting for the first delivery that needs it.
+    pub(super) fn name_missing(&self, delivery: DeliveryId, kind: &ErrorKind, next: &str) {
+        let mut named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
+        if named.len() < MOST_NAMED && named.insert(format!("{} {next}", kind.name())) {
+            tracing::warn!(%delivery, kind = kind.name(), next, "e-mail waits, because {}", kind.meaning());
+        }
     }
 
     /// Sets how long [`Email`](crate::channels::Email) and [`Announcement`](crate::channels::Announcement) wait for a
@@ -100,13 +173,10 @@ impl Mailer {
         }
     }
 
-    /// Like [`send`](Self::send), in an attempt that can give a slow relay more time.
-    pub(crate) async fn send_with(&self, delivery: DeliveryId, letter: &Letter, patience: &dyn Patience) -> Outcome {
+    /// Sends a message, in an attempt that can give a slow relay more time.
+    pub(super) async fn send_with(&self, message: &Message, patience: &dyn Patience) -> Outcome {
         let Some(smtp) = &self.smtp else { return no_relay() };
-        match self.message(delivery, letter) {
-            Ok(message) => smtp.send_with(&message, patience).await,
-            Err(reason) => unmade(reason),
-        }
+        smtp.send_with(message, patience).await
     }
 
     /// Builds the message. Every attempt in every process builds the same bytes from the same delivery and letter.
@@ -128,11 +198,7 @@ impl Mailer {
             html: &rendered.html,
             unsubscribe: letter.unsubscribe.as_deref(),
         };
-        let message = compose(&draft)?;
-        match &self.dkim {
-            Some(dkim) => dkim.sign(message).map_err(|_| Reason::SigningKey),
-            None => Ok(message),
-        }
+        self.sign(compose_with(&draft, &[])?, &self.from.address)
     }
 }
 
@@ -141,7 +207,7 @@ pub(super) fn no_relay() -> Outcome {
 }
 
 /// The outcome if no message could be made. An operator can fix the key, so the delivery waits for that.
-fn unmade(reason: Reason) -> Outcome {
+pub(super) fn unmade(reason: Reason) -> Outcome {
     match reason {
         Reason::SigningKey => Outcome::retry(reason),
         _ => Outcome::failed(reason),
@@ -149,7 +215,7 @@ fn unmade(reason: Reason) -> Outcome {
 }
 
 /// The time in a delivery's id (UUIDv7, RFC 9562 5.7). It is the `Date` of every attempt.
-fn created_at(delivery: DeliveryId) -> Option<DateTime<Utc>> {
+pub(super) fn created_at(delivery: DeliveryId) -> Option<DateTime<Utc>> {
     let (seconds, nanoseconds) = delivery.as_uuid().get_timestamp()?.to_unix();
     DateTime::from_timestamp(i64::try_from(seconds).ok()?, nanoseconds)
 }

@@ -3,6 +3,7 @@
 
 mod announcement;
 pub mod content;
+mod custom;
 mod dkim;
 mod email;
 pub mod links;
@@ -11,10 +12,14 @@ mod message;
 mod post;
 mod receivers;
 pub mod smtp;
+mod unsent;
 #[cfg(feature = "http")]
 pub mod unsubscribe;
 
 pub use self::announcement::{Announcement, AnnouncementPayload};
+pub use self::custom::Mail;
+#[cfg(fuzzing)]
+pub use self::custom::fuzzed_message;
 pub use self::dkim::{DkimError, DkimSigner};
 pub use self::email::{Email, EmailMessage, EmailPayload};
 pub use self::mailer::{Letter, Mailer};
@@ -22,6 +27,7 @@ pub use self::message::{ComposeError, Draft, Mailbox, Message, check_header_text
 pub(crate) use self::receivers::Recipients;
 pub use self::receivers::{TEST_PAGE, send_test, send_test_announcement};
 pub use crate::identity::email_address::{AddressError, EmailAddress};
+pub use crate::keys::seal_key::SealKey;
 
 /// The example of docs/mail.md is compiled with the documentation's tests.
 #[cfg(doctest)]

@@ -6,20 +6,26 @@ use async_trait::async_trait;
 use postrider_actors::{Lease, Outcome, QueueError, Reason, RunningAttempt};
 use tokio::time::Instant;
 
+use crate::channels::left_for_newer;
 use crate::channels::mail::content::Content;
-use crate::channels::mail::mailer::no_relay;
+use crate::channels::mail::mailer::{no_relay, unmade};
 use crate::channels::mail::smtp::{NO_RELAY, Pace, Patience};
-use crate::channels::mail::{Letter, Mailer};
+use crate::channels::mail::unsent::NoMessage;
+use crate::channels::mail::{Letter, Mailer, Message};
 use crate::queue::{Reads, UNTIL_READABLE, was_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
 
 /// By then, this process has usually stopped claiming.
 const UNTIL_HEARTBEAT: Duration = Duration::from_secs(3);
+/// The shortest and the longest wait of a mail that needs a setting which this process lacks.
+const UNTIL_SET: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// The result of preparing a letter.
 pub(super) enum Prepared {
     /// Send this letter.
     Letter(Letter),
+    /// Send this message, if it could be made.
+    Message(Result<Message, NoMessage>),
     /// There is nothing to send any more.
     Moot,
     /// This process has no relay, and no other is expected to send it.
@@ -79,7 +85,10 @@ pub(super) async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Res
     let channel = &lease.delivery.channel;
     let prepare = async { if mailer.has_relay() { prepare.await } else { without_relay(&attempt).await } };
     match prepare.await {
-        Ok(Prepared::Letter(letter)) => mailer.send_with(lease.delivery.id, &letter, &attempt).await,
+        Ok(Prepared::Letter(letter)) => {
+            send(&attempt, mailer.message(lease.delivery.id, &letter).map_err(NoMessage::from)).await
+        }
+        Ok(Prepared::Message(message)) => send(&attempt, message).await,
         Ok(Prepared::Moot) => {
             count_unsent(channel, Unsent::Moot);
             Outcome::Succeeded
@@ -93,6 +102,20 @@ pub(super) async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Res
         Err(error) => {
             tracing::warn!(delivery = %lease.delivery.id, %channel, error = %error, "cannot read the e-mail's data; the delivery waits and is tried again");
             Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }
+        }
+    }
+}
+
+async fn send(attempt: &Attempt<'_>, message: Result<Message, NoMessage>) -> Outcome {
+    let Attempt { lease, mailer, .. } = attempt;
+    match message {
+        Ok(message) => mailer.send_with(&message, attempt).await,
+        Err(NoMessage::Impossible(reason)) => unmade(reason),
+        Err(NoMessage::Unreadable) => left_for_newer(),
+        Err(NoMessage::Missing(kind, next)) => {
+            mailer.name_missing(lease.delivery.id, kind, &next);
+            // Soon at first, because another replica may have the setting and a code is wanted now.
+            Outcome::Deferred { reason: Reason::declared(kind), wait: (lease.age / 4).clamp(UNTIL_SET.0, UNTIL_SET.1) }
         }
     }
 }

@@ -22,8 +22,8 @@ pub struct Operated {
 }
 
 /// Retries those of `ids` that are failed, or cancelled and unordered, and have been so since `selected_at`. They are
-/// due at once, and their MAX_AGE and backoff start over. Skips deliveries that another session has locked. Records one
-/// `deliveries_retried` event with the operator's name.
+/// due at once, and their MAX_AGE and backoff start over. Skips deliveries that were erased or that another session has
+/// locked. Records one `deliveries_retried` event with the operator's name.
 ///
 /// # Errors
 /// The database failed; nothing was done.

@@ -5,7 +5,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 /// Makes those of `ids` pending and due that are failed, or cancelled and unordered, and returns them. Skips deliveries
-/// that another session has locked, and those whose status has changed since `selected_at`.
+/// that were erased or that another session has locked, and those whose status has changed since `selected_at`.
 pub(super) async fn retry_listed(
     connection: &mut PgConnection,
     ids: &[Uuid],
@@ -16,7 +16,7 @@ pub(super) async fn retry_listed(
              select d.id
                from postrider.deliveries d
               where d.id = any ($1) and ($2::timestamptz is null or d.status_since <= $2)
-                and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null))
+                and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null)) and d.erased_at is null
               order by d.id
                 for no key update skip locked)
          update postrider.deliveries d

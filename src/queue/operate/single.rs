@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
+use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::retry::retry_listed;
 use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, cancellation};
 
@@ -55,8 +56,14 @@ pub enum OperateError {
     Database(#[from] sqlx::Error),
 }
 
+/// The `wish` of a retry that the status would allow.
+const AFTER_ERASURE: &str = "retried after its erasure";
+
 fn refusal(status: Status, ordered: bool, wish: &str) -> String {
     match status {
+        _ if wish == AFTER_ERASURE => {
+            "cannot be retried, because its sealed content was erased: record it again".to_owned()
+        }
         _ if status.as_str() == wish => format!("is already {status}"),
         Status::Succeeded | Status::Failed => format!("has {status}, so it cannot be {wish}"),
         Status::Cancelled if ordered => format!("is {status} and has an ordering key, so it cannot be {wish}"),
@@ -77,12 +84,14 @@ pub(super) async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Resul
 /// backoff start over. Records a `delivery_retried` event with the operator's name.
 ///
 /// # Errors
-/// There is no such delivery, its status does not allow a retry, or the database failed.
+/// There is no such delivery, its status does not allow a retry, its content was erased, or the database failed.
 pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
     let mut transaction = Connection::begin(connection).await?;
     let (status, ordered) = lock(&mut transaction, id).await?;
     if retry_listed(&mut transaction, &[id.as_uuid()], None).await?.is_empty() {
-        return Err(OperateError::NotAllowed { id, status, ordered, wish: "retried" });
+        // The row is locked, so nothing else keeps a delivery of a fitting status from its retry.
+        let wish = if BulkAction::Retry.allows(status, ordered) { AFTER_ERASURE } else { "retried" };
+        return Err(OperateError::NotAllowed { id, status, ordered, wish });
     }
     note(&mut transaction, "delivery_retried", id, by).await?;
     transaction.commit().await?;

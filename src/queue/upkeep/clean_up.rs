@@ -1,5 +1,5 @@
-//! Deletes old deliveries and abandons old failures of ordering keys. The cleanup actor calls this for one bounded pass
-//! at a time.
+//! Erases secrets that can no longer be sent, deletes old deliveries and abandons old failures of ordering keys. The
+//! cleanup actor calls this for one bounded pass at a time.
 
 use std::time::Duration;
 
@@ -20,7 +20,9 @@ pub(in crate::queue) async fn clean_up(
     retention: &Retention,
     keep_events: Option<Duration>,
 ) -> Result<CleanedUp, sqlx::Error> {
-    let mut done = CleanedUp::default();
+    let erasing = sqlx::query_scalar("select postrider.erase_overdue($1)").bind(BATCH);
+    let erased: i64 = erasing.fetch_one(&mut *connection).await?;
+    let mut done = CleanedUp { more: erased >= BATCH, ..CleanedUp::default() };
     for channel in channels_with_rows(&mut *connection).await? {
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),

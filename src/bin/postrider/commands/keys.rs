@@ -1,4 +1,4 @@
-//! `postrider keys`: creates signing keys, link keys and password hashes, and prints public keys.
+//! `postrider keys`: creates signing keys, secrets and password hashes, and prints public keys.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -24,8 +24,9 @@ pub(crate) enum KeysCommand {
         /// The file, which must not exist yet.
         file: PathBuf,
     },
-    /// Create a link key in a new file. `serve` derives the tokens of links in e-mails from it.
-    GenerateLinkKey {
+    /// Create a random secret in a new file, for --seal-key, --link-key or --webhook-key. Only you can read the file.
+    #[command(alias = "generate-link-key")]
+    GenerateSecret {
         /// The file, which must not exist yet.
         file: PathBuf,
     },
@@ -69,13 +70,13 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
             tell(format!("before it signs tokens, add it to the key set that your issuer publishes: {}", key.jwk()));
             Ok(format!("{}\n", key.kid()))
         }
-        KeysCommand::GenerateLinkKey { file } => {
+        KeysCommand::GenerateSecret { file } => {
             let key = LinkKey::generate().map_err(|error| Failure::of(Exit::Failed, &error))?;
             key.write_file(file).map_err(|error| match error.problem {
                 LinkKeyProblem::Unwritable(ErrorKind::AlreadyExists) => exists(file),
                 _ => Failure::of(Exit::Failed, &error),
             })?;
-            tell(format!("wrote a link key to {}", file.display()));
+            tell(format!("wrote a secret to {}", file.display()));
             Ok(String::new())
         }
         KeysCommand::HashPassword { name, role } => credentials::hash(name, *role),

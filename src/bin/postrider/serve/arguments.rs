@@ -95,13 +95,16 @@ impl ServeArguments {
 
     /// The first flag that switches on a channel of the identity schema, if there is one.
     pub(crate) fn needs_identity(&self) -> Option<&'static str> {
-        let flags = [(self.ssf.ssf, "--ssf"), (self.mail.has_relay(), "--smtp-url"), (self.scim.scim, "--scim")];
+        let flags = [(self.ssf.ssf, "--ssf"), (self.mail.sends_links(), "--link-key"), (self.scim.scim, "--scim")];
         flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
     }
 
     /// Whether any channel is switched on.
     pub(super) fn has_channel(&self) -> bool {
-        self.needs_identity().is_some() || self.signs() || !self.webhooks.webhook_key.is_empty()
+        self.needs_identity().is_some()
+            || self.signs()
+            || self.mail.has_relay()
+            || !self.webhooks.webhook_key.is_empty()
     }
 
     /// The secrets of receivers: in the folder of --secrets, or else among the credentials that systemd passed.

@@ -5,7 +5,7 @@ use postrider::keys::signing::SigningKeys;
 use postrider_actors::Reason;
 
 use super::arguments::ServeArguments;
-use super::mail::host_of;
+use super::mail::{MailPlan, host_of};
 use super::{engine, plan, published_keys};
 use crate::doctor::Check;
 
@@ -18,6 +18,7 @@ pub(crate) async fn examine(arguments: &ServeArguments, jwks_uri: Option<&str>) 
     let mut checks = vec![timing(arguments)];
     checks.extend(is_login.then(|| signing_keys(arguments)));
     checks.extend(link_keys(arguments));
+    checks.extend(custom_mail(arguments));
     checks.extend(webhook_key(arguments));
     checks.extend(proxy());
     checks.extend(way_out(arguments).await);
@@ -56,7 +57,17 @@ impl ServeArguments {
     }
 }
 
-/// `None` if no e-mail is sent.
+/// `None` if no seal key, sender's domain or template is set.
+fn custom_mail(arguments: &ServeArguments) -> Option<Check> {
+    const NAME: &str = "mail settings";
+    let plan = || MailPlan::new(arguments, arguments.engine.config().engine.send_timeout);
+    Some(match arguments.mail.custom.are_set().then(plan)? {
+        Ok(_) => Check::pass(NAME, "seal keys, domains and templates can be used"),
+        Err(failure) => Check::failed(NAME, &failure),
+    })
+}
+
+/// `None` if there are no link keys.
 fn link_keys(arguments: &ServeArguments) -> Option<Check> {
     match arguments.mail.link_keys() {
         Ok(keys) => keys.map(|_| Check::pass("link keys", "can be read")),
@@ -158,6 +169,10 @@ async fn tried(smtp: &Smtp, has_extra_roots: bool) -> Vec<Check> {
 /// The next step for an operator whose relay failed its test.
 fn mend(reason: Reason, has_extra_roots: bool) -> &'static str {
     match reason {
+        _ if reason.to_string() == "no_starttls" => {
+            "the relay does not offer STARTTLS, which smtp:// demands: in --smtp-url (POSTRIDER_SMTP_URLS), write \
+             smtp+plain:// for a relay without TLS on this machine, or smtps:// with the relay's TLS port"
+        }
         Reason::Code(code) if matches!(code.get(), 530 | 534 | 535) => {
             "correct the user, password or token in --smtp-url (POSTRIDER_SMTP_URLS)"
         }

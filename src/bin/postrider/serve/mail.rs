@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
-use postrider::channels::mail::content::{Letterhead, Renderer};
+use postrider::channels::mail::content::Letterhead;
 use postrider::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
 use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
-use postrider::channels::mail::{DkimSigner, EmailAddress, Mailbox, Mailer};
+use postrider::channels::mail::{DkimSigner, EmailAddress, Mailbox, Mailer, SealKey};
 use postrider::channels::{Announcement, Email};
 use postrider::host::channel::Channel;
 use postrider::identity::ReferenceDirectory;
@@ -18,6 +18,7 @@ use postrider::keys::text_file::{self, SMALL};
 use url::Url;
 
 use super::arguments::ServeArguments;
+use super::custom_mail::CustomMailArguments;
 use crate::failure::{Exit, Failure};
 
 /// The part of an attempt's time that is kept for rendering. The relay's time limit ends first, so the error names the
@@ -49,12 +50,13 @@ pub(super) struct MailArguments {
     #[arg(long, env = "POSTRIDER_DROP_MAIL", value_parser = BoolishValueParser::new())]
     drop_mail: bool,
 
-    /// The address that all e-mail is from, with or without a name. Default: no-reply at the host of the issuer, or
+    /// The default sender of e-mail, with or without a name. Default: no-reply at the host of the issuer, or
     /// else of --pages.
     #[arg(long, env = "POSTRIDER_MAIL_FROM", value_name = "ADDRESS")]
     mail_from: Option<String>,
 
-    /// The name of your service in e-mails. Default: the host of the issuer, or else of --pages.
+    /// The name of your service in e-mails. Default: the host of the issuer, or else of --pages, or else the domain of
+    /// --mail-from.
     #[arg(long, env = "POSTRIDER_SERVICE_NAME", value_name = "NAME")]
     service_name: Option<String>,
 
@@ -67,7 +69,7 @@ pub(super) struct MailArguments {
     alerts_page: Option<String>,
 
     /// The file with a key for the tokens of links in e-mails. Repeat it for older keys, whose links stay valid. In the
-    /// environment, separate files by commas.
+    /// environment, separate files by commas. Without it, announcements and the links of Postrider's own accounts wait.
     #[arg(long = "link-key", env = "POSTRIDER_LINK_KEYS", value_name = "FILE", value_delimiter = ',')]
     link_keys: Vec<PathBuf>,
 
@@ -91,11 +93,14 @@ pub(super) struct MailArguments {
     /// Allow smtp+plain relays on other machines. Everyone in between can then read and change the e-mails.
     #[arg(long)]
     allow_plain_smtp_to_any_host: bool,
+
+    #[command(flatten)]
+    pub(super) custom: CustomMailArguments,
 }
 
 /// The mail channels, and the keys of their links if there are any.
 pub(super) struct MailPlan {
-    pub(super) channels: [Arc<dyn Channel>; 2],
+    pub(super) channels: Vec<Arc<dyn Channel>>,
     pub(super) link_keys: Option<LinkKeys>,
     /// A line for people about the sender and the relays.
     pub(super) told: String,
@@ -104,44 +109,47 @@ pub(super) struct MailPlan {
 impl MailPlan {
     pub(super) fn new(arguments: &ServeArguments, send_timeout: Duration) -> Result<Self, Failure> {
         let mail = &arguments.mail;
-        let base = mail.pages.as_deref().unwrap_or(&arguments.issuer);
-        if base.is_empty() {
-            return Err(Failure::new(
-                Exit::Usage,
-                "the address of your pages is missing: e-mail needs --pages (POSTRIDER_PAGES)",
-            )
-            .advise("set it to the URL that e-mails link to, such as https://example.com"));
-        }
-        let pages = Pages::new(base).map_err(|error| refused("cannot use --pages (POSTRIDER_PAGES)", &error))?;
+        let (pages, link_keys) = (mail.pages(&arguments.issuer)?, mail.link_keys()?);
         let host = mail.host(&arguments.issuer);
         let from = mail.from(&host)?;
-        let pages = match &mail.alerts_page {
-            Some(path) => pages
-                .with_path(Page::Alerts, path)
-                .map_err(|error| refused("cannot use --alerts-page (POSTRIDER_ALERTS_PAGE)", &error))?,
-            None => pages,
+        let host = if host.is_empty() { from.address.domain().to_owned() } else { host };
+        let home = pages.as_ref().map_or_else(|| format!("https://{host}/"), Pages::home);
+        let letterhead = Letterhead { service: mail.service_name.clone().unwrap_or(host), home };
+        let links = match (pages, link_keys.clone()) {
+            (Some(pages), Some(keys)) => Some(Links { pages, keys }),
+            // Without a relay no link is sent, so any key will do.
+            (Some(pages), None) if !mail.has_relay() => Some(Links { pages, keys: unused_keys()? }),
+            (None, Some(_)) => {
+                let what =
+                    "the address of your pages is missing: with --link-key, e-mail needs --pages (POSTRIDER_PAGES)";
+                return Err(Failure::new(Exit::Usage, what)
+                    .advise("set it to the URL that e-mails link to, such as https://example.com"));
+            }
+            (_, None) => None,
         };
-        let service = mail.service_name.clone().unwrap_or_else(|| host.clone());
-        let letterhead = Letterhead { service, home: pages.home() };
-        let renderer = || Renderer::new(&letterhead).map_err(|error| Failure::of(Exit::Failed, &error));
-        let link_keys = mail.link_keys()?;
-        // Without a relay no link is sent, so any key will do.
-        let keys = link_keys.clone().map_or_else(unused_keys, Ok)?;
-        let links = Links { pages, keys };
         let dkim = mail.dkim(&from)?;
         let mailer = || {
-            let mailer = Mailer::new(from.clone(), renderer()?, mail.smtp(arguments, &from, send_timeout)?);
+            let smtp = mail.smtp(arguments, &from, send_timeout)?;
+            let mailer = Mailer::new(from.clone(), mail.custom.renderer(&letterhead)?, smtp);
             let mailer = if mail.drop_mail { mailer.always_dropping() } else { mailer };
-            Ok::<_, Failure>(match &dkim {
+            let mailer = match &dkim {
                 Some(dkim) => mailer.signing(Arc::clone(dkim)),
                 None => mailer,
-            })
+            };
+            mail.custom.allow_domains(mailer, |signer| mail.adjusted(signer))
         };
-        let directory = Arc::new(ReferenceDirectory);
-        let email = Email::new(directory.clone(), links.clone(), mailer()?);
-        let announcement = Announcement::new(directory, links, mailer()?);
-        let channels: [Arc<dyn Channel>; 2] = [Arc::new(email), Arc::new(announcement)];
-        Ok(Self { channels, link_keys, told: mail.told(&from)? })
+        let seal_keys = mail.custom.seal_keys()?;
+        let told = mail.told(&from, &seal_keys)?;
+        let of_email = mailer()?.with_seal_keys(seal_keys);
+        let channels: Vec<Arc<dyn Channel>> = match links {
+            Some(links) => {
+                let directory = Arc::new(ReferenceDirectory);
+                let email = Email::new(directory.clone(), links.clone(), of_email);
+                vec![Arc::new(email), Arc::new(Announcement::new(directory, links, mailer()?))]
+            }
+            None => vec![Arc::new(Email::without_links(of_email))],
+        };
+        Ok(Self { channels, link_keys, told })
     }
 }
 
@@ -156,6 +164,22 @@ impl MailArguments {
         !self.smtp_urls.is_empty()
     }
 
+    /// Whether it sends the links and announcements of the identity schema.
+    pub(super) fn sends_links(&self) -> bool {
+        self.has_relay() && !self.link_keys.is_empty()
+    }
+
+    fn pages(&self, issuer: &str) -> Result<Option<Pages>, Failure> {
+        let base = self.pages.as_deref().unwrap_or(issuer);
+        if base.is_empty() {
+            return Ok(None);
+        }
+        let pages = Pages::new(base).map_err(|error| refused("cannot use --pages (POSTRIDER_PAGES)", &error))?;
+        let Some(path) = &self.alerts_page else { return Ok(Some(pages)) };
+        let pages = pages.with_path(Page::Alerts, path);
+        pages.map(Some).map_err(|error| refused("cannot use --alerts-page (POSTRIDER_ALERTS_PAGE)", &error))
+    }
+
     /// The host that the sender's address and the service's name default to.
     fn host(&self, issuer: &str) -> String {
         host_of(if issuer.is_empty() { self.pages.as_deref().unwrap_or_default() } else { issuer })
@@ -168,6 +192,13 @@ impl MailArguments {
     }
 
     fn from(&self, host: &str) -> Result<Mailbox, Failure> {
+        if host.is_empty() && self.mail_from.is_none() && self.has_relay() {
+            return Err(Failure::new(
+                Exit::Usage,
+                "the sender is missing: e-mail needs --mail-from (POSTRIDER_MAIL_FROM)",
+            )
+            .advise("set it to an address that the relay lets you send as, such as no-reply@example.com"));
+        }
         let default = || match self.smtp_urls.is_empty() {
             // Nothing is sent, so the issuer's host need not be valid in an address.
             true => "no-reply@not-configured.invalid".to_owned(),
@@ -187,18 +218,20 @@ impl MailArguments {
         relays.collect()
     }
 
-    fn told(&self, from: &Mailbox) -> Result<String, Failure> {
+    fn told(&self, from: &Mailbox, seal_keys: &[SealKey]) -> Result<String, Failure> {
         let relays: Vec<String> = self.relays()?.iter().map(Relay::to_string).collect();
         if relays.is_empty() {
             let unless = if self.drop_mail { "" } else { ", unless the database has been served with a relay" };
             return Ok(format!("--smtp-url is not set, so e-mail is dropped{unless}"));
         }
-        Ok(format!("e-mail from {} through {}", from.address, relays.join(", else ")))
+        let keys: String = seal_keys.iter().map(|key| format!("; seal key {}", key.id())).collect();
+        let links = if self.sends_links() { "" } else { "; without --link-key, announcements and built-in links wait" };
+        Ok(format!("e-mail from {} through {}{keys}{links}", from.address, relays.join(", else ")))
     }
 
-    /// Reads the link keys. They are required if there is a relay.
+    /// Reads the link keys, if there are any.
     pub(super) fn link_keys(&self) -> Result<Option<LinkKeys>, Failure> {
-        const ADVICE: &str = "create one with `postrider keys generate-link-key FILE`, and give every replica the same";
+        const ADVICE: &str = "create one with `postrider keys generate-secret FILE`, and give every replica the same";
         if !self.link_keys.is_empty() {
             let keys = LinkKeys::from_files(&self.link_keys);
             return keys.map(Some).map_err(|error| {
@@ -214,11 +247,7 @@ impl MailArguments {
                 }
             });
         }
-        if self.smtp_urls.is_empty() {
-            return Ok(None);
-        }
-        let what = "the link key is missing: e-mail needs --link-key (POSTRIDER_LINK_KEYS)";
-        Err(Failure::new(Exit::Usage, what).advise(ADVICE))
+        Ok(None)
     }
 
     fn dkim(&self, from: &Mailbox) -> Result<Option<Arc<DkimSigner>>, Failure> {
@@ -233,8 +262,11 @@ impl MailArguments {
         let signer = DkimSigner::new(from.address.domain(), selector, key);
         let what = "cannot use --dkim-key or --dkim-selector (POSTRIDER_DKIM_SELECTOR)";
         let signer = signer.map_err(|error| refused(what, &error))?;
-        let leaves_out = self.dkim_without_date_and_id;
-        Ok(Some(Arc::new(if leaves_out { signer.without_date_and_message_id() } else { signer })))
+        Ok(Some(Arc::new(self.adjusted(signer))))
+    }
+
+    fn adjusted(&self, signer: DkimSigner) -> DkimSigner {
+        if self.dkim_without_date_and_id { signer.without_date_and_message_id() } else { signer }
     }
 
     fn smtp(

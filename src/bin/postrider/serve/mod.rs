@@ -3,6 +3,7 @@
 mod admin;
 mod arguments;
 mod connections;
+mod custom_mail;
 mod dev;
 mod engine;
 mod examine;

@@ -27,7 +27,7 @@ pub(super) struct Plan {
     pub(super) config: SubsystemConfig,
     /// `None` if no channel signs tokens.
     pub(super) keys: Option<SigningKeys>,
-    /// Always present if there is a mail relay.
+    /// `None` if this process sends no links and takes no unsubscribes.
     pub(super) link_keys: Option<LinkKeys>,
     /// Present with `--ssf`.
     pub(super) ssf: Option<SsfPlan>,

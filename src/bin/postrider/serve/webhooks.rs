@@ -18,7 +18,7 @@ use crate::failure::Failure;
 #[command(next_help_heading = "Webhooks")]
 pub(super) struct WebhookArguments {
     /// Send webhooks to the endpoints of `postrider webhooks` (channel webhook). Their secrets are derived from the key in
-    /// this file, which `postrider keys generate-link-key` creates.
+    /// this file, which `postrider keys generate-secret` creates.
     ///
     /// Repeat it while one key replaces another. In the environment, separate files by commas.
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]

@@ -58,7 +58,15 @@ impl Stated for AccountSecured {
     fn facts(&self) -> Facts {
         let Self { handle, at, done, page } = self;
         let sentences = done.iter().map(|step| sentence(*step));
-        Facts::default().word("handle", handle).time("at", *at).words("done", sentences).link("page", page)
+        Facts::default()
+            .word("handle", handle)
+            .time("at", *at)
+            .words("done", sentences)
+            .link("page", page)
+            .with_neutral("sessions_ended", done.contains(&SecuringStep::SessionsEnded))
+            .with_neutral("recoveries_cancelled", done.contains(&SecuringStep::RecoveriesCancelled))
+            .with_neutral("passkeys_removed", done.contains(&SecuringStep::PasskeysRemoved))
+            .with_neutral("addresses_removed", done.contains(&SecuringStep::AddressesRemoved))
     }
 
     fn samples() -> Vec<Self> {

@@ -86,6 +86,14 @@ pub enum TemplateError {
         /// The template.
         template: String,
     },
+    /// A file or folder of an operator's templates cannot be used.
+    #[error("{path}: {problem}")]
+    File {
+        /// The file or folder.
+        path: String,
+        /// The problem with it.
+        problem: String,
+    },
     /// The service has no name, or its home is not an absolute http or https URL.
     #[error("the letterhead needs the service's name and an absolute https URL as its home")]
     Letterhead,

@@ -44,7 +44,11 @@ pub(super) struct Fact {
 
 /// All facts of a content.
 #[derive(Default)]
-pub(super) struct Facts(Vec<Fact>);
+pub(super) struct Facts {
+    facts: Vec<Fact>,
+    /// Values without English words. An operator's template gets them too, and in place of a fact of the same name.
+    pub(super) neutral: Map<String, Value>,
+}
 
 impl Facts {
     pub(super) fn word(self, name: &'static str, word: &str) -> Self {
@@ -71,6 +75,12 @@ impl Facts {
 
     pub(super) fn time(self, name: &'static str, time: DateTime<Utc>) -> Self {
         self.with(name, FactKind::Word, false, time.format("%-d %B %Y at %H:%M UTC").to_string().into())
+            .with_neutral(name, time.format("%Y-%m-%d %H:%M UTC").to_string())
+    }
+
+    pub(super) fn with_neutral(mut self, name: &str, value: impl Into<Value>) -> Self {
+        self.neutral.insert(name.to_owned(), value.into());
+        self
     }
 
     pub(super) fn link(self, name: &'static str, link: &str) -> Self {
@@ -82,12 +92,12 @@ impl Facts {
     }
 
     fn with(mut self, name: &'static str, kind: FactKind, optional: bool, value: Value) -> Self {
-        self.0.push(Fact { name, kind, optional, value });
+        self.facts.push(Fact { name, kind, optional, value });
         self
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Fact> {
-        self.0.iter()
+        self.facts.iter()
     }
 
     /// The values to render a template of this twin with.
@@ -117,7 +127,7 @@ pub(super) fn sample_time() -> DateTime<Utc> {
 
 /// The URL of the notification's page in samples.
 pub(super) fn sample_page() -> String {
-    "https://id.example.com/inbox/0190b5a4".into()
+    "https://id.example.com/notifications/0190b5a4".into()
 }
 
 #[cfg(test)]

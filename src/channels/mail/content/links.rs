@@ -31,7 +31,7 @@ impl Stated for VerificationLink {
     }
 
     fn samples() -> Vec<Self> {
-        vec![Self { handle: "ada".into(), link: "https://id.example.com/verify#9sYpJ0Q2xk7mTzVbLr4WfA".into() }]
+        vec![Self { handle: "ada".into(), link: "https://id.example.com/email/verify/9sYpJ0Q2xk7mTzVbLr4WfA".into() }]
     }
 }
 
@@ -44,7 +44,7 @@ impl Stated for RecoveryLink {
     fn samples() -> Vec<Self> {
         vec![Self {
             handle: "ada".into(),
-            link: "https://id.example.com/recover#Qk3nW8uYc5dHs1ZtGx6PvB".into(),
+            link: "https://id.example.com/recover/Qk3nW8uYc5dHs1ZtGx6PvB".into(),
             expires_at: sample_time(),
         }]
     }

@@ -6,7 +6,7 @@
 //!
 //! The templates are in `templates/email/` and compiled into the program. [`Renderer::new`] checks each of them against
 //! its content. So a template that names a missing field, or leaves out a field, fails the tests and the start, never a
-//! message.
+//! message. [`Renderer::from_folder`] lays an operator's templates and languages over them.
 //!
 //! ```
 //! use postrider::channels::mail::content::{Letterhead, PasskeyAdded, Renderer};
@@ -30,6 +30,8 @@ mod addresses;
 mod check;
 mod error;
 mod facts;
+mod fields;
+mod folder;
 mod harmless;
 mod links;
 mod paragraphs;
@@ -49,6 +51,7 @@ pub use self::error::{RenderError, TemplateError};
 use self::facts::{Facts, Stated};
 pub use self::links::{RecoveryLink, VerificationLink};
 pub use self::passkeys::{PasskeyAdded, PasskeyRemoved};
+pub(super) use self::render::NotRendered;
 pub use self::render::{Letterhead, Rendered, Renderer};
 pub use self::words::{Alert, Announcement};
 

@@ -1,14 +1,17 @@
 //! Renders contents with the templates.
 
 use std::fmt;
+use std::path::Path;
 
+use chrono::{DateTime, Utc};
 use handlebars::{Handlebars, html_escape, no_escape};
 use serde_json::{Map, Value, json};
 
 use super::error::{RenderError, TemplateError};
 use super::facts::{Twin, is_link};
-use super::templates::{Parsed, Sources, embedded, file};
-use super::{Content, check, harmless, wrap};
+use super::folder::Folder;
+use super::templates::{OF_SUBJECT, Parsed, ParsedText, Sources, embedded, file};
+use super::{Content, check, fields, harmless, wrap};
 
 /// The service that the e-mails come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +29,7 @@ pub struct Rendered {
     pub subject: String,
     /// The text in lines of at most 72 characters. Only a line with a longer word is longer.
     pub text: String,
-    /// The HTML page.
+    /// The HTML page. Empty if an operator's e-mail has only a text.
     pub html: String,
 }
 
@@ -40,8 +43,16 @@ impl fmt::Debug for Rendered {
 pub struct Renderer {
     service: String,
     home: String,
-    text: Handlebars<'static>,
-    html: Handlebars<'static>,
+    built_in: Registries,
+    /// Empty without a folder.
+    folder: Folder,
+}
+
+/// The reason why a name and fields give no e-mail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::channels::mail) enum NotRendered {
+    NoTemplate,
+    Fields,
 }
 
 impl fmt::Debug for Renderer {
@@ -59,6 +70,17 @@ impl Renderer {
         Self::with(letterhead, &embedded())
     }
 
+    /// Uses the templates in `folder` too, which replace built-in ones and add e-mails and languages. docs/mail.md
+    /// describes the folder. Blocks while it reads.
+    ///
+    /// # Errors
+    /// The first file found that cannot be read or does not fit its e-mail.
+    pub fn from_folder(letterhead: &Letterhead, folder: &Path) -> Result<Self, TemplateError> {
+        let renderer = Self { folder: Folder::read(folder)?, ..Self::new(letterhead)? };
+        renderer.folder.languages().try_for_each(|language| renderer.previews(language).map(drop))?;
+        Ok(renderer)
+    }
+
     /// Checks the templates and uses them.
     pub(super) fn with(letterhead: &Letterhead, sources: &Sources<'_>) -> Result<Self, TemplateError> {
         let service = harmless::word(&letterhead.service);
@@ -66,52 +88,134 @@ impl Renderer {
             return Err(TemplateError::Letterhead);
         }
         check::check(sources)?;
-        let (mut text, mut html) = (registry(no_escape), registry(html_escape));
+        let mut built_in = Registries::new();
         for part in &sources.parts {
-            for (registry, twin) in [(&mut text, Twin::Text), (&mut html, Twin::Html)] {
-                if let Some(Parsed { template, .. }) = part.parse(twin)? {
-                    registry.register_template(part.name, template);
+            for twin in [Twin::Text, Twin::Html] {
+                if let Some(parsed) = part.parse(twin)? {
+                    built_in.add_part(part.name, twin, parsed);
                 }
             }
         }
         for content in &sources.contents {
-            if let Some(parsed) = content.parse_text()? {
-                text.register_template(&subject_of(content.name), parsed.subject.template);
-                text.register_template(content.name, parsed.body.template);
-            }
-            if let Some(Parsed { template, .. }) = content.parse(Twin::Html)? {
-                html.register_template(content.name, template);
-            }
+            built_in.add(content.name, content.parse_text()?, content.parse(Twin::Html)?);
         }
-        let renderer = Self { service, home: letterhead.home.clone(), text, html };
-        for sample in Content::samples() {
-            let unrenderable = |_| TemplateError::Unrenderable { template: file(sample.name(), Twin::Text) };
-            renderer.render(&sample).map_err(unrenderable)?;
-        }
+        let renderer = Self { service, home: letterhead.home.clone(), built_in, folder: Folder::default() };
+        renderer.previews("")?;
         Ok(renderer)
     }
 
-    /// Renders a content. Equal contents give equal texts in every attempt, and in every process of a release.
+    /// Renders a content in the default language. Equal contents give equal texts in every attempt, and in every process
+    /// with the same templates.
     ///
     /// # Errors
     /// See [`RenderError`].
     pub fn render(&self, content: &Content) -> Result<Rendered, RenderError> {
-        let facts = content.facts();
-        let name = content.name();
-        let fill = |registry: &Handlebars<'_>, template: &str, values: &Map<String, Value>| {
-            registry.render(template, values).map_err(|_| RenderError::Template { content: name })
+        self.render_in(content, "")
+    }
+
+    /// Renders every e-mail with made-up fields, and returns each with its name. A name may come more than once.
+    ///
+    /// # Errors
+    /// A template cannot render its sample. No renderer is made with such a template.
+    pub fn previews(&self, language: &str) -> Result<Vec<(String, Rendered)>, TemplateError> {
+        let samples = Content::samples();
+        let built_in = samples.iter().map(|sample| (sample.name(), self.render_in(sample, language).ok()));
+        let added = self.folder.samples.iter();
+        let added = added.map(|(name, sample)| (name.as_str(), self.render_added(name, sample.clone(), language).ok()));
+        let named = |(name, rendered): (&str, Option<Rendered>)| {
+            let unrenderable = || TemplateError::Unrenderable { template: file(name, Twin::Text) };
+            Ok((name.to_owned(), rendered.ok_or_else(unrenderable)?))
         };
+        built_in.map(named).chain(added.map(named)).collect()
+    }
+
+    /// The e-mails that the operator has added, each with the names of its fields.
+    pub(in crate::channels::mail) fn added(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
+        self.folder.samples.iter().map(|(name, sample)| (name.as_str(), sample.keys().cloned().collect()))
+    }
+
+    /// Renders the e-mail `name` of a host that recorded it at the time `recorded`.
+    pub(in crate::channels::mail) fn render_fields(
+        &self,
+        name: &str,
+        values: Map<String, Value>,
+        language: &str,
+        recorded: DateTime<Utc>,
+    ) -> Result<Rendered, NotRendered> {
+        if !Content::NAMES.contains(&name) {
+            return self.render_added(name, values, language);
+        }
+        let content = fields::content(name, values, recorded).ok_or(NotRendered::Fields)?;
+        self.render_in(&content, language).map_err(|_| NotRendered::Fields)
+    }
+
+    fn render_added(
+        &self,
+        name: &str,
+        mut values: Map<String, Value>,
+        language: &str,
+    ) -> Result<Rendered, NotRendered> {
+        let language = self.folder.language_of(name, language).ok_or(NotRendered::NoTemplate)?;
+        values.values_mut().for_each(fields::clean);
+        self.fill(&language.registries, name, values.clone(), values).ok_or(NotRendered::Fields)
+    }
+
+    fn render_in(&self, content: &Content, language: &str) -> Result<Rendered, RenderError> {
+        let (facts, name) = (content.facts(), content.name());
+        let (mut text, mut html) = (facts.values(Twin::Text)?, facts.values(Twin::Html)?);
+        let language = self.folder.language_of(name, language);
+        if language.is_some_and(|language| language.mails.get(name) == Some(&true)) {
+            text.extend(facts.neutral.clone());
+            html.extend(facts.neutral);
+        }
+        let registries = language.map_or(&self.built_in, |language| &language.registries);
+        self.fill(registries, name, text, html).ok_or(RenderError::Template { content: name })
+    }
+
+    /// Drops the errors of the template engine, because they may quote a value.
+    fn fill(
+        &self,
+        registries: &Registries,
+        name: &str,
+        mut of_text: Map<String, Value>,
+        mut of_html: Map<String, Value>,
+    ) -> Option<Rendered> {
         let mut letter = json!({ "service": self.service, "home": self.home });
-        let mut values = facts.values(Twin::Text)?;
-        values.insert(LETTER.to_owned(), letter.clone());
+        of_text.insert(LETTER.to_owned(), letter.clone());
         // The values are clean already. Keep the direction marks of an administrator's text.
-        let subject = harmless::authored_word(&fill(&self.text, &subject_of(name), &values)?);
-        let text = wrap::wrap(&fill(&self.text, name, &values)?);
+        let subject = harmless::authored_word(&registries.text.render(&subject_of(name), &of_text).ok()?);
+        let text = wrap::wrap(&registries.text.render(name, &of_text).ok()?);
         letter["subject"] = json!(subject);
-        let mut values = facts.values(Twin::Html)?;
-        values.insert(LETTER.to_owned(), letter);
-        let html = fill(&self.html, name, &values)?;
-        Ok(Rendered { subject, text, html })
+        of_html.insert(LETTER.to_owned(), letter);
+        let html = registries.html.has_template(name).then(|| registries.html.render(name, &of_html));
+        Some(Rendered { subject, text, html: html.transpose().ok()?.unwrap_or_default() })
+    }
+}
+
+/// The templates of one language, ready to render.
+pub(super) struct Registries {
+    text: Handlebars<'static>,
+    html: Handlebars<'static>,
+}
+
+impl Registries {
+    pub(super) fn new() -> Self {
+        Self { text: registry(no_escape), html: registry(html_escape) }
+    }
+
+    pub(super) fn add(&mut self, name: &str, text: Option<ParsedText>, html: Option<Parsed>) {
+        if let Some(ParsedText { subject, body }) = text {
+            self.text.register_template(&subject_of(name), subject.template);
+            self.text.register_template(name, body.template);
+        }
+        if let Some(html) = html {
+            self.html.register_template(name, html.template);
+        }
+    }
+
+    pub(super) fn add_part(&mut self, name: &str, twin: Twin, part: Parsed) {
+        let registry = if twin == Twin::Text { &mut self.text } else { &mut self.html };
+        registry.register_template(name, part.template);
     }
 }
 
@@ -120,7 +224,7 @@ impl Renderer {
 pub(super) const LETTER: &str = "letter";
 
 fn subject_of(name: &str) -> String {
-    format!("{name} (subject)")
+    format!("{name}{OF_SUBJECT}")
 }
 
 fn registry(escape: fn(&str) -> String) -> Handlebars<'static> {

@@ -65,6 +65,8 @@ pub(super) fn embedded() -> Sources<'static> {
 pub(super) struct Parsed {
     pub(super) file: String,
     pub(super) template: Template,
+    /// The number of lines before it in its file.
+    pub(super) before: usize,
 }
 
 /// A parsed text. The first line of its file is the subject.
@@ -96,21 +98,27 @@ impl Source<'_> {
 
     /// The parsed text and its subject.
     pub(super) fn parse_text(&self) -> Result<Option<ParsedText>, TemplateError> {
-        let Some(source) = self.text else { return Ok(None) };
-        let template = self.file(Twin::Text);
-        let parts = source.strip_prefix("Subject: ").and_then(|rest| rest.split_once("\n\n"));
-        let Some((subject, body)) = parts.filter(|(subject, _)| !subject.contains('\n')) else {
-            return Err(TemplateError::Subject { template });
-        };
-        let subject = parse(format!("{template} (subject)"), subject, 0)?;
-        Ok(Some(ParsedText { subject, body: parse(template, body, 2)? }))
+        self.text.map(|source| parse_text(self.file(Twin::Text), source)).transpose()
     }
 }
 
+/// The end of the name that errors give to the subject of a text.
+pub(super) const OF_SUBJECT: &str = " (subject)";
+
+/// Parses a text and its subject.
+pub(super) fn parse_text(template: String, source: &str) -> Result<ParsedText, TemplateError> {
+    let lines = source.strip_prefix("Subject: ").and_then(|rest| rest.split_once('\n'));
+    let lines =
+        lines.and_then(|(subject, rest)| Some((subject, rest.trim_start_matches([' ', '\t']).strip_prefix('\n')?)));
+    let Some((subject, body)) = lines else { return Err(TemplateError::Subject { template }) };
+    let subject = parse(format!("{template}{OF_SUBJECT}"), subject, 0)?;
+    Ok(ParsedText { subject, body: parse(template, body, 2)? })
+}
+
 /// Parses a template. `before` is the number of lines before it in its file, so that errors name the right line.
-fn parse(file: String, source: &str, before: usize) -> Result<Parsed, TemplateError> {
+pub(super) fn parse(file: String, source: &str, before: usize) -> Result<Parsed, TemplateError> {
     match Template::compile(source) {
-        Ok(template) => Ok(Parsed { file, template }),
+        Ok(template) => Ok(Parsed { file, template, before }),
         Err(error) => {
             let line = error.pos().map_or(0, |(line, _)| line + before);
             Err(TemplateError::Syntax { template: file, line })

@@ -13,10 +13,12 @@ use crate::keys::signing::{CryptographyFailed, SigningAlgorithm, SigningKey};
 
 /// The headers that a signature covers if a message has them: those that readers and mail clients rely on (RFC 6376
 /// 5.4.1), and the two of a one-click unsubscribe link, as RFC 8058 4 demands.
-const SIGNED: [&str; 11] = [
+const SIGNED: [&str; 14] = [
     "from",
+    "sender",
     "reply-to",
     "to",
+    "cc",
     "subject",
     "date",
     "message-id",
@@ -25,6 +27,7 @@ const SIGNED: [&str; 11] = [
     "list-unsubscribe-post",
     "mime-version",
     "content-type",
+    "content-transfer-encoding",
 ];
 /// The headers of [`SIGNED`] that some relays replace.
 const REPLACED: [&str; 2] = ["date", "message-id"];
@@ -106,10 +109,11 @@ impl DkimSigner {
     /// The cryptography library cannot sign.
     pub fn sign(&self, message: Message) -> Result<Message, CryptographyFailed> {
         let (fields, body) = relaxed::parts(message.bytes());
+        // If a finished message repeats a header, verifiers take the last one (RFC 6376 5.4.2).
         let signed = SIGNED
             .iter()
             .filter(|name| !(self.leaves_out_replaced && REPLACED.contains(name)))
-            .filter_map(|name| fields.iter().find(|field| field.is(name)).map(|field| (*name, field)));
+            .filter_map(|name| fields.iter().rfind(|field| field.is(name)).map(|field| (*name, field)));
         // List `From` once more than the message has it, so that adding a second one breaks the signature (RFC 6376
         // 8.15).
         let mut names = vec!["from"];

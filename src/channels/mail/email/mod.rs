@@ -13,8 +13,9 @@ use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reaso
 use sqlx::PgConnection;
 
 pub use self::payload::{EmailMessage, EmailPayload};
+use super::custom;
 use super::post::{Attempt, Prepared, post};
-use crate::channels::left_for_newer;
+use super::unsent::{MISSING_LINK_KEY, NoMessage};
 use crate::channels::mail::content::{RecoveryLink, VerificationLink};
 use crate::channels::mail::links::Links;
 use crate::channels::mail::smtp::ERRORS;
@@ -35,9 +36,15 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(8).unwrap();
 /// Of the [`Directory`] it asks for `verification`, `recovery` and `notification`. A link's recipient is read when it is sent;
 /// a notification is copied when it is recorded.
 pub struct Email {
+    linking: Option<Linking>,
+    mailer: Arc<Mailer>,
+}
+
+/// The parts that links, and the events of the identity domain, need.
+#[derive(Clone)]
+struct Linking {
     directory: Arc<dyn Directory>,
     links: Links,
-    mailer: Arc<Mailer>,
 }
 
 impl Email {
@@ -46,7 +53,13 @@ impl Email {
 
     /// Sends with `mailer`, whose connections are this channel's own.
     pub fn new(directory: Arc<dyn Directory>, links: Links, mailer: Mailer) -> Self {
-        Self { directory, links, mailer: Arc::new(mailer) }
+        Self { linking: Some(Linking { directory, links }), mailer: Arc::new(mailer) }
+    }
+
+    /// Sends [`Mail`](super::Mail) and notices, and needs no directory, pages or link keys. It records nothing for events.
+    /// Verification and recovery links of the [`Directory`] wait for a process that was set up with [`Email::new`].
+    pub fn without_links(mailer: Mailer) -> Self {
+        Self { linking: None, mailer: Arc::new(mailer) }
     }
 
     /// Its name.
@@ -61,8 +74,9 @@ impl Channel for Email {
         let policy = ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_max_age(Self::MAX_AGE)
-            .with_errors(ERRORS);
-        self.mailer.describe(policy, &self.links)
+            .with_errors(ERRORS)
+            .offering(self.mailer.offers());
+        self.mailer.describe(policy, self.linking.as_ref().map(|linking| &linking.links))
     }
 
     async fn deliveries(
@@ -70,19 +84,22 @@ impl Channel for Email {
         connection: &mut PgConnection,
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
-        fan_out::deliveries(&*self.directory, &self.links.pages, connection, event).await
+        let Some(Linking { directory, links }) = &self.linking else { return Ok(Vec::new()) };
+        fan_out::deliveries(&**directory, &links.pages, connection, event).await
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         self.mailer.start(&Self::channel_name());
-        let (directory, links) = (Arc::clone(&self.directory), self.links.clone());
-        Arc::new(EmailTransport { directory, links, mailer: Arc::clone(&self.mailer), reads: reads.clone() })
+        Arc::new(EmailTransport {
+            linking: self.linking.clone(),
+            mailer: Arc::clone(&self.mailer),
+            reads: reads.clone(),
+        })
     }
 }
 
 struct EmailTransport {
-    directory: Arc<dyn Directory>,
-    links: Links,
+    linking: Option<Linking>,
     mailer: Arc<Mailer>,
     reads: Reads,
 }
@@ -100,36 +117,40 @@ impl Transport<Effect> for EmailTransport {
 
 impl EmailTransport {
     async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Outcome {
-        let Ok(payload) = serde_json::from_str::<EmailPayload>(&lease.delivery.payload) else {
-            return left_for_newer();
-        };
         let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer };
-        post(attempt, self.prepare(payload)).await
+        post(attempt, self.prepare(lease)).await
     }
 
     /// Reads and composes the letter. No connection is held when this returns.
-    async fn prepare(&self, payload: EmailPayload) -> Result<Prepared, QueueError> {
-        match payload.message {
-            EmailMessage::VerificationLink { address } => {
+    async fn prepare(&self, lease: &Lease) -> Result<Prepared, QueueError> {
+        let Ok(payload) = serde_json::from_str::<EmailPayload>(&lease.delivery.payload) else {
+            return Ok(Prepared::Message(custom::message(&self.mailer, lease.delivery.id, &lease.delivery.payload)));
+        };
+        match (payload.message, &self.linking) {
+            (EmailMessage::VerificationLink { address }, Some(Linking { directory, links })) => {
                 let mut reading = self.reads.connection().await?;
-                let found = self.directory.verification(reading.get()?, payload.account, address).await;
+                let found = directory.verification(reading.get()?, payload.account, address).await;
                 let Some(to) = reading.end(found)? else { return Ok(Prepared::Moot) };
-                let token = self.links.keys.verification_token_for(address, &to.token_digest);
+                let token = links.keys.verification_token_for(address, &to.token_digest);
                 let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
-                let link = self.links.pages.verification(&token);
+                let link = links.pages.verification(&token);
                 Ok(Prepared::letter(to.address, VerificationLink { handle: to.handle, link }))
             }
-            EmailMessage::RecoveryLink { recovery, address } => {
+            (EmailMessage::RecoveryLink { recovery, address }, Some(Linking { directory, links })) => {
                 let mut reading = self.reads.connection().await?;
-                let found = self.directory.recovery(reading.get()?, recovery, address).await;
+                let found = directory.recovery(reading.get()?, recovery, address).await;
                 let Some(found) = reading.end(found)? else { return Ok(Prepared::Moot) };
                 let (to, expires_at) = (found.to, found.expires_at);
-                let token = self.links.keys.recovery_token_for(recovery, &to.token_digest);
+                let token = links.keys.recovery_token_for(recovery, &to.token_digest);
                 let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
-                let link = self.links.pages.recovery(&token);
+                let link = links.pages.recovery(&token);
                 Ok(Prepared::letter(to.address, RecoveryLink { handle: to.handle, link, expires_at }))
             }
-            EmailMessage::Notification { address, notice, .. } => {
+            (EmailMessage::VerificationLink { .. } | EmailMessage::RecoveryLink { .. }, None) => {
+                let next = "start a replica with --link-key and --pages".to_owned();
+                Ok(Prepared::Message(Err(NoMessage::Missing(&MISSING_LINK_KEY, next))))
+            }
+            (EmailMessage::Notification { address, notice, .. }, _) => {
                 Ok(Prepared::Letter(Letter { to: address, content: *notice, unsubscribe: None }))
             }
         }

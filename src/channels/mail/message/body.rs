@@ -1,4 +1,4 @@
-//! Writes the body as a text part and an HTML part. A mail client shows one of them (RFC 2046 5.1.4).
+//! Writes the body as a text, as HTML, or as both. A mail client shows one of the two (RFC 2046 5.1.4).
 
 use encodify::base64::MIME;
 use encodify::qp;
@@ -6,14 +6,35 @@ use mail_send::mail_builder::headers::content_type::ContentType;
 use mail_send::mail_builder::mime::MimePart;
 use postrider_actors::DeliveryId;
 
-/// Writes the body's own headers, an empty line and its parts, all in lines of at most 76 octets.
-pub(super) fn write(delivery: DeliveryId, text: &str, html: &str, output: &mut Vec<u8>) {
+use super::Draft;
+
+/// The parts of a draft that are sent.
+#[derive(Clone, Copy)]
+pub(super) enum Body {
+    Text,
+    Html,
+    Both,
+}
+
+impl Body {
+    /// Writes the body's own headers, an empty line and its parts, all in lines of at most 76 octets.
+    pub(super) fn write(self, draft: &Draft<'_>, output: &mut Vec<u8>) {
+        let body = match self {
+            Self::Text => part("text/plain", draft.text),
+            Self::Html => part("text/html", draft.html),
+            Self::Both => alternatives(draft.delivery, draft.text, draft.html),
+        };
+        body.write_part(output);
+    }
+}
+
+fn alternatives(delivery: DeliveryId, text: &str, html: &str) -> MimePart<'static> {
     // Quoted-printable and base64 never contain `=_` (RFC 2045 6.7), and every part uses one of them. So no part can
     // contain the boundary. It is derived from the delivery, so that each attempt sends the same bytes.
     let boundary = format!("=_{delivery}");
     let content_type = ContentType::new("multipart/alternative").attribute("boundary", boundary);
     // The plainest part comes first (RFC 2046 5.1.4).
-    MimePart::new(content_type, vec![part("text/plain", text), part("text/html", html)]).write_part(output);
+    MimePart::new(content_type, vec![part("text/plain", text), part("text/html", html)])
 }
 
 /// Writes one part in the shorter of the two encodings. Even short plain ASCII is encoded.

@@ -1,8 +1,11 @@
 //! Builds a message from a draft.
 
 use chrono::{DateTime, Datelike, Utc};
+use postrider_actors::DeliveryId;
 
-use super::{ComposeError, Draft, Mailbox, Message, body, header_text, unsubscribe};
+use super::body::Body;
+use super::{ComposeError, Draft, Mailbox, Message, header_text, unsubscribe};
+use crate::identity::email_address::EmailAddress;
 
 /// The longest line, without its CRLF (RFC 5322 2.1.1).
 const MAX_LINE: usize = 998;
@@ -15,6 +18,23 @@ const MAX_LINE: usize = 998;
 /// # Errors
 /// See [`ComposeError`].
 pub fn compose(draft: &Draft<'_>) -> Result<Message, ComposeError> {
+    build(draft, &[], Body::Both)
+}
+
+/// Like [`compose`], with headers that are already encoded, and without a part that is empty.
+pub(in crate::channels::mail) fn compose_with(
+    draft: &Draft<'_>,
+    extra: &[(&str, String)],
+) -> Result<Message, ComposeError> {
+    let body = match (draft.text, draft.html) {
+        (_, "") => Body::Text,
+        ("", _) => Body::Html,
+        _ => Body::Both,
+    };
+    build(draft, extra, body)
+}
+
+fn build(draft: &Draft<'_>, extra: &[(&str, String)], body: Body) -> Result<Message, ComposeError> {
     let Draft { from, reply_to, to, .. } = *draft;
     let mut header = Header::default();
     header.add("From", &mailbox(from, "From")?)?;
@@ -24,16 +44,19 @@ pub fn compose(draft: &Draft<'_>) -> Result<Message, ComposeError> {
     header.add("To", &format!("<{to}>"))?;
     header.add("Subject", &header_text::unstructured(draft.subject, "Subject")?)?;
     header.add("Date", &date(draft.date)?)?;
-    header.add("Message-ID", &format!("<{}@{}>", draft.delivery, from.address.domain()))?;
+    header.add("Message-ID", &message_id(draft.delivery, &from.address))?;
     // Stops automatic answers such as out-of-office notes (RFC 3834 5).
     header.add("Auto-Submitted", "auto-generated")?;
     if let Some(uri) = draft.unsubscribe {
         header.add("List-Unsubscribe", &format!("<{}>", unsubscribe::checked(uri)?))?;
         header.add("List-Unsubscribe-Post", "List-Unsubscribe=One-Click")?;
     }
+    for (name, value) in extra {
+        header.add(name, value)?;
+    }
     header.add("MIME-Version", "1.0")?;
     let Header(mut bytes) = header;
-    body::write(draft.delivery, draft.text, draft.html, &mut bytes);
+    body.write(draft, &mut bytes);
     let addresses = [Some(&from.address), Some(to), reply_to.map(|mailbox| &mailbox.address)];
     let needs_smtputf8 = addresses.into_iter().flatten().any(|address| address.needs_smtputf8());
     Ok(Message { from: from.address.clone(), to: to.clone(), needs_smtputf8, bytes })
@@ -56,12 +79,16 @@ impl Header {
     }
 }
 
-fn mailbox(mailbox: &Mailbox, name: &str) -> Result<String, ComposeError> {
+pub(super) fn message_id(delivery: DeliveryId, from: &EmailAddress) -> String {
+    format!("<{delivery}@{}>", from.domain())
+}
+
+pub(super) fn mailbox(mailbox: &Mailbox, name: &str) -> Result<String, ComposeError> {
     header_text::mailbox(mailbox.name.as_deref(), &mailbox.address.to_string(), name)
 }
 
 /// English names and a numeric zone, whatever the locale (RFC 5322 3.3).
-fn date(date: DateTime<Utc>) -> Result<String, ComposeError> {
+pub(super) fn date(date: DateTime<Utc>) -> Result<String, ComposeError> {
     if !(1900..=9999).contains(&date.year()) {
         return Err(ComposeError::Date);
     }

@@ -52,7 +52,7 @@ pub fn check_header_text(text: &str) -> Result<(), ComposeError> {
 }
 
 /// ASCII that no reader takes for an encoded word (RFC 2047 6.2).
-fn is_printable(text: &str) -> bool {
+pub(super) fn is_printable(text: &str) -> bool {
     text.is_ascii() && !text.contains("=?")
 }
 

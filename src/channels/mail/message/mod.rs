@@ -2,6 +2,8 @@
 
 mod body;
 mod compose;
+pub(super) mod extra_headers;
+pub(super) mod finished;
 pub(super) mod header_text;
 mod unsubscribe;
 
@@ -11,6 +13,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Reason};
 
 pub use self::compose::compose;
+pub(super) use self::compose::compose_with;
 pub use self::header_text::check_header_text;
 
 use crate::identity::email_address::EmailAddress;
@@ -79,8 +82,8 @@ impl From<ComposeError> for Reason {
     }
 }
 
-/// A message with its envelope, ready to be sent. Lines end in CRLF. All bytes are 7-bit, except in addresses with a
-/// local part that is not ASCII: they stand in the header as they are (RFC 6532 3.2).
+/// A message with its envelope, ready to be sent. Lines end in CRLF. All bytes of a composed message are 7-bit, except
+/// in addresses with a local part that is not ASCII: they stand in the header as they are (RFC 6532 3.2).
 #[derive(Clone, PartialEq, Eq)]
 pub struct Message {
     from: EmailAddress,

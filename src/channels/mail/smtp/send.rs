@@ -16,8 +16,10 @@ use super::pool::{Pool, PooledConnection};
 use super::relay::{Relay, Security};
 use super::resolver::Resolver;
 use super::standing::{Standing, TRIED_LAST};
+use super::status::NO_STARTTLS;
 use super::wire;
 use crate::channels::mail::Message;
+use crate::model::tls_fault::TlsFault;
 use crate::outbound::{NameFiles, tls};
 use crate::telemetry::metrics;
 
@@ -150,16 +152,18 @@ impl Smtp {
     }
 
     /// Opens a session with each relay, login included, and ends it. Returns each relay without its login, with the
-    /// reason if it cannot be used.
+    /// reason if it cannot be used. A relay that lacks STARTTLS has the kind `no_starttls`.
     pub async fn try_out(&self) -> Vec<(String, Result<(), Reason>)> {
         let mut tried = Vec::with_capacity(self.relays.len());
         for relay in &self.relays {
-            let opened = self.opener.open(relay, Instant::now() + self.total_timeout).await;
+            let opening = self.opener.open(relay, Instant::now() + self.total_timeout);
+            let (opened, (_, tls_fault)) = crate::outbound::with_last_code(opening).await;
             let usable = match opened {
                 Ok(connection) => {
                     connection.quit().await;
                     Ok(())
                 }
+                Err(_) if tls_fault == Some(TlsFault::NoStartTls) => Err(Reason::declared(&NO_STARTTLS)),
                 Err(reason) => Err(reason),
             };
             tried.push((relay.to_string(), usable));

@@ -5,6 +5,8 @@ use std::ops::RangeInclusive;
 
 use postrider_actors::ErrorKind;
 
+use crate::channels::mail::unsent;
+
 /// A refusal that may pass by itself or through an operator, but not soon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Passing {
@@ -23,9 +25,23 @@ const SENDER_REFUSED: ErrorKind =
     ErrorKind::new("sender_refused", "the mail relay does not let this login, address or machine send");
 
 pub(crate) const NO_RELAY: ErrorKind = ErrorKind::new("no_relay", "there is no mail relay, so e-mail is dropped");
+/// Only a test of the relay reports it. An attempt records `tls`, with this as the cause.
+pub(super) const NO_STARTTLS: ErrorKind = ErrorKind::new("no_starttls", "the mail relay does not offer STARTTLS");
 
 /// The error kinds that the e-mail channels declare.
-pub(crate) const ERRORS: &[ErrorKind] = &[MAILBOX_FULL, SENDING_LIMIT, SENDER_REFUSED, NO_RELAY];
+pub(crate) const ERRORS: &[ErrorKind] = &[
+    MAILBOX_FULL,
+    SENDING_LIMIT,
+    SENDER_REFUSED,
+    NO_RELAY,
+    unsent::MISSING_SEAL_KEY,
+    unsent::MISSING_LINK_KEY,
+    unsent::MISSING_MAIL_DOMAIN,
+    unsent::MISSING_TEMPLATE,
+    unsent::TEMPLATE_FIELDS,
+    unsent::BROKEN_SEAL,
+    unsent::ERASED,
+];
 
 impl Passing {
     pub(super) const fn kind(self) -> &'static ErrorKind {

@@ -196,7 +196,8 @@ async fn in_batches(
     }
     progress.end();
     if done < total {
-        tell(format!("skipped {}: they changed meanwhile, or another session locks them", total - done));
+        let erased = if act == BulkAction::Retry { ", or their sealed content was erased" } else { "" };
+        tell(format!("skipped {}: they changed meanwhile, or another session locks them{erased}", total - done));
     }
     if under_way > 0 {
         tell(format!("{under_way} were being sent and may still reach their receivers"));

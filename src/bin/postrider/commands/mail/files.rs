@@ -16,7 +16,9 @@ pub(super) fn write(folder: &Path, previews: &[Preview]) -> Result<String, Failu
     let mut paths = String::new();
     for Preview { name, rendered, .. } in previews {
         let text = format!("Subject: {}\n\n{}", rendered.subject, rendered.text);
-        for (ending, content) in [("html", &rendered.html), ("txt", &text)] {
+        for (ending, content) in
+            [("html", &rendered.html), ("txt", &text)].into_iter().filter(|(_, content)| !content.is_empty())
+        {
             let path = folder.join(format!("{name}.{ending}"));
             fs::write(&path, content).map_err(failed(&path))?;
             paths.push_str(&format!("{}\n", path.display()));

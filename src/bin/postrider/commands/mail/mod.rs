@@ -3,10 +3,11 @@
 mod files;
 mod page;
 
-use std::path::PathBuf;
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
 
-use clap::builder::PossibleValuesParser;
-use clap::{Args, Subcommand};
+use clap::builder::{PossibleValue, StringValueParser, TypedValueParser};
+use clap::{Arg, Args, Command, Subcommand};
 use postrider::channels::mail::content::{Content, Letterhead, Rendered, Renderer};
 
 use crate::failure::{Exit, Failure};
@@ -21,7 +22,7 @@ pub(crate) enum MailCommand {
 #[derive(Debug, Args)]
 pub(crate) struct PreviewArguments {
     /// The names of the e-mails to write.
-    #[arg(value_name = "NAME", value_parser = PossibleValuesParser::new(Content::NAMES), hide_possible_values = true)]
+    #[arg(value_name = "NAME", value_parser = AnyName, hide_possible_values = true)]
     names: Vec<String>,
 
     /// Write all e-mails.
@@ -39,39 +40,77 @@ pub(crate) struct PreviewArguments {
     /// The name of your service in the e-mails.
     #[arg(long, value_name = "NAME", default_value = "Example ID")]
     service: String,
+
+    /// Check and use the templates in this folder, as `serve` does.
+    #[arg(long, env = "POSTRIDER_MAIL_TEMPLATES", value_name = "DIR")]
+    mail_templates: Option<PathBuf>,
+
+    /// The language of the e-mails, such as de-CH. Default: that of the folder's own templates.
+    #[arg(long, value_name = "TAG")]
+    language: Option<String>,
+}
+
+/// Takes any name, because a folder may add it. Shells complete the built-in ones.
+#[derive(Clone)]
+struct AnyName;
+
+impl TypedValueParser for AnyName {
+    type Value = String;
+
+    fn parse_ref(&self, command: &Command, argument: Option<&Arg>, value: &OsStr) -> Result<String, clap::Error> {
+        StringValueParser::new().parse_ref(command, argument, value)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(Content::NAMES.iter().copied().map(PossibleValue::new)))
+    }
 }
 
 /// A rendered sample. If an e-mail has several samples, the second is called `name-2`.
 struct Preview {
-    content: &'static str,
+    content: String,
     name: String,
     rendered: Rendered,
 }
 
 pub(crate) async fn run(command: &MailCommand, signals: &mut Signals) -> Result<String, Failure> {
     let MailCommand::Preview(arguments) = command;
+    let mut previews = previews(arguments)?;
     if arguments.serve {
-        return page::serve(previews(arguments, Content::NAMES)?, signals).await.map(|()| String::new());
+        return page::serve(previews, signals).await.map(|()| String::new());
     }
-    if arguments.all {
-        return files::write(&arguments.out, &previews(arguments, Content::NAMES)?);
+    if arguments.names.is_empty() && !arguments.all {
+        let first = previews.iter().filter(|preview| preview.name == preview.content);
+        return Ok(first.flat_map(|preview| [preview.name.as_str(), "\n"]).collect());
     }
-    if arguments.names.is_empty() {
-        return Ok(Content::NAMES.iter().flat_map(|name| [name, "\n"]).collect());
+    if let Some(unknown) = arguments.names.iter().find(|name| previews.iter().all(|one| one.content != **name)) {
+        return Err(Failure::new(Exit::Usage, format!("there is no e-mail {unknown}"))
+            .advise("run `postrider mail preview` without names to list them; for your own, pass --mail-templates"));
     }
-    let names: Vec<&str> = arguments.names.iter().map(String::as_str).collect();
-    files::write(&arguments.out, &previews(arguments, &names)?)
+    previews.retain(|preview| arguments.all || arguments.names.contains(&preview.content));
+    files::write(&arguments.out, &previews)
 }
 
-fn previews(arguments: &PreviewArguments, names: &[&str]) -> Result<Vec<Preview>, Failure> {
+/// Checks the templates: the built-in ones, with those of `folder` laid over them.
+pub(crate) fn renderer(letterhead: &Letterhead, folder: Option<&Path>) -> Result<Renderer, Failure> {
+    let Some(folder) = folder else {
+        return Renderer::new(letterhead).map_err(|error| Failure::of(Exit::Usage, &error));
+    };
+    Renderer::from_folder(letterhead, folder).map_err(|error| {
+        Failure::new(Exit::Usage, "cannot use --mail-templates (POSTRIDER_MAIL_TEMPLATES)")
+            .because(&error)
+            .advise("correct it, and check the folder with `postrider mail preview --mail-templates DIR`")
+    })
+}
+
+fn previews(arguments: &PreviewArguments) -> Result<Vec<Preview>, Failure> {
     let letterhead = Letterhead { service: arguments.service.clone(), home: "https://id.example.com/".to_owned() };
-    let renderer = Renderer::new(&letterhead).map_err(|error| Failure::of(Exit::Usage, &error))?;
+    let renderer = renderer(&letterhead, arguments.mail_templates.as_deref())?;
+    let all = renderer.previews(arguments.language.as_deref().unwrap_or_default());
     let mut previews: Vec<Preview> = Vec::new();
-    for content in Content::samples().iter().filter(|content| names.contains(&content.name())) {
-        let rendered = renderer.render(content).map_err(|error| Failure::of(Exit::Failed, &error))?;
-        let content = content.name();
+    for (content, rendered) in all.map_err(|error| Failure::of(Exit::Failed, &error))? {
         let name = match previews.iter().filter(|preview| preview.content == content).count() {
-            0 => content.to_owned(),
+            0 => content.clone(),
             earlier => format!("{content}-{}", earlier + 1),
         };
         previews.push(Preview { content, name, rendered });

@@ -209,7 +209,7 @@ pub(crate) fn key(files: &[PathBuf]) -> Result<Option<WebhookKey>, Failure> {
     let keys = keys.map_err(|error| {
         Failure::new(Exit::Usage, "cannot use --webhook-key (POSTRIDER_WEBHOOK_KEY)")
             .because(&error)
-            .advise("create one with `postrider keys generate-link-key FILE`, and give every replica the same")
+            .advise("create one with `postrider keys generate-secret FILE`, and give every replica the same")
     })?;
     Ok(keys.into_iter().reduce(WebhookKey::and))
 }

@@ -11,6 +11,8 @@ mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::{Map, Value};
+
 use self::scope::Field;
 use self::walk::Walk;
 use super::Content;
@@ -19,7 +21,7 @@ use super::facts::{FactKind, Facts, Twin};
 use super::templates::{Parsed, Source, Sources, file};
 
 /// The included templates of one twin, by name.
-type Parts = BTreeMap<String, Parsed>;
+pub(super) type Parts = BTreeMap<String, Parsed>;
 
 /// Checks all templates.
 ///
@@ -42,6 +44,39 @@ pub(super) fn check(sources: &Sources<'_>) -> Result<(), TemplateError> {
     }
 }
 
+/// The fields of an e-mail.
+pub(super) enum Fields<'a> {
+    /// Those of a built-in content.
+    Facts(&'a Facts),
+    /// Those that an operator has made up for a new e-mail.
+    Sample(&'a Map<String, Value>),
+}
+
+/// Checks one twin of an e-mail in an operator's folder. It may leave out any field but a secret link.
+pub(super) fn check_authored(
+    mail: &str,
+    fields: &Fields<'_>,
+    twin: Twin,
+    templates: &[&Parsed],
+    parts: &Parts,
+) -> Result<(), TemplateError> {
+    const LINK: &str = "link";
+    let (scope, needs_link) = match fields {
+        Fields::Facts(facts) => {
+            (Field::root(facts, twin).and_like(&facts.neutral), facts.iter().any(|fact| fact.name == LINK))
+        }
+        Fields::Sample(sample) => (Field::root(&Facts::default(), twin).and_like(sample), false),
+    };
+    let mut walk = Walk::new(twin, parts).authored(mail);
+    templates.iter().try_for_each(|template| walk.template(template, &scope))?;
+    match templates.last() {
+        Some(body) if needs_link && !walk.told.said.contains(LINK) && !walk.told.targets.contains(LINK) => {
+            Err(TemplateError::UnusedField { template: body.file.clone(), field: LINK.to_owned() })
+        }
+        _ => Ok(()),
+    }
+}
+
 fn parts(sources: &Sources<'_>, twin: Twin) -> Result<Parts, TemplateError> {
     let parsed = sources.parts.iter().map(|part| Ok((part.name.to_owned(), part.parse(twin)?)));
     let parsed = parsed.collect::<Result<Vec<_>, _>>()?;
@@ -49,7 +84,7 @@ fn parts(sources: &Sources<'_>, twin: Twin) -> Result<Parts, TemplateError> {
 }
 
 /// The facts of each content. All samples of a content have the same facts with other values, so one sample is enough.
-fn facts_by_name() -> BTreeMap<&'static str, Facts> {
+pub(super) fn facts_by_name() -> BTreeMap<&'static str, Facts> {
     Content::samples().iter().map(|sample| (sample.name(), sample.facts())).collect()
 }
 

@@ -19,11 +19,12 @@ pub(super) struct Reader {
     pub(super) place: Place,
     in_style: bool,
     in_tag: bool,
+    in_quotes: bool,
 }
 
 impl Reader {
     pub(super) fn new() -> Self {
-        Self { place: Place::Text, in_style: false, in_tag: false }
+        Self { place: Place::Text, in_style: false, in_tag: false, in_quotes: false }
     }
 
     /// Reads the next piece of the page. False if an `href` value that must end here goes on.
@@ -37,12 +38,19 @@ impl Reader {
             (None, None) => self.in_tag,
             (begin, end) => begin > end,
         };
+        let (tag, were_open) = raw.rsplit_once('<').map_or((raw, self.in_quotes), |(_, tag)| (tag, false));
+        self.in_quotes = self.in_tag && were_open == tag.matches('"').count().is_multiple_of(2);
         self.place = match (self.in_style, self.in_tag) {
             (false, false) => Place::Text,
             (false, true) if raw.ends_with(" href=\"") => Place::Target,
             _ => Place::Elsewhere,
         };
         ends
+    }
+
+    /// Whether this is inside the double quotes of an attribute, which an escaped value cannot leave.
+    pub(super) fn is_in_attribute(&self) -> bool {
+        self.in_quotes && !self.in_style
     }
 
     /// Notes that a field is shown at this position.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::{Map, Value};
+
 use crate::channels::mail::content::facts::{Fact, FactKind, Facts, Twin};
 use crate::channels::mail::content::render::LETTER;
 
@@ -40,6 +42,24 @@ impl Field {
         }
         fields.insert(LETTER.to_owned(), Self::fields(LETTER, letter));
         Self::fields("this", fields)
+    }
+
+    /// This scope with the names of made-up values added, as far as it lacks them.
+    pub(super) fn and_like(mut self, sample: &Map<String, Value>) -> Self {
+        if let Shape::Fields(fields) = &mut self.shape {
+            for (name, value) in sample {
+                fields.entry(name.clone()).or_insert_with(|| Self::like(name, value));
+            }
+        }
+        self
+    }
+
+    fn like(fact: &str, value: &Value) -> Self {
+        match value {
+            Value::Object(sample) => Self::fields(fact, BTreeMap::new()).and_like(sample),
+            Value::Array(items) => Self::list(Self::like(fact, items.first().unwrap_or(&Value::Null))),
+            _ => Self::said(fact),
+        }
     }
 
     fn of(fact: &Fact, twin: Twin) -> Self {

@@ -10,7 +10,7 @@ use super::place::{Place, Reader};
 use super::scope::{Field, Shape};
 use crate::channels::mail::content::error::TemplateError;
 use crate::channels::mail::content::facts::Twin;
-use crate::channels::mail::content::templates::Parsed;
+use crate::channels::mail::content::templates::{OF_SUBJECT, Parsed};
 
 /// How deep templates may include one another.
 const DEPTH: usize = 8;
@@ -27,6 +27,9 @@ pub(super) struct Walk<'a> {
     pub(super) included: BTreeSet<String>,
     /// The facts that a surrounding condition has checked to be there.
     guards: Vec<String>,
+    /// The e-mail, if an operator's templates take part in it. Errors then name the line, and a field may stand in any
+    /// attribute.
+    authored: Option<&'a str>,
 }
 
 /// The facts that a template shows.
@@ -56,7 +59,9 @@ struct At<'a> {
     file: &'a str,
     scope: &'a Field,
     /// The content of the including block, for `@partial-block`.
-    block: Option<&'a Template>,
+    block: Option<(&'a Template, &'a Parsed)>,
+    /// The template that the position is in.
+    within: &'a Parsed,
     in_list: bool,
     depth: usize,
 }
@@ -79,22 +84,32 @@ impl At<'_> {
 impl<'a> Walk<'a> {
     pub(super) fn new(twin: Twin, parts: &'a Parts) -> Self {
         let (told, included, guards) = Default::default();
-        Self { twin, parts, reader: Reader::new(), told, included, guards }
+        Self { twin, parts, reader: Reader::new(), told, included, guards, authored: None }
+    }
+
+    pub(super) fn authored(self, mail: &'a str) -> Self {
+        Self { authored: Some(mail), ..self }
     }
 
     pub(super) fn template(&mut self, parsed: &Parsed, scope: &Field) -> Result<(), TemplateError> {
-        let at = At { file: &parsed.file, scope, block: None, in_list: false, depth: 0 };
+        let at = At { file: &parsed.file, scope, block: None, within: parsed, in_list: false, depth: 0 };
         self.elements(&parsed.template, at)
     }
 
     fn elements(&mut self, template: &Template, at: At<'_>) -> Result<(), TemplateError> {
-        template.elements.iter().try_for_each(|element| self.element(element, at))
+        template.elements.iter().enumerate().try_for_each(|(index, element)| {
+            let line = self.authored.zip(template.mapping.get(index)).map(|(mail, position)| {
+                let Parsed { file, before, .. } = at.within;
+                format!("{}:{} (for {mail})", file.trim_end_matches(OF_SUBJECT), position.0 + before)
+            });
+            self.element(element, At { file: line.as_deref().unwrap_or(at.file), ..at })
+        })
     }
 
     fn element(&mut self, element: &TemplateElement, at: At<'_>) -> Result<(), TemplateError> {
         match element {
             TemplateElement::RawString(raw) => {
-                if self.twin == Twin::Html && !self.reader.read(raw) {
+                if self.twin == Twin::Html && !self.reader.read(raw) && self.authored.is_none() {
                     return Err(at.unsupported("a link target that is not exactly one field"));
                 }
                 Ok(())
@@ -128,6 +143,9 @@ impl<'a> Walk<'a> {
         match (self.twin, self.reader.place) {
             (Twin::Text, _) | (Twin::Html, Place::Text) => self.told.said.insert(field.fact.clone()),
             (Twin::Html, Place::Target) if is_link => self.told.targets.insert(field.fact.clone()),
+            (Twin::Html, _) if self.authored.is_some() && self.reader.is_in_attribute() => {
+                self.told.targets.insert(field.fact.clone())
+            }
             (Twin::Html, _) => return Err(at.unsupported(format!("{path} in a tag"))),
         };
         self.reader.said();
@@ -185,8 +203,8 @@ impl<'a> Walk<'a> {
             return Err(at.unsupported(format!("{name} with these arguments")));
         }
         if name == BLOCK {
-            let Some(block) = at.block else { return Err(at.unsupported(BLOCK)) };
-            return self.elements(block, At { block: None, depth: at.depth + 1, ..at });
+            let Some((block, within)) = at.block else { return Err(at.unsupported(BLOCK)) };
+            return self.elements(block, At { block: None, within, depth: at.depth + 1, ..at });
         }
         let Some(part) = self.parts.get(name) else {
             return Err(TemplateError::UnknownPartial { template: at.file.to_owned(), partial: name.to_owned() });
@@ -195,7 +213,8 @@ impl<'a> Walk<'a> {
         let scope = at.scope.with(arguments).ok_or_else(|| at.unsupported(format!("these arguments of {name}")))?;
         self.included.insert(part.file.clone());
         let file = if partial.template.is_some() { at.file } else { &part.file };
-        let inside = At { file, scope: &scope, block: partial.template.as_ref(), depth: at.depth + 1, ..at };
+        let block = partial.template.as_ref().map(|block| (block, at.within));
+        let inside = At { file, scope: &scope, block, within: part, depth: at.depth + 1, ..at };
         self.elements(&part.template, inside)
     }
 }

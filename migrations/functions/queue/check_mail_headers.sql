@@ -1,0 +1,36 @@
+-- Refuses extra headers that could change the structure, the route or the origin of a message. message/extra_headers.rs has
+-- the same rules in Rust, because SQL cannot look into a sealed mail.
+create or replace function postrider.check_mail_headers(headers jsonb) returns void
+    language plpgsql immutable
+as $$
+declare
+    header record;
+begin
+    if jsonb_typeof(headers) <> 'object' then
+        raise exception 'postrider: the headers are not a JSON object'
+            using errcode = 'invalid_parameter_value', hint = 'Pass names and texts, such as {"X-Tenant": "acme"}.';
+    end if;
+    if (select count(*) > 30 or count(*) > count(distinct lower(k.name)) from jsonb_object_keys(headers) as k (name)) then
+        raise exception 'postrider: there are over 30 headers, or one name stands twice'
+            using errcode = 'invalid_parameter_value', hint = 'Names that differ only in case are the same.';
+    end if;
+    for header in select h.key, lower(h.key collate "C") as name, h.value #>> '{}' as value, jsonb_typeof(h.value) as type
+                    from jsonb_each(headers) h
+    loop
+        if header.name !~ '^x-(?!envelope|forwarded|origina|received|smtpapi)[a-z0-9-]{1,60}$'
+           and header.name <> all ('{content-language,feedback-id,importance,in-reply-to,list-id,list-unsubscribe,'
+                                   'list-unsubscribe-post,precedence,references}') then
+            raise exception 'postrider: the header % is not allowed', to_json(left(header.key, 80))
+                using errcode = 'invalid_parameter_value',
+                      hint = 'Use a name that begins with X- and says nothing about the route, or Content-Language, Feedback-ID, '
+                             'Importance, In-Reply-To, List-Id, List-Unsubscribe, List-Unsubscribe-Post, Precedence or References.';
+        end if;
+        if header.type <> 'string' or octet_length(header.value) not between 1 and 900
+           or header.value ~ E'[[:cntrl:]\\u2028\\u2029]' or (header.name !~ '^x-' and header.value ~ '[^ -~]') then
+            raise exception 'postrider: the value of the header % is not allowed', header.key
+                using errcode = 'invalid_parameter_value',
+                      hint = 'Pass a text of one line with 1 to 900 bytes. Only headers that begin with X- may have more than ASCII.';
+        end if;
+    end loop;
+end
+$$;

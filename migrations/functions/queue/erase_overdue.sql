@@ -1,0 +1,30 @@
+-- Erases the sealed bodies of failed mail that has reached its maximum age. Cleanup calls it. Returns how many entries it
+-- has completed, `most` at most.
+create or replace function postrider.erase_overdue(most bigint) returns bigint
+    language plpgsql volatile set enable_sort = off set enable_seqscan = off
+as $$
+declare
+    entry record;
+    done  bigint := 0;
+begin
+    for entry in
+        select e.due_at, e.delivery
+          from postrider.erasures e
+         where e.due_at <= pg_catalog.statement_timestamp()
+         order by e.due_at
+         limit most
+           for update skip locked
+    loop
+        perform from postrider.deliveries d where d.id = entry.delivery for no key update skip locked;
+        -- If another session has locked the delivery, the entry stays for the next pass.
+        continue when not found and exists (select from postrider.deliveries d where d.id = entry.delivery);
+        -- A delivery that an operator has retried gets a new entry if it fails again.
+        update postrider.deliveries d
+           set payload = d.payload #- '{message,sealed}' #- '{message,recipients}', erased_at = pg_catalog.statement_timestamp()
+         where d.id = entry.delivery and d.status = 'failed' and d.erased_at is null;
+        delete from postrider.erasures e where e.due_at = entry.due_at and e.delivery = entry.delivery;
+        done := done + 1;
+    end loop;
+    return done;
+end
+$$;

@@ -1,0 +1,22 @@
+-- Trigger after a sealed mail has ended. Erases its body, unless it has failed before its maximum age: an operator can still
+-- retry that one, so erase_overdue erases it later.
+create or replace function postrider.erase_sealed_body() returns trigger
+    language plpgsql set enable_seqscan = off
+as $$
+declare
+    kept_until timestamptz;
+begin
+    if new.status = 'failed' and new.last_error is distinct from 'expired' then
+        kept_until := least(new.expires_at, old.status_since + coalesce(
+            (select c.max_age from postrider.channels c where c.name = new.channel), postrider.built_in_max_age(new.channel)));
+    end if;
+    if kept_until > pg_catalog.statement_timestamp() then
+        insert into postrider.erasures (due_at, delivery) values (kept_until, new.id) on conflict do nothing;
+    else
+        update postrider.deliveries d
+           set payload = d.payload #- '{message,sealed}' #- '{message,recipients}', erased_at = pg_catalog.statement_timestamp()
+         where d.id = new.id;
+    end if;
+    return null;
+end
+$$;

@@ -1,0 +1,136 @@
+//! Lays an operator's templates over the built-in ones, for each language, and checks the result.
+
+mod files;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde_json::{Map, Value};
+
+use self::files::{File, Layer, Twins, normalised};
+use super::Content;
+use super::check::{self, Fields, Parts};
+use super::error::TemplateError;
+use super::facts::Twin;
+use super::render::Registries;
+use super::templates::{embedded, parse, parse_text};
+
+/// The checked templates of a folder.
+#[derive(Default)]
+pub(super) struct Folder {
+    /// The empty language has every e-mail.
+    languages: BTreeMap<String, Language>,
+    /// The e-mails that the operator has added, with their made-up fields.
+    pub(super) samples: BTreeMap<String, Map<String, Value>>,
+}
+
+pub(super) struct Language {
+    pub(super) registries: Registries,
+    /// Its e-mails. The value is true if the operator has written one of the two templates.
+    pub(super) mails: BTreeMap<String, bool>,
+}
+
+impl Folder {
+    pub(super) fn read(folder: &Path) -> Result<Self, TemplateError> {
+        let layers = files::layers(folder)?;
+        let (built_in, parts) = built_in();
+        let is_part = |name: &str| name.starts_with('_') || parts.contains(name);
+        let names: BTreeSet<&String> = layers.values().flat_map(Layer::keys).collect();
+        let added = names.into_iter().filter(|name| !is_part(name) && !built_in.contains_key(*name));
+        let samples = added.map(|name| Ok((name.clone(), files::sample(folder, name)?)));
+        let mut read = Self { samples: samples.collect::<Result<_, TemplateError>>()?, ..Self::default() };
+        for language in layers.keys() {
+            let (mut templates, mut mails) = (built_in.clone(), BTreeMap::new());
+            if language.is_empty() {
+                let all = Content::NAMES.iter().copied().chain(read.samples.keys().map(String::as_str));
+                mails.extend(all.map(|name| (name.to_owned(), false)));
+            }
+            for (tag, layer) in fallbacks(language).into_iter().rev().filter_map(|tag| layers.get_key_value(tag)) {
+                for (name, own) in layer {
+                    lay_over(templates.entry(name.clone()).or_default(), own, is_part(name));
+                    // An e-mail without a translation keeps the default layout too.
+                    if !is_part(name) && tag.is_empty() == language.is_empty() {
+                        mails.insert(name.clone(), true);
+                    }
+                }
+            }
+            let registries = read.compile(folder, &templates, &mails, is_part)?;
+            read.languages.insert(language.clone(), Language { registries, mails });
+        }
+        Ok(read)
+    }
+
+    fn compile(
+        &self,
+        folder: &Path,
+        templates: &Layer,
+        mails: &BTreeMap<String, bool>,
+        is_part: impl Fn(&str) -> bool,
+    ) -> Result<Registries, TemplateError> {
+        let parsed =
+            |file: &Option<File>| file.as_ref().map(|file| parse(file.path.clone(), &file.source, 0)).transpose();
+        let (mut text_parts, mut html_parts, mut registries) = (Parts::new(), Parts::new(), Registries::new());
+        for (name, twins) in templates.iter().filter(|(name, _)| is_part(name)) {
+            text_parts.extend(parsed(&twins.text)?.map(|part| (name.clone(), part)));
+            html_parts.extend(parsed(&twins.html)?.map(|part| (name.clone(), part)));
+        }
+        let facts = check::facts_by_name();
+        for name in mails.keys() {
+            let missing =
+                || TemplateError::Missing { template: folder.join(format!("{name}.txt.hbs")).display().to_string() };
+            let Some(Twins { text: Some(text), html }) = templates.get(name) else { return Err(missing()) };
+            let (text, html) = (parse_text(text.path.clone(), &text.source)?, parsed(html)?);
+            let fields = match facts.get(name.as_str()) {
+                Some(facts) => Fields::Facts(facts),
+                None => Fields::Sample(self.samples.get(name).ok_or_else(missing)?),
+            };
+            check::check_authored(name, &fields, Twin::Text, &[&text.subject, &text.body], &text_parts)?;
+            if let Some(html) = &html {
+                check::check_authored(name, &fields, Twin::Html, &[html], &html_parts)?;
+            }
+            registries.add(name, Some(text), html);
+        }
+        text_parts.into_iter().for_each(|(name, part)| registries.add_part(&name, Twin::Text, part));
+        html_parts.into_iter().for_each(|(name, part)| registries.add_part(&name, Twin::Html, part));
+        Ok(registries)
+    }
+
+    /// The templates of the closest language that has the e-mail.
+    pub(super) fn language_of(&self, mail: &str, language: &str) -> Option<&Language> {
+        let language = normalised(language);
+        let mut known = fallbacks(&language).into_iter().filter_map(|tag| self.languages.get(tag));
+        known.find(|language| language.mails.contains_key(mail))
+    }
+
+    pub(super) fn languages(&self) -> impl Iterator<Item = &str> {
+        self.languages.keys().map(String::as_str)
+    }
+}
+
+/// `de-ch`, `de`, and the empty language (RFC 4647 3.4).
+fn fallbacks(language: &str) -> Vec<&str> {
+    let shorter = language.rmatch_indices('-').map(|(at, _)| &language[..at]);
+    [language].into_iter().chain(shorter).filter(|tag| !tag.is_empty()).chain([""]).collect()
+}
+
+fn lay_over(below: &mut Twins, own: &Twins, is_part: bool) {
+    if own.text.is_some() {
+        below.text.clone_from(&own.text);
+    }
+    // A new text must not go out beside the HTML of the old one, which may be in another language.
+    if own.html.is_some() || !is_part {
+        below.html.clone_from(&own.html);
+    }
+}
+
+/// The built-in templates, and the names of those that others include.
+fn built_in() -> (Layer, BTreeSet<&'static str>) {
+    let sources = embedded();
+    let all = sources.contents.iter().chain(&sources.parts).map(|source| {
+        let file = |text: Option<&str>, twin| {
+            text.map(|text| File { path: format!("the built-in {}.hbs", source.file(twin)), source: text.to_owned() })
+        };
+        (source.name.to_owned(), Twins { text: file(source.text, Twin::Text), html: file(source.html, Twin::Html) })
+    });
+    (all.collect(), sources.parts.iter().map(|part| part.name).collect())
+}

@@ -1,0 +1,52 @@
+//! The content of a mail that Postrider composes, as it stands in a payload or inside a seal.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::channels::mail::message::extra_headers;
+use crate::channels::mail::{EmailAddress, check_header_text};
+
+/// The longest subject, in bytes.
+const MAX_SUBJECT: usize = 998;
+
+/// The arguments of `postrider.send_mail` with the same names. It has no `Debug`, because any of them may be secret.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Parts {
+    pub(super) subject: Option<String>,
+    pub(super) text: Option<String>,
+    pub(super) html: Option<String>,
+    pub(super) reply_to: Option<String>,
+    pub(super) headers: Option<BTreeMap<String, String>>,
+    pub(super) template: Option<String>,
+    pub(super) fields: Option<Map<String, Value>>,
+    pub(super) language: Option<String>,
+}
+
+/// An empty text counts as absent, as it does in SQL.
+pub(super) fn given(text: &Option<String>) -> Option<&str> {
+    text.as_deref().filter(|text| !text.is_empty())
+}
+
+impl Parts {
+    /// Applies the rules of `postrider.send_mail`, which cannot look into a seal. Returns the first rule that is broken.
+    pub(super) fn check(&self) -> Result<(), &'static str> {
+        let has_body = given(&self.text).or(given(&self.html)).is_some();
+        let (subject, reply_to) = (self.subject.as_deref().unwrap_or_default(), given(&self.reply_to));
+        if self.subject.is_some() != has_body || has_body == self.template.is_some() {
+            return Err("a mail needs a subject with text or HTML, or else a template");
+        }
+        if check_header_text(subject).is_err() || subject.len() > MAX_SUBJECT {
+            return Err("the subject has a line break, a control character or over 998 bytes: pass one line of text");
+        }
+        if reply_to.is_some_and(|address| EmailAddress::parse_with_name(address).is_err()) {
+            return Err("reply_to is not an e-mail address: pass one, as ada@example.com or Ada <ada@example.com>");
+        }
+        if self.headers.as_ref().is_some_and(|headers| extra_headers::encoded(headers).is_none()) {
+            return Err("a header is not allowed: use names that begin with X-, and one line of 1 to 900 bytes");
+        }
+        Ok(())
+    }
+}

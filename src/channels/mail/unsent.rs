@@ -1,0 +1,43 @@
+//! The reasons why an attempt has no message to send.
+
+use postrider_actors::{ErrorKind, Reason};
+
+// A kind whose name begins with `missing_` is listed among the problems although it uses no attempts.
+pub(super) const MISSING_SEAL_KEY: ErrorKind = ErrorKind::new(
+    "missing_seal_key",
+    "the replica lacks the key that the mail is sealed with (--seal-key); the log has the key's id",
+);
+pub(super) const MISSING_LINK_KEY: ErrorKind =
+    ErrorKind::new("missing_link_key", "the mail needs a link, and the replica has no link key (--link-key)");
+pub(super) const MISSING_MAIL_DOMAIN: ErrorKind =
+    ErrorKind::new("missing_mail_domain", "the replica may not send from the sender's domain (--mail-domain)");
+pub(super) const MISSING_TEMPLATE: ErrorKind =
+    ErrorKind::new("missing_template", "the replica lacks the mail's template (--mail-templates)");
+pub(super) const TEMPLATE_FIELDS: ErrorKind =
+    ErrorKind::new("template_fields", "a field that the mail's template needs is missing or has a wrong value");
+pub(super) const BROKEN_SEAL: ErrorKind =
+    ErrorKind::new("broken_seal", "the content, sender or recipients of the mail are not those that were sealed");
+pub(super) const ERASED: ErrorKind = ErrorKind::new("erased", "the sealed content of the mail was erased");
+
+/// The reason why no message was made.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum NoMessage {
+    /// No replica can make it as things are.
+    Impossible(Reason),
+    /// This replica lacks a setting. The text is for the log, so it holds nothing of the mail.
+    Missing(&'static ErrorKind, String),
+    /// A newer release wrote the payload.
+    Unreadable,
+}
+
+impl From<Reason> for NoMessage {
+    fn from(reason: Reason) -> Self {
+        Self::Impossible(reason)
+    }
+}
+
+impl From<&'static ErrorKind> for NoMessage {
+    fn from(kind: &'static ErrorKind) -> Self {
+        Self::Impossible(Reason::declared(kind))
+    }
+}

@@ -1,0 +1,114 @@
+//! Seals the content of a mail before it reaches the database, and opens it for the send. docs/mail.md has the format.
+
+use std::fmt;
+use std::path::Path;
+
+use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
+
+use super::link_key::{LinkKey, LinkKeyError, LinkKeyProblem};
+use super::sealing;
+use super::signing::CryptographyFailed;
+
+const VERSION: u8 = 1;
+const ID_BYTES: usize = 8;
+const OF_KEY: &[u8] = b"postrider mail key";
+const OF_ID: &[u8] = b"postrider mail key id";
+
+/// An AES-256-GCM key that the host and the senders share, and that the database never sees. `Debug` shows its id.
+pub struct SealKey {
+    id: [u8; ID_BYTES],
+    key: Prk,
+}
+
+/// The reason why a sealed message stays closed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Unopened {
+    /// None of the keys has this id.
+    MissingKey(String),
+    /// A newer release may know its format.
+    OtherVersion,
+    /// The message, its sender or its recipients are not those that were sealed.
+    Broken,
+}
+
+struct IdLength;
+
+impl KeyType for IdLength {
+    fn len(&self) -> usize {
+        ID_BYTES
+    }
+}
+
+impl SealKey {
+    /// Derives the key from a secret.
+    ///
+    /// # Errors
+    /// The cryptography library failed.
+    pub fn new(secret: &LinkKey) -> Result<Self, CryptographyFailed> {
+        let (mut id, key) = ([0; ID_BYTES], Salt::new(HKDF_SHA256, &[]).extract(secret.secret()));
+        key.expand(&[OF_ID], IdLength).and_then(|material| material.fill(&mut id)).map_err(|_| CryptographyFailed)?;
+        Ok(Self { id, key })
+    }
+
+    /// Derives the key from the secret in a file, such as `postrider keys generate-secret` writes. Blocks while it reads.
+    ///
+    /// # Errors
+    /// Those of [`LinkKey::from_file`].
+    pub fn from_file(path: &Path) -> Result<Self, LinkKeyError> {
+        let unusable = |_| LinkKeyError { path: path.to_owned(), problem: LinkKeyProblem::Length };
+        Self::new(&LinkKey::from_file(path)?).map_err(unusable)
+    }
+
+    /// The id by which sealed messages and the log name this key, in hex digits. It is no secret.
+    pub fn id(&self) -> String {
+        hex(&self.id)
+    }
+
+    /// Seals `plaintext` for the arguments `sender` and `recipients` of `postrider.send_mail`.
+    /// [`Mail::sealed`](crate::channels::mail::Mail::sealed) does this for you.
+    ///
+    /// # Errors
+    /// The operating system provides no randomness.
+    pub fn seal(
+        &self,
+        sender: Option<&str>,
+        recipients: &[String],
+        plaintext: &[u8],
+    ) -> Result<Vec<u8>, CryptographyFailed> {
+        let body = sealing::seal(&self.key, OF_KEY, &self.bound(sender, recipients), plaintext.to_vec());
+        Ok([&[VERSION][..], &self.id, &body.ok_or(CryptographyFailed)?].concat())
+    }
+
+    /// Opens `sealed` with the one of `keys` that it names.
+    pub(crate) fn open(
+        keys: &[Self],
+        sender: Option<&str>,
+        recipients: &[String],
+        sealed: &[u8],
+    ) -> Result<Vec<u8>, Unopened> {
+        let Some((&VERSION, rest)) = sealed.split_first() else { return Err(Unopened::OtherVersion) };
+        let (id, body) = rest.split_first_chunk::<ID_BYTES>().ok_or(Unopened::Broken)?;
+        let key = keys.iter().find(|key| key.id == *id).ok_or_else(|| Unopened::MissingKey(hex(id)))?;
+        sealing::open(&key.key, OF_KEY, &key.bound(sender, recipients), body).ok_or(Unopened::Broken)
+    }
+
+    /// The associated data. With it, someone who can write to the database cannot have a secret sent to themselves.
+    fn bound(&self, sender: Option<&str>, recipients: &[String]) -> Vec<u8> {
+        let mut data = [&[VERSION][..], &self.id].concat();
+        for address in [sender.unwrap_or_default()].into_iter().chain(recipients.iter().map(String::as_str)) {
+            data.extend_from_slice(address.as_bytes());
+            data.push(b'\n');
+        }
+        data
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+impl fmt::Debug for SealKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SealKey({})", self.id())
+    }
+}
