@@ -2,7 +2,9 @@
 //! must copy.
 
 use async_trait::async_trait;
+use serde_json::{Map, Value};
 use sqlx::PgConnection;
+use sqlx::types::Json;
 use uuid::Uuid;
 
 use super::acts::{ActError, Acted};
@@ -10,6 +12,7 @@ use super::{AccountId, AccountState, DestinationId, GroupId, ReferenceDirectory}
 use crate::host::recorder::Recorder;
 use crate::identity::directory::events::AccountChanged;
 use crate::identity::directory::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
+use crate::queue::pooler::statement;
 
 /// Tells other systems that an account changed. Call this in the transaction that creates the account or changes its
 /// handle, its state or its verified addresses. [`delete_account`](super::delete_account) tells them by itself.
@@ -28,7 +31,7 @@ pub async fn account_changed(
 pub(super) async fn groups_of(connection: &mut PgConnection, account: AccountId) -> Result<Vec<GroupId>, sqlx::Error> {
     let select =
         "select m.group_id from postrider_identity.group_members m where m.account_id = $1 order by m.group_id";
-    sqlx::query_scalar(select).bind(account).fetch_all(connection).await
+    statement::query_scalar(select).bind(account).fetch_all(connection).await
 }
 
 /// Every destination receives every account. Disabled and closed accounts are inactive there.
@@ -41,7 +44,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         account: AccountId,
     ) -> Result<Option<ProvisionedUser>, sqlx::Error> {
         // One statement, so that all values come from the same snapshot.
-        let found: Option<(String, String, Vec<String>, Vec<bool>)> = sqlx::query_as(
+        let found: Option<(String, String, Vec<String>, Vec<bool>)> = statement::query_as(
             "select a.handle, a.state, coalesce(e.addresses, '{}'), coalesce(e.primaries, '{}')
                from postrider_identity.accounts a
                left join lateral (
@@ -65,13 +68,56 @@ impl ProvisioningDirectory for ReferenceDirectory {
         }))
     }
 
+    /// The real names and the language that `postrider.put_account` stored. Many destinations require both parts of a
+    /// name, so a single one serves as both.
+    async fn user_attributes(
+        &self,
+        connection: &mut PgConnection,
+        _: DestinationId,
+        account: AccountId,
+    ) -> Result<Map<String, Value>, sqlx::Error> {
+        let found: Option<Json<Map<String, Value>>> = statement::query_scalar(
+            "select pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_build_object(
+                        'name', case when coalesce(a.given_name, a.family_name) is not null then pg_catalog.jsonb_build_object(
+                                    'givenName', coalesce(a.given_name, a.family_name),
+                                    'familyName', coalesce(a.family_name, a.given_name)) end,
+                        'displayName', coalesce(a.given_name || ' ' || a.family_name, a.given_name, a.family_name),
+                        'preferredLanguage', a.language))
+               from postrider_identity.accounts a
+              where a.id = $1",
+        )
+        .bind(account)
+        .fetch_optional(connection)
+        .await?;
+        Ok(found.map(|attributes| attributes.0).unwrap_or_default())
+    }
+
+    async fn external_id(&self, connection: &mut PgConnection, id: Uuid) -> Result<Option<String>, sqlx::Error> {
+        statement::query_scalar(
+            "select coalesce((select a.external_id from postrider_identity.accounts a where a.id = $1),
+                             (select g.external_id from postrider_identity.groups g where g.id = $1))",
+        )
+        .bind(id)
+        .fetch_one(connection)
+        .await
+    }
+
+    async fn ids_of(
+        &self,
+        connection: &mut PgConnection,
+        external_id: &str,
+    ) -> Result<Option<(AccountId, GroupId)>, sqlx::Error> {
+        let derive = "select postrider.account_id($1), postrider.group_id($1)";
+        statement::query_as(derive).bind(external_id).fetch_optional(connection).await
+    }
+
     async fn group(
         &self,
         connection: &mut PgConnection,
         _: DestinationId,
         group: GroupId,
     ) -> Result<Option<ProvisionedGroup>, sqlx::Error> {
-        let found: Option<(String, Vec<AccountId>)> = sqlx::query_as(
+        let found: Option<(String, Vec<AccountId>)> = statement::query_as(
             "select g.name, array(select m.account_id from postrider_identity.group_members m
                                    where m.group_id = g.id order by m.account_id)
                from postrider_identity.groups g
@@ -89,7 +135,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         after: Option<AccountId>,
         limit: u32,
     ) -> Result<Vec<AccountId>, sqlx::Error> {
-        sqlx::query_scalar("select a.id from postrider_identity.accounts a where a.id > $1 order by a.id limit $2")
+        statement::query_scalar("select a.id from postrider_identity.accounts a where a.id > $1 order by a.id limit $2")
             .bind(after.map_or(Uuid::nil(), |account| account.0))
             .bind(i64::from(limit))
             .persistent(false)
@@ -103,7 +149,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         after: Option<GroupId>,
         limit: u32,
     ) -> Result<Vec<GroupId>, sqlx::Error> {
-        sqlx::query_scalar("select g.id from postrider_identity.groups g where g.id > $1 order by g.id limit $2")
+        statement::query_scalar("select g.id from postrider_identity.groups g where g.id > $1 order by g.id limit $2")
             .bind(after.map_or(Uuid::nil(), |group| group.0))
             .bind(i64::from(limit))
             .persistent(false)

@@ -15,6 +15,7 @@ macro_rules! functions {
 /// The functions that need only the schema `postrider`.
 pub(crate) const QUEUE: &[Function] = functions! {
     "queue":
+    "account_id",
     "built_in_max_age",
     "catch_up_key",
     "check_mail_headers",
@@ -24,6 +25,8 @@ pub(crate) const QUEUE: &[Function] = functions! {
     "draw_ordinals",
     "end_run",
     "enqueue",
+    "erase",
+    "erase_deliveries",
     "erase_overdue",
     "erase_sealed_body",
     "find_duplicate",
@@ -49,11 +52,21 @@ pub(crate) const QUEUE: &[Function] = functions! {
 /// The functions that come with the identity schema.
 pub(crate) const IDENTITY: &[Function] = functions! {
     "identity":
+    "erase_accounts",
+    "group_id",
     "log_out",
     "note_session_client",
     "order_by_scim_subject",
+    "provision",
+    "purge_account",
+    "put_account",
+    "put_group",
+    "put_member",
     "refuse_change_of_sent",
     "refuse_unrevoked_end",
+    "remove_account",
+    "remove_group",
+    "remove_member",
     "send_email",
     "tell_streams",
     "uuid_v7",

@@ -4,9 +4,14 @@
 
 mod addresses;
 mod announcements;
+#[path = "../pooler/bouncer.rs"]
+#[allow(dead_code)]
+mod bouncer;
 #[path = "../outbound/support/captured.rs"]
 mod captured;
 mod directory;
+mod erasing;
+mod hosts_accounts;
 mod inboxes;
 mod link_key_files;
 mod link_tokens;
@@ -15,9 +20,11 @@ mod many_recipients;
 mod messages_from_sql;
 mod migration;
 mod pages;
+mod printed_sql;
 mod purge;
 mod recoveries;
 mod same_messages;
+mod transaction_pool;
 mod unsubscribe_tokens;
 mod world;
 

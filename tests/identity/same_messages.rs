@@ -7,7 +7,7 @@ use postrider::channels::mail::content::{Letterhead, Renderer};
 use postrider::channels::mail::links::{Links, Pages};
 use postrider::channels::mail::{EmailAddress, Mailbox, Mailer};
 use postrider::channels::ssf::{AccountDisabledReason, Credential, CredentialChange, EventType, Initiator};
-use postrider::channels::{BackchannelLogout, Email, EmailMessage, EmailPayload, SsfPoll, SsfPush};
+use postrider::channels::{BackchannelLogout, Email, EmailMessage, EmailPayload, Scim, SsfPoll, SsfPush};
 use postrider::identity::directory::{EventStream, Notice, StreamDirectory, StreamRecipient};
 use postrider::identity::{
     AccountDisabled, AccountEnabled, AccountId, CredentialChanged, ReferenceDirectory, RevokedBy, SessionRevoked,
@@ -30,12 +30,13 @@ fn recorder(channels: Vec<Arc<dyn Channel>>) -> Recorder {
     Recorder::new(Channels::new(channels).unwrap()).within(TRACE.parse().ok())
 }
 
-fn logout_and_streams() -> Recorder {
+pub fn logout_streams_and_scim() -> Recorder {
     let keys = SigningKeys::new(vec![SigningKey::generate(SigningAlgorithm::Es256).unwrap()]).unwrap();
     let client = HttpsClient::new(HttpsConfig { name_server: "127.0.0.1:9".parse().ok(), ..HttpsConfig::default() });
     let directory = Arc::new(ReferenceDirectory);
     let logout = BackchannelLogout::new(directory.clone(), client.unwrap(), "https://id.example".into(), keys);
-    recorder(vec![Arc::new(logout), Arc::new(SsfPush::recording(directory.clone())), Arc::new(SsfPoll::new(directory))])
+    let (push, poll) = (SsfPush::recording(directory.clone()), SsfPoll::new(directory.clone()));
+    recorder(vec![Arc::new(logout), Arc::new(push), Arc::new(poll), Arc::new(Scim::recording(directory))])
 }
 
 /// Deletes all deliveries and returns them, without the ids and times that each call makes anew.
@@ -50,7 +51,7 @@ async fn take(connection: &mut PgConnection) -> Vec<Value> {
     sqlx::query_scalar(take).fetch_all(connection).await.unwrap()
 }
 
-async fn execute(connection: &mut PgConnection, statements: String) {
+pub async fn execute(connection: &mut PgConnection, statements: String) {
     sqlx::raw_sql(AssertSqlSafe(statements)).execute(connection).await.unwrap();
 }
 
@@ -92,7 +93,7 @@ fn stream() -> impl Strategy<Value = String> {
 
 #[tokio::test]
 async fn logouts_and_security_events_have_the_same_rows_from_rust_and_from_sql() {
-    let (world, recorder, mut cases) = (World::new().await, logout_and_streams(), Cases::new());
+    let (world, recorder, mut cases) = (World::new().await, logout_streams_and_scim(), Cases::new());
     let connection = &mut world.connect().await;
     let accounts = vec![world.account_at("ada@rcpt.example").await.0, world.account("without an address").await];
     let mut compared = 0;

@@ -3,6 +3,7 @@
 
 mod checks;
 mod destinations;
+mod django;
 mod front;
 mod habits;
 mod interruptions;

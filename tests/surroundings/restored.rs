@@ -59,9 +59,10 @@ async fn functions_that_a_restore_without_privileges_opened_to_all_are_named_and
                   grant insert on postrider.deliveries to pg_stat_scan_tables";
     sqlx::raw_sql(grants).execute(&mut *connection).await.unwrap();
     let callable = "select count(*) from pg_proc where pronamespace = 'postrider'::regnamespace and prosecdef
-                       and has_function_privilege($1, oid, 'execute')";
+                       and prorettype <> 'trigger'::regtype and has_function_privilege($1, oid, 'execute')";
     let callable = async |role| sqlx::query_scalar::<_, i64>(callable).bind(role).fetch_one(copy.pool()).await.unwrap();
-    assert_eq!(callable("pg_read_all_data").await, 6);
+    let all = callable("pg_read_all_data").await;
+    assert!(all > 6, "{all}");
     let named = check_function_privileges(connection).await.unwrap_err().to_string();
     assert!(named.contains("send_email") && named.contains("postrider migrate"), "{named}");
 
@@ -69,7 +70,8 @@ async fn functions_that_a_restore_without_privileges_opened_to_all_are_named_and
     check_function_privileges(connection).await.unwrap();
     assert_eq!(callable("pg_read_all_data").await, 0);
     assert_eq!(callable("pg_signal_backend").await, 1);
-    assert_eq!(callable("pg_stat_scan_tables").await, 5);
+    // It gets all but the eight that read or delete deliveries or change accounts.
+    assert_eq!(callable("pg_stat_scan_tables").await, all - 8);
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::arrival::refresh_groups;
 use super::destinations::{ChangeMethod, ScimDestination, with_method};
 use super::links::{Learnt, write_all};
+use super::order::StoredPayload;
 use super::peer::Peer;
 use super::provision::{Compared, Provisioner, compare, unreadable};
 use super::quirks::Quirks;
@@ -49,7 +50,7 @@ impl Sending {
         directory: &dyn ProvisioningDirectory,
         reads: &Reads,
         lease: &Lease,
-        subject: Subject,
+        StoredPayload { subject, external_id }: StoredPayload,
         linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
         let (destination, method, compared) = match look(directory, reads, lease, subject).await {
@@ -69,6 +70,7 @@ impl Sending {
             destination,
             may_change_method: method == ChangeMethod::Automatic,
             links_by_name: linking_by_name.contains(&id),
+            removed_as: external_id,
             created: None,
             refusal: None,
             age: lease.age,

@@ -12,7 +12,7 @@ use sqlx::PgConnection;
 use crate::channels::left_for_newer;
 use crate::channels::scim::errors::ERRORS;
 pub use crate::channels::scim::order::ScimPayload;
-use crate::channels::scim::order::new_deliveries;
+use crate::channels::scim::order::{StoredPayload, new_deliveries};
 use crate::channels::scim::receivers::TestRequested;
 use crate::channels::scim::{Sending, Subject, SynchronisationRequested, destination, destinations};
 use crate::host::channel::{Channel, ChannelPolicy};
@@ -143,10 +143,8 @@ impl Transport<Effect> for ScimTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
         let Some(sending) = &self.sending else { return left_for_newer().into() };
         let payload = &lease.delivery.payload;
-        match serde_json::from_str(payload) {
-            Ok(ScimPayload { subject }) => {
-                sending.attempt(&*self.directory, &self.reads, lease, subject, &self.linking_by_name).await
-            }
+        match serde_json::from_str::<StoredPayload>(payload) {
+            Ok(stored) => sending.attempt(&*self.directory, &self.reads, lease, stored, &self.linking_by_name).await,
             Err(_) if serde_json::from_str(payload).ok() == Some(test_payload()) => {
                 sending.test(&self.reads, lease).await.unwrap_or_else(|outcome| outcome).into()
             }

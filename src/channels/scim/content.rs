@@ -75,6 +75,16 @@ impl Content {
         }
     }
 
+    /// Replaces the `externalId` by the host's own id, if there is one.
+    pub(super) fn known_as(mut self, external_id: Option<String>) -> Self {
+        self.attributes.extend(external_id.map(|id| ("externalId".to_owned(), id.into())));
+        self
+    }
+
+    pub(super) fn external_id(&self) -> &str {
+        self.attributes.get("externalId").and_then(Value::as_str).unwrap_or_default()
+    }
+
     /// Whether the destination lacks some of a group's members, so that more of the group may be sent later.
     pub(super) const fn is_partial(&self) -> bool {
         !self.missing.is_empty()

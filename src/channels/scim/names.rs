@@ -50,8 +50,11 @@ impl Provisioner<'_> {
         let linked = owner_of(connection, self.destination.id, subject.kind(), &found.id).await;
         let linked = reading.end(linked).map_err(unreadable)?;
         // The link of a resource that was created a moment ago may not be written yet.
-        let named = found.external_id.as_deref().and_then(|id| Uuid::try_parse(id).ok());
-        let named = named.map(|id| Subject::of(subject.kind(), id)).filter(|named| *named != subject);
+        let named = match found.external_id.as_deref() {
+            Some(external_id) if linked.is_none() => self.named_by(content, external_id).await?,
+            _ => None,
+        };
+        let named = named.filter(|named| *named != subject);
         match linked.or(named) {
             Some(owner) if owner == subject => Ok(Holder::Other),
             Some(owner) if self.begun.contains(&owner) => self.set_aside(owner).await.map(|()| Holder::MadeWay),
@@ -64,11 +67,25 @@ impl Provisioner<'_> {
         }
     }
 
+    /// The subject of the same kind as `content` that an `externalId` would stand for.
+    async fn named_by(&self, content: &Content, external_id: &str) -> Step<Option<Subject>> {
+        let subject = content.subject;
+        if content.external_id() == subject.id().to_string() {
+            return Ok(Uuid::try_parse(external_id).ok().map(|id| Subject::of(subject.kind(), id)));
+        }
+        let mut reading = self.reads.connection().await.map_err(unreadable)?;
+        let ids = self.directory.ids_of(reading.get().map_err(unreadable)?, external_id).await;
+        Ok(reading.end(ids).map_err(unreadable)?.map(|(account, group)| match subject {
+            Subject::User(_) => Subject::User(account),
+            Subject::Group(_) => Subject::Group(group),
+        }))
+    }
+
     /// Whether a resource with the subject's name is the subject's own. Anyone may take a free handle, so a name alone
     /// does not prove that for an account.
     fn may_adopt(&self, content: &Content, found: &Found) -> bool {
         if let Some(external_id) = &found.external_id {
-            return *external_id == content.subject.id().to_string();
+            return external_id == content.external_id();
         }
         let mut addresses = found.emails.iter().map(String::as_str).chain([content.name()]);
         // A destination that shows no externalId hides the result of a creation whose answer was lost.

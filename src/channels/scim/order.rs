@@ -10,6 +10,7 @@ use super::subject::Subject;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::RecordError;
 use crate::model::names;
+use crate::queue::pooler::statement;
 
 /// Names the account or group that a destination receives. The attempt reads its current state. If it no longer exists,
 /// the destination's resource is deleted.
@@ -18,6 +19,15 @@ use crate::model::names;
 pub struct ScimPayload {
     /// The account or group.
     pub subject: Subject,
+}
+
+/// A [`ScimPayload`] as it is stored. `postrider.remove_account` and `remove_group` add the host's own id, which no table
+/// has afterwards.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StoredPayload {
+    pub(super) subject: Subject,
+    pub(super) external_id: Option<String>,
 }
 
 /// Creates the deliveries about `subjects` to `destinations`.
@@ -53,7 +63,7 @@ async fn in_shared_keys(
     subjects: &[Subject],
 ) -> Result<HashSet<(String, String)>, sqlx::Error> {
     let ids: Vec<String> = destinations.iter().map(|destination| destination.id.to_string()).collect();
-    let keys: Vec<String> = sqlx::query_scalar(
+    let keys: Vec<String> = statement::query_scalar(
         "select o.ordering_key
            from postrider.delivery_orderings o
           where o.channel = $1 and o.ordering_key = any ($2) and o.unfinished > 0
@@ -68,7 +78,7 @@ async fn in_shared_keys(
         return Ok(HashSet::new());
     }
     let subjects: Vec<String> = subjects.iter().map(|subject| subject.id().to_string()).collect();
-    let shared: Vec<(String, String)> = sqlx::query_as(
+    let shared: Vec<(String, String)> = statement::query_as(
         "select distinct d.owner, d.subject
            from postrider.deliveries d
           where d.channel = 'scim' and d.ordering_key = any ($1) and d.owner = any ($1) and d.subject = any ($2)

@@ -123,13 +123,12 @@ impl Peer<'_> {
 
     /// Finds the resource with the subject's `externalId` among all resources, for a destination that cannot search by
     /// it.
-    pub(super) async fn find_in_list(&self, subject: Subject) -> Result<Option<Found>, Outcome> {
+    pub(super) async fn find_in_list(&self, subject: Subject, id: &str) -> Result<Option<Found>, Outcome> {
         let (size, most) = PAGE;
-        let id = subject.id().to_string();
         let (mut seen, mut compared) = (0, 0);
         for _ in 0..most {
             let page = format!("startIndex={}&count={size}", seen + 1);
-            match self.search(subject, &page, Wanted { attribute: "externalId", value: &id }).await {
+            match self.search(subject, &page, Wanted { attribute: "externalId", value: id }).await {
                 Ok(Searched::Found(found)) => return Ok(Some(found)),
                 Ok(Searched::NotAmong { listed, comparable, total }) => {
                     (seen, compared) = (seen + listed, compared + comparable);

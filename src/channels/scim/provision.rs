@@ -46,6 +46,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) may_change_method: bool,
     /// Whether the operator lets a name alone link an account that the destination has already.
     pub(super) links_by_name: bool,
+    /// The host's own id of the delivery's subject, if the delivery is about its removal.
+    pub(super) removed_as: Option<String>,
     /// The subject whose resource this attempt has created last.
     pub(super) created: Option<Subject>,
     /// The answer to the usual method, while the other one is tried.
@@ -150,7 +152,7 @@ impl Provisioner<'_> {
     async fn find_to_adopt(&mut self, content: &Content) -> Step<Option<Found>> {
         let subject = content.subject;
         if !self.peer.quirks.of(self.destination.id).ignores_external_ids {
-            match self.peer.find(subject, "externalId", &subject.id().to_string()).await {
+            match self.peer.find(subject, "externalId", content.external_id()).await {
                 Ok(found) => return Ok(found),
                 Err(Unanswered::Ended(outcome)) => return Err(outcome),
                 Err(Unanswered::Unsupported(_)) => {
@@ -167,8 +169,10 @@ impl Provisioner<'_> {
 
     /// Finds the resource that was created for `subject`, whose name may not be known any longer.
     async fn find_own(&self, subject: Subject) -> Step<Option<Found>> {
-        match self.peer.find(subject, "externalId", &subject.id().to_string()).await {
-            Err(Unanswered::Unsupported(_)) => self.peer.find_in_list(subject).await,
+        let removed_as = self.removed_as.clone().filter(|_| self.begun.first() == Some(&subject));
+        let external_id = removed_as.unwrap_or_else(|| subject.id().to_string());
+        match self.peer.find(subject, "externalId", &external_id).await {
+            Err(Unanswered::Unsupported(_)) => self.peer.find_in_list(subject, &external_id).await,
             found => Ok(found?),
         }
     }
@@ -432,6 +436,10 @@ pub(super) async fn compare(
             }
             None => None,
         },
+    };
+    let content = match content {
+        Some(content) => Some(content.known_as(directory.external_id(&mut *connection, subject.id()).await?)),
+        None => None,
     };
     Ok((content, link(connection, destination, subject).await?))
 }

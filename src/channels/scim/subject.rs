@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use crate::identity::directory::ids::{AccountId, GroupId};
 
-/// An account or a group. The resource's `externalId` is this id.
+/// An account or a group. The resource's `externalId` is this id, unless the directory has another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "kind", content = "id", rename_all = "snake_case")]
 pub enum Subject {

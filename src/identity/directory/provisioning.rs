@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use sqlx::PgConnection;
+use uuid::Uuid;
 
 use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
 
@@ -77,6 +78,23 @@ pub trait ProvisioningDirectory: Send + Sync + 'static {
     ) -> Result<serde_json::Map<String, serde_json::Value>, sqlx::Error> {
         let _ = (connection, destination, account);
         Ok(serde_json::Map::new())
+    }
+
+    /// Returns the `externalId` of the account or group with this id, if that is not the id itself. None by default.
+    async fn external_id(&self, connection: &mut PgConnection, id: Uuid) -> Result<Option<String>, sqlx::Error> {
+        let _ = (connection, id);
+        Ok(None)
+    }
+
+    /// The reverse of [`external_id`](Self::external_id): the ids that an account and a group with this `externalId` have
+    /// or had. The channel asks if such a resource holds a name that another one needs. None by default.
+    async fn ids_of(
+        &self,
+        connection: &mut PgConnection,
+        external_id: &str,
+    ) -> Result<Option<(AccountId, GroupId)>, sqlx::Error> {
+        let _ = (connection, external_id);
+        Ok(None)
     }
 
     /// Returns a group in the form that `destination` should have.

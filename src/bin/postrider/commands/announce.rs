@@ -78,6 +78,9 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
         let mut transaction = connection.begin().await.map_err(failed("announcing"))?;
         let announcement = draft_announcement(&mut transaction, &draft).await.map_err(refused)?;
         let reach = preview_announcement(&mut transaction, announcement).await.map_err(refused)?;
+        if reach.recipients == 0 {
+            tell(why_nobody(&mut transaction).await.map_err(failed("reading the accounts"))?);
+        }
         if *dry_run {
             transaction.rollback().await.map_err(failed("rolling back"))?;
             return Ok(format!("would reach {}\n", words(&reach)));
@@ -107,6 +110,16 @@ async fn send(
     let mut drawn = |written| progress.draw(written);
     let sent = send_announcement(transaction, &recorder, announcement, &mut drawn).await.map_err(refused)?;
     Ok(sent.value)
+}
+
+async fn why_nobody(connection: &mut PgConnection) -> Result<&'static str, sqlx::Error> {
+    let has_accounts = sqlx::query_scalar("select exists (select from postrider_identity.accounts)");
+    Ok(if has_accounts.fetch_one(connection).await? {
+        "the announcement reaches nobody, because every account is disabled or closed"
+    } else {
+        "the announcement reaches nobody, because Postrider knows no account; copy yours with postrider.put_account \
+         (see docs/scim.md), then announce again"
+    })
 }
 
 fn words(reach: &Reach) -> String {

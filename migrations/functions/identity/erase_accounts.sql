@@ -1,0 +1,24 @@
+-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
+-- and returns their ids and addresses. An address that is not verified may be another person's, so it is not returned.
+create or replace function postrider_identity.erase_accounts(account uuid, mailbox text, out names text[], out mailboxes text[])
+    language plpgsql volatile
+as $$
+declare
+    accounts uuid[] := array(
+        select a.id
+          from postrider_identity.accounts a
+         where a.id = any (account || array(select e.account_id from postrider_identity.email_addresses e
+                                             where lower(e.address) = lower(mailbox) and e.verified_at is not null
+                                               and e.removed_at is null))
+         order by a.id
+           for update);
+begin
+    names := accounts::text[] || array(select a.external_id from postrider_identity.accounts a
+                                        where a.id = any (accounts) and a.external_id is not null);
+    mailboxes := array(select lower(e.address) from postrider_identity.email_addresses e
+                        where e.account_id = any (accounts) and e.verified_at is not null and e.removed_at is null);
+    perform postrider_identity.purge_account(a.id) from unnest(accounts) as a (id);
+    -- Other accounts may have had these addresses, or have asked for them.
+    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || lower(mailbox));
+end
+$$;

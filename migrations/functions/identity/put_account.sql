@@ -1,0 +1,70 @@
+-- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
+-- docs/scim.md describes the arguments.
+create or replace function postrider.put_account(
+    id          text,
+    user_name   text,
+    address     text default null,
+    given_name  text default null,
+    family_name text default null,
+    active      boolean default true,
+    language    text default null
+) returns boolean
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+#variable_conflict use_column
+declare
+    account uuid := postrider.account_id(put_account.id);
+    typed   text := nullif(btrim(put_account.address), '');
+    mailbox text := postrider.mail_address(typed);
+    tag     text := nullif(replace(put_account.language, '_', '-'), '');
+    changed boolean;
+begin
+    if (length(put_account.id) between 1 and 500 and length(put_account.user_name) between 1 and 500) is not true
+       or put_account.active is null then
+        raise exception 'postrider: put_account needs an id and a user_name of 1 to 500 characters, and active cannot be null'
+            using errcode = 'invalid_parameter_value', hint = 'If your accounts have no user name, pass the address as one.';
+    end if;
+    if typed is not null and mailbox is null then
+        raise exception 'postrider: the address of the account % is not an e-mail address', put_account.id
+            using errcode = 'invalid_parameter_value', hint = 'Pass postrider.mail_address(address) to leave out an invalid one.';
+    end if;
+    if tag !~ '^[A-Za-z]{2,8}(-[A-Za-z0-9]{1,8}){0,8}$' then
+        raise exception 'postrider: the language of the account % is not a language tag', put_account.id
+            using errcode = 'invalid_parameter_value', hint = 'Pass one such as de or de-CH.';
+    end if;
+    if exists (select from postrider_identity.accounts a where a.handle = put_account.user_name and a.id <> account) then
+        raise exception 'postrider: another account has the user name of the account %', put_account.id
+            using errcode = 'unique_violation', hint = 'Rename or remove the other account first.';
+    end if;
+    -- This locks the account also if nothing changes.
+    insert into postrider_identity.accounts as a (id, external_id, handle, state, given_name, family_name, language)
+    values (account, put_account.id, put_account.user_name, case when put_account.active then 'active' else 'disabled' end,
+            nullif(btrim(put_account.given_name), ''), nullif(btrim(put_account.family_name), ''), tag)
+        on conflict on constraint accounts_pkey do update
+       set external_id = excluded.external_id, handle = excluded.handle, state = excluded.state,
+           given_name = excluded.given_name, family_name = excluded.family_name, language = excluded.language
+     where (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language) is distinct from
+           (excluded.external_id, excluded.handle, excluded.state, excluded.given_name, excluded.family_name, excluded.language);
+    changed := found;
+    if mailbox is distinct from (select e.address from postrider_identity.email_addresses e
+                                  where e.account_id = account and e.is_primary) then
+        delete from postrider_identity.email_addresses e
+         where e.account_id = account and (e.is_primary or lower(e.address) = lower(mailbox));
+        changed := changed or found;
+        if mailbox is not null then
+            insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
+            values (postrider.new_id(), account, mailbox, true, statement_timestamp())
+                on conflict do nothing;
+            changed := changed or found;
+            -- Many hosts let accounts share an address, so this must not fail their transaction.
+            if not found then
+                raise warning 'postrider: the account % gets no address, because another account has the same one', put_account.id;
+            end if;
+        end if;
+    end if;
+    if changed then
+        perform postrider_identity.provision(account, '{}');
+    end if;
+    return changed;
+end
+$$;

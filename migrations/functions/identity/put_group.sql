@@ -1,0 +1,24 @@
+-- Creates or renames the copy of one of the host's groups. Returns whether anything changed; if not, it records nothing.
+create or replace function postrider.put_group(id text, name text) returns boolean
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+#variable_conflict use_column
+declare
+    own_id uuid := postrider.group_id(put_group.id);
+begin
+    if (length(put_group.id) between 1 and 500 and length(put_group.name) between 1 and 500) is not true then
+        raise exception 'postrider: put_group needs an id and a name of 1 to 500 characters' using errcode = 'invalid_parameter_value';
+    end if;
+    if exists (select from postrider_identity.groups g where g.name = put_group.name and g.id <> own_id) then
+        raise exception 'postrider: another group has the name of the group %', put_group.id
+            using errcode = 'unique_violation', hint = 'Rename or remove the other group first.';
+    end if;
+    insert into postrider_identity.groups as g (id, external_id, name) values (own_id, put_group.id, put_group.name)
+        on conflict on constraint groups_pkey do update set name = excluded.name where g.name <> excluded.name;
+    if not found then
+        return false;
+    end if;
+    perform postrider_identity.provision(null, array[own_id]);
+    return true;
+end
+$$;

@@ -1,0 +1,27 @@
+-- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded.
+create or replace function postrider.put_member(group_id text, account_id text) returns boolean
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+#variable_conflict use_column
+declare
+    joined uuid := postrider.group_id(put_member.group_id);
+    member uuid := postrider.account_id(put_member.account_id);
+begin
+    perform from postrider_identity.accounts a where a.id = member for no key update;
+    if not found then
+        raise exception 'postrider: there is no account %', put_member.account_id
+            using errcode = 'foreign_key_violation', hint = 'Call put_account first.';
+    end if;
+    perform from postrider_identity.groups g where g.id = joined for key share;
+    if not found then
+        raise exception 'postrider: there is no group %', put_member.group_id
+            using errcode = 'foreign_key_violation', hint = 'Call put_group first.';
+    end if;
+    insert into postrider_identity.group_members (group_id, account_id) values (joined, member) on conflict do nothing;
+    if not found then
+        return false;
+    end if;
+    perform postrider_identity.provision(null, array[joined]);
+    return true;
+end
+$$;

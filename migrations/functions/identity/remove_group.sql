@@ -1,0 +1,15 @@
+-- Removes the copy of one of the host's groups, also at the SCIM destinations. Returns whether it existed.
+create or replace function postrider.remove_group(id text) returns boolean
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+declare
+    own_id uuid := postrider.group_id(id);
+begin
+    delete from postrider_identity.groups g where g.id = own_id;
+    if not found then
+        return false;
+    end if;
+    perform postrider_identity.provision(null, array[own_id], id);
+    return true;
+end
+$$;

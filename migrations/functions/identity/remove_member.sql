@@ -1,0 +1,16 @@
+-- Removes an account from a group, both by the host's ids. Returns whether it was a member.
+create or replace function postrider.remove_member(group_id text, account_id text) returns boolean
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+declare
+    left_group uuid := postrider.group_id(group_id);
+    member     uuid := postrider.account_id(account_id);
+begin
+    delete from postrider_identity.group_members m where m.group_id = left_group and m.account_id = member;
+    if not found then
+        return false;
+    end if;
+    perform postrider_identity.provision(null, array[left_group]);
+    return true;
+end
+$$;

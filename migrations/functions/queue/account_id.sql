@@ -1,0 +1,8 @@
+-- Derives an account's UUID from the host's own id. It never changes, so the deliveries of an account
+-- that is removed and put again stay in order.
+create or replace function postrider.account_id(id text) returns uuid
+    language sql immutable strict parallel safe
+as $$
+    select case when id ~* '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then id
+                else pg_catalog.md5('postrider account ' || id) end::uuid
+$$;

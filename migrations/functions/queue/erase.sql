@@ -1,0 +1,68 @@
+-- Erases a person, who is named by account, by address or by both. Returns how many deliveries it erased, and how many
+-- remain because they must still be sent. docs/sql.md says what it finds.
+create or replace function postrider.erase(
+    account  text default null,
+    address  text default null,
+    channels text[] default '{}',
+    out erased    bigint,
+    out remaining bigint
+)
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as $$
+declare
+    named     text := nullif(account, '');
+    mailbox   text := nullif(btrim(address, E' \t\r\n'), '');
+    -- The subjects of the person's deliveries. Some hosts use the address as one.
+    names     text[] := array_remove(array[named, postrider.account_id(named)::text, mailbox, lower(mailbox)], null);
+    mailboxes text[] := array_remove(array[lower(mailbox)], null);
+    ids       uuid[];
+begin
+    if coalesce(named, mailbox) is null or mailbox !~ '^[^<>]+@[^<>[:space:],]+$' then
+        raise exception 'postrider: erase needs an account, an address or both'
+            using errcode = 'invalid_parameter_value', hint = 'Pass the address without a name, as ada@example.com.';
+    end if;
+    if exists (select from unnest(channels) as c (name) where postrider.built_in_max_age(c.name) is not null) then
+        raise exception 'postrider: the channels of erase cannot include a built-in one'
+            using errcode = 'invalid_parameter_value', hint = 'Name only channels of your own whose subjects are accounts.';
+    end if;
+    if to_regnamespace('postrider_identity') is not null then
+        select names || p.ids, mailboxes || p.addresses into names, mailboxes
+          from postrider_identity.erase_accounts(postrider.account_id(named), mailbox) as p (ids, addresses);
+    end if;
+    select count(*), array_agg(d.id) filter (where m.is_theirs) into remaining, ids
+      from postrider.deliveries d
+     cross join lateral (
+            select case when d.channel in ('announcement', 'email') then
+                            d.subject = any (names) or d.owner = any (names)
+                            or lower(d.payload #>> '{message,address}') = any (mailboxes)
+                        when d.channel in ('ssf_poll', 'ssf_push') then
+                            d.subject = any (names) or lower(d.payload #>> '{subject,user,email}') = any (mailboxes)
+                        else d.subject = any (names) end) as m (is_theirs)
+     where d.channel = any ('{announcement,backchannel_logout,email,scim,ssf_poll,ssf_push}' || channels)
+       -- Another person's sealed mail keeps all recipients until it is sent, because the seal opens only with them.
+       and (m.is_theirs or case when d.channel = 'email' and jsonb_typeof(d.payload #> '{message,recipients}') = 'array' then
+                exists (select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
+                         where lower(postrider.mail_address(r.recipient)) = any (mailboxes)) end);
+    -- Messages that end the person's access elsewhere must still be sent. A failure must not block them.
+    ids := array(
+        select d.id
+          from postrider.deliveries d
+         where d.id = any (ids)
+           and case when d.status in ('succeeded', 'cancelled') then false
+                    when d.channel = 'backchannel_logout' then d.status = 'pending'
+                    when d.channel = 'scim' then
+                        d.status = 'pending'
+                        or not exists (select from postrider.deliveries later
+                                        where later.channel = 'scim' and later.status = 'pending' and later.owner = d.owner
+                                          and later.subject = d.subject and later.ordinal > d.ordinal)
+                    when d.channel in ('ssf_poll', 'ssf_push') then
+                        d.payload -> 'event' = '"account-purged"'
+                        or (d.status = 'pending' and d.payload -> 'event' ?| '{session_revoked,account_disabled}')
+               end is not true
+         order by d.id
+           for update);
+    perform postrider.erase_deliveries(ids);
+    erased := cardinality(ids);
+    remaining := remaining - erased;
+end
+$$;

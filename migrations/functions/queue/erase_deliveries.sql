@@ -1,0 +1,35 @@
+-- Deletes deliveries that the caller has locked. An attempt under way may still arrive, and its outcome is discarded.
+--
+-- Ordered ones are cancelled as in src/queue/ordering/cancel.rs. Their ends are postponed, so the next claim unblocks each key,
+-- and the key waits for the lease of an attempt under way. Cleanup forgets a key together with its latest delivery. So while
+-- a key is in use, its deliveries stay, without their content.
+create or replace function postrider.erase_deliveries(ids uuid[]) returns void
+    language plpgsql volatile
+as $$
+begin
+    -- A key that lags (see draw_ordinals) must count its deliveries before any of them ends.
+    update postrider.delivery_orderings o set draws = 0
+      from postrider.deliveries d
+     where d.id = any (ids) and o.channel = d.channel and o.ordering_key = d.ordering_key and o.draws >= 16;
+    insert into postrider.delivery_releases (channel, ordering_key, held_until, restarts_ages)
+    select d.channel, d.ordering_key,
+           case when d.claim_token is not null and d.due_at > statement_timestamp() then d.due_at else '-infinity' end, true
+      from postrider.deliveries d
+     where d.id = any (ids) and d.ordering_key is not null and d.status in ('pending', 'failed');
+    update postrider.deliveries d
+       set status = case d.status when 'succeeded' then d.status else 'cancelled' end, claim_token = null,
+           status_since = case when d.status in ('pending', 'failed') then statement_timestamp() else d.status_since end,
+           destination = 'erased', payload = '{}', metadata = null
+     where d.id = any (ids) and d.ordering_key is not null;
+    delete from postrider.delivery_orderings
+     where (channel, ordering_key) in (
+            select o.channel, o.ordering_key
+              from postrider.deliveries d
+              join postrider.delivery_orderings o on o.channel = d.channel and o.ordering_key = d.ordering_key
+             where d.id = any (ids) and o.unfinished = 0 and o.held_until < statement_timestamp()
+               for update of o skip locked);
+    delete from postrider.deliveries d
+     where d.id = any (ids)
+       and not exists (select from postrider.delivery_orderings o where o.channel = d.channel and o.ordering_key = d.ordering_key);
+end
+$$;

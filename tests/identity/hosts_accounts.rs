@@ -1,0 +1,139 @@
+//! Hosts copy their own accounts and groups from SQL.
+
+use postrider::identity::{
+    AccountId, GroupId, account_changed, create_session, delete_account, delete_group, issue_code, join_group,
+    leave_group, preview_announcement, redeem_code, rename_group, send_announcement,
+};
+use serde_json::{Value, json};
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
+
+use crate::messages_from_sql::refused;
+use crate::same_messages::{execute, logout_streams_and_scim};
+use crate::world::World;
+
+/// One receiver of each kind. The stream knows accounts by address.
+pub const RECEIVERS: &str = "
+    insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri) values ('shop', 'shop', 'https://127.0.0.1');
+    insert into postrider_identity.event_streams (id, receiver, audience, method, endpoint, events, subject_format)
+    values (gen_random_uuid(), 'r', 'a', 'push', 'https://127.0.0.1', '{session-revoked,credential-change,account-purged}', 'email');
+    insert into postrider_identity.scim_destinations (id, name, base_url, secret)
+    values (gen_random_uuid(), 'app', 'https://127.0.0.1', 'file:app');
+    insert into postrider.webhook_endpoints (id, owner, url, event_types) values (gen_random_uuid(), 'acme', 'https://127.0.0.1', '{*}')";
+
+async fn changes(connection: &mut PgConnection, call: &str) -> bool {
+    sqlx::query_scalar(AssertSqlSafe(format!("select postrider.{call}"))).fetch_one(connection).await.unwrap()
+}
+
+/// All deliveries, without the ids and times that each call makes anew, and without the host's id that a removal carries.
+async fn rows(connection: &mut PgConnection) -> Vec<Value> {
+    let rows = "select to_jsonb(d) - '{id,event_id,created_at,status_since,due_at,ready_at,traceparent}'::text[]
+                       || jsonb_build_object('payload', d.payload - '{issued_at,transaction,external_id}'::text[],
+                                             'of_event', count(*) over (partition by d.event_id, d.channel))
+                  from postrider.deliveries d order by d.channel, d.ordering_key, d.ordinal";
+    sqlx::query_scalar(rows).fetch_all(connection).await.unwrap()
+}
+
+#[tokio::test]
+async fn each_change_from_sql_records_what_the_same_change_records_from_rust() {
+    let (world, recorder) = (World::new().await, &logout_streams_and_scim());
+    let connection = &mut world.connect().await;
+    // The second destination has a key that an earlier release shared, with a delivery about the account.
+    let set_up = format!(
+        "{RECEIVERS};
+         select postrider.put_account('7', 'ada'), postrider.put_account('8', 'bob'), postrider.put_group('7', 'staff'),
+                postrider.put_member('7', '8');
+         insert into postrider_identity.scim_destinations (id, name, base_url, secret)
+         values (gen_random_uuid(), 'older', 'https://127.0.0.2', 'file:app');
+         set session_replication_role = replica;
+         select postrider.record_delivery('scim', id::text, base_url, '{{}}', postrider.account_id('7')::text, id::text)
+           from postrider_identity.scim_destinations where name = 'older';
+         reset session_replication_role"
+    );
+    execute(connection, set_up).await;
+    let ids = "select postrider.account_id('7'), postrider.account_id('8'), postrider.group_id('7')";
+    let (ada, bob, staff): (AccountId, AccountId, GroupId) =
+        sqlx::query_as(ids).fetch_one(&mut *connection).await.unwrap();
+    // An account of the reference domain, with a session.
+    let (cleo, _) = world.account_at("cleo@rcpt.example").await;
+    let session = create_session(connection, cleo).await.unwrap();
+    issue_code(connection, b"code", "shop", session).await.unwrap();
+    redeem_code(connection, b"code").await.unwrap();
+
+    let before = rows(connection).await;
+    let calls = [
+        "put_account('7', 'ada', active => false)",
+        "put_group('7', 'crew')",
+        "put_member('7', '7')",
+        "remove_member('7', '8')",
+        "remove_group('7')",
+        "remove_account('8')",
+        &format!("remove_account('{cleo}')"),
+    ];
+    for (nth, call) in calls.into_iter().enumerate() {
+        let mut transaction = connection.begin().await.unwrap();
+        // The host itself tells streams about its own accounts.
+        if nth == 5 {
+            execute(&mut transaction, "delete from postrider_identity.event_streams".into()).await;
+        }
+        let mut in_rust = transaction.begin().await.unwrap();
+        match nth {
+            0 => drop(account_changed(&mut in_rust, recorder, ada).await.unwrap()),
+            1 => drop(rename_group(&mut in_rust, recorder, staff, "crew").await.unwrap()),
+            2 => drop(join_group(&mut in_rust, recorder, staff, ada).await.unwrap()),
+            3 => drop(leave_group(&mut in_rust, recorder, staff, bob).await.unwrap()),
+            4 => drop(delete_group(&mut in_rust, recorder, staff).await.unwrap()),
+            5 => drop(delete_account(&mut in_rust, recorder, bob).await.unwrap()),
+            _ => drop(delete_account(&mut in_rust, recorder, cleo).await.unwrap()),
+        }
+        let expected = rows(&mut in_rust).await;
+        in_rust.rollback().await.unwrap();
+        assert!(expected.len() > before.len(), "{call}");
+        assert!(changes(&mut transaction, call).await, "{call}");
+        assert_eq!(rows(&mut transaction).await, expected, "{call}");
+        assert!(!changes(&mut transaction, call).await, "{call} again");
+        assert_eq!(rows(&mut transaction).await, expected, "{call} again");
+        transaction.rollback().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn announcements_reach_the_hosts_accounts_at_their_present_addresses() {
+    let world = World::new().await;
+    let connection = &mut world.connect().await;
+    for (call, is_change) in [
+        ("put_account('1', 'ada', 'old@rcpt.example')", true),
+        ("put_account('1', 'ada', 'Ada@rcpt.example', '', '')", true),
+        ("put_account('1', 'ada', ' Ada@rcpt.example')", false),
+        // Another account has this address.
+        ("put_account('2', 'twin', 'ada@rcpt.example')", true),
+        ("put_account('2', 'twin', 'ada@rcpt.example')", false),
+        ("put_account('3', 'bob', 'old@rcpt.example')", true),
+        ("put_account('4', 'gone', 'gone@rcpt.example', active => false)", true),
+    ] {
+        assert_eq!(changes(connection, call).await, is_change, "{call}");
+    }
+    let announcement = world.draft(false).await;
+    let reach = preview_announcement(connection, announcement).await.unwrap();
+    assert_eq!((reach.recipients, reach.mailed()), (3, 2));
+    send_announcement(connection, &world.recorder, announcement, &mut |_| ()).await.unwrap().committed();
+    assert!(changes(connection, "remove_account('3')").await);
+    let addresses = "select jsonb_agg(e.address) from postrider.deliveries d
+                       left join postrider_identity.email_addresses e on e.account_id::text = d.owner";
+    let addresses: Value = sqlx::query_scalar(addresses).fetch_one(&mut *connection).await.unwrap();
+    assert_eq!(addresses, json!(["Ada@rcpt.example"]));
+
+    assert!(changes(connection, "put_group('1', 'staff')").await);
+    let wrong = [
+        ("put_account('', 'x')", "needs an id and a user_name"),
+        ("put_account('9', null)", "pass the address"),
+        ("put_account('9', 'x', active => null)", "active cannot be null"),
+        ("put_account('9', 'x', 'nobody')", "mail_address"),
+        ("put_account('9', 'x', language => 'Swiss German')", "de-CH"),
+        ("put_account('9', 'ada')", "another account has the user name"),
+        ("put_group('2', '')", "needs an id and a name"),
+        ("put_group('2', 'staff')", "another group"),
+        ("put_member('1', '9')", "put_account first"),
+        ("put_member('2', '1')", "put_group first"),
+    ];
+    refused(connection, &wrong).await;
+}
