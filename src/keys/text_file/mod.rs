@@ -128,6 +128,8 @@ pub fn read_from(stream: impl Read, most: u64) -> Result<Vec<u8>, TextProblem> {
 /// The bytes are in another encoding.
 pub fn decode(bytes: Vec<u8>) -> Result<String, TextProblem> {
     let text = match utf16(&bytes) {
+        // A setting that another shell has appended in UTF-8 would decode to other characters, and be lost.
+        Some(_) if bytes.windows(10).any(|run| run == b"POSTRIDER_") => return Err(TextProblem::DamagedUtf16),
         Some(units) => String::from_utf16(&units).map_err(|_| TextProblem::DamagedUtf16)?,
         None => String::from_utf8(bytes).map_err(|error| {
             let good = &error.as_bytes()[..error.utf8_error().valid_up_to()];
@@ -215,6 +217,7 @@ mod tests {
     fn what_is_no_text_is_an_error_that_names_the_line() {
         assert_eq!(decode(b"a\nb\nGr\xfc\xdfe".to_vec()), Err(TextProblem::NotUtf8(3)));
         assert_eq!(decode(vec![0xff, 0xfe, b'a', 0, b'b']), Err(TextProblem::DamagedUtf16));
+        assert_eq!(decode(b"\xff\xfe#\0\nPOSTRIDER_SEND=off\n".to_vec()), Err(TextProblem::DamagedUtf16));
         assert_eq!(decode_ascii(b"Gr\xfc\xdfe\r\nb"), "Gr\u{fffd}\u{fffd}e\nb");
     }
 

@@ -60,7 +60,7 @@ async fn is_primary(options: &PgConnectOptions) -> Result<bool, Box<dyn std::err
 }
 
 /// The options for each host of the URL. `variable` reads the environment.
-fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Vec<PgConnectOptions>, Failure> {
+pub(super) fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Vec<PgConnectOptions>, Failure> {
     let malformed = |why: &str| {
         refused(why)
             .advise("write it as postgresql://user:password@host:5432/database, special characters percent-encoded")
@@ -113,7 +113,9 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Pg
 
 /// Splits a URL such as `postgresql://a:5432,b:5433/app` into one for each host. Returns at least one.
 fn with_one_host_each(text: &str) -> Vec<String> {
-    let Some(start) = text.find("://").map(|scheme| scheme + 3) else { return vec![text.to_owned()] };
+    // A later `://` is a part of a parameter, and a split there would cut off those behind it.
+    let scheme = text.find(':').filter(|colon| text[*colon..].starts_with("://"));
+    let Some(start) = scheme.map(|colon| colon + 3) else { return vec![text.to_owned()] };
     let end = text[start..].find(['/', '?', '#']).map_or(text.len(), |length| start + length);
     let start = text[start..end].rfind('@').map_or(start, |login| start + login + 1);
     text[start..end].split(',').map(|host| format!("{}{host}{}", &text[..start], &text[end..])).collect()
@@ -182,6 +184,9 @@ mod tests {
             let found = mode(query, ("", ""));
             assert!(found.contains(expected) && !found.contains("hunter2"), "{query}: {found}");
         }
+        let without_host =
+            parse("postgresql:/app?application_name=https://a,b&sslmode=require").ok().unwrap_or_default();
+        assert_eq!(Vec::from_iter(without_host.iter().map(|host| format!("{:?}", host.get_ssl_mode()))), ["Require"]);
         assert_eq!(mode("", ("PGREQUIRESSL", "1")), "Require");
         assert_eq!(mode("sslmode=disable", ("PGSSLMODE", "require")), "Disable");
         assert!(mode("", ("PGSSLMODE", "verify_full")).contains("unknown sslmode"));

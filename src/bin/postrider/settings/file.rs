@@ -95,7 +95,8 @@ fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<Settings, Pro
         let mut line = line.to_owned();
         while without_comment(&line).ends_with('\\') {
             let next = lines.next().map_or("", |(_, next)| next);
-            line = format!("{} {next}", without_comment(&line).trim_end_matches('\\').trim_end());
+            let start = without_comment(&line).trim_end_matches(|c: char| c == '\\' || c.is_whitespace());
+            line = format!("{start} {next}");
         }
         let (name, typed) = line.split_once('=').ok_or(Problem::NoName(number))?;
         let name = variable_name(name).ok_or(Problem::NoName(number))?;
@@ -195,6 +196,7 @@ mod tests {
             "POSTRIDER_NAME=Old Mill # a comment",
             "POSTRIDER_NAME=\"Old Mill\" #it's a comment",
             "POSTRIDER_NAME=Old\\\n  Mill",
+            "OTHER=a \\ \\\n\nPOSTRIDER_NAME=Old Mill",
             "# a comment in C:\\\nPOSTRIDER_NAME=Old Mill",
             "POSTRIDER_NAME= # none yet\nPOSTRIDER_NAME=Old Mill",
         ] {
