@@ -59,6 +59,11 @@ impl AddressPolicy {
         self.is_confined
     }
 
+    /// The policy for a URL that a customer chose. Networks for tests and demos stay open.
+    pub(crate) fn without_private_networks(&self) -> Self {
+        Self { private: PrivateNetworks::default(), ..self.clone() }
+    }
+
     /// The networks admitted for tests and demos; empty in production.
     pub fn extra_networks(&self) -> &[IpNet] {
         &self.extra

@@ -31,6 +31,8 @@ pub struct Destination {
     server_name: ServerName<'static>,
     /// The URL that this one was made [below](Self::below), if any.
     base: Option<Arc<str>>,
+    /// False if the client's private networks are closed to it.
+    pub(super) may_be_private: bool,
 }
 
 /// The fault of a refused URL. It never shows any part of the URL.
@@ -121,7 +123,12 @@ impl Destination {
         }
         let target = PathAndQuery::try_from(target).map_err(|_| DestinationError::BadSyntax)?;
         let server_name = server_name(&host).ok_or(DestinationError::BadHost)?;
-        Ok(Self { normal, is_plain, host, port, target, server_name, base: None })
+        Ok(Self { normal, is_plain, host, port, target, server_name, base: None, may_be_private: true })
+    }
+
+    /// Refuses requests to it if its host is in a private network, even in one that the client's policy admits.
+    pub(crate) const fn close_private_networks(&mut self) {
+        self.may_be_private = false;
     }
 
     /// Makes the URL of a resource of the same receiver. Each segment is percent-encoded and added to this URL's path,

@@ -35,9 +35,31 @@ pub(super) async fn resolve(
     if matches!(destination.host(), Host::Domain(name) if is_localhost(name)) && policy.admits_loopback() {
         ips.retain(|ip| policy.admits(*ip));
     }
+    admit(ips, destination, policy)
+}
+
+fn admit(ips: Vec<IpAddr>, destination: &Destination, policy: &AddressPolicy) -> Result<Vec<PublicAddr>, Reason> {
+    let policy = if destination.may_be_private { policy } else { &policy.without_private_networks() };
     let admitted: Result<Vec<PublicAddr>, _> =
         ips.into_iter().map(|ip| policy.admit(SocketAddr::new(ip, destination.port()))).collect();
     let mut addresses = admitted.map_err(|_| Reason::RefusedDestination)?;
     addresses.truncate(MAX_ADDRESSES_TRIED);
     Ok(addresses)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_a_customer_chose_leads_into_no_private_network() {
+        let policy = AddressPolicy::default().with_private_networks(vec!["10.20.0.0/16".parse().unwrap()]).unwrap();
+        let mut destination = Destination::parse("https://hooks.example.com/in").unwrap();
+        let judge = |destination: &Destination, ip: &str| admit(vec![ip.parse().unwrap()], destination, &policy).err();
+        assert_eq!(judge(&destination, "10.20.0.7"), None);
+        destination.close_private_networks();
+        assert_eq!(judge(&destination, "10.20.0.7"), Some(Reason::RefusedDestination));
+        assert_eq!(judge(&destination, "64:ff9b::a14:7"), Some(Reason::RefusedDestination));
+    }
 }

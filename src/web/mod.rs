@@ -1,3 +1,4 @@
-//! Routers for operators, which `postrider serve` or a host mounts.
+//! Routers for operators and applications, which `postrider serve` or a host mounts.
 
 pub mod admin;
+pub mod api;

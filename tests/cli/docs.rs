@@ -57,6 +57,7 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
         &["webhooks", "reseal"],
         &["webhooks", "resume"],
         &["webhooks", "replay"],
+        &["tokens", "add"],
         &["test", "email"],
         &["test", "logout"],
         &["test", "webhook"],

@@ -4,6 +4,7 @@
 mod admin;
 mod announce;
 mod any_mail;
+mod api;
 mod attempts;
 mod audit;
 mod bad_settings;

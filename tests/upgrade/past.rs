@@ -77,6 +77,10 @@ impl Host {
         sqlx::query(crashed).execute(&mut *connection).await.unwrap();
         let erasure = "insert into postrider.erasures values (now() + interval '1 day', gen_random_uuid())";
         sqlx::query(erasure).execute(&mut *connection).await.unwrap();
+        let (scope, by) = (Default::default(), postrider::queue::Operator::new("kim").unwrap());
+        postrider::web::api::tokens::add(connection, "backend", &scope, &by).await.unwrap();
+        let repeatable = "insert into postrider.api_requests values (sha256('key'), sha256('request'), '1')";
+        sqlx::query(repeatable).execute(&mut *connection).await.unwrap();
     }
 
     /// Claims a delivery as a process does that dies before it sends.

@@ -29,6 +29,7 @@ use crate::commands::receivers::Verb;
 use crate::commands::scim::ScimCommand;
 use crate::commands::streams::StreamsCommand;
 use crate::commands::test::TestCommand;
+use crate::commands::tokens::TokensCommand;
 use crate::commands::webhooks::WebhooksCommand;
 
 const EXAMPLES: &str = "Examples:
@@ -147,6 +148,9 @@ pub(super) enum Command {
     /// Manage the endpoints that receive webhooks.
     #[command(subcommand)]
     Webhooks(WebhooksCommand),
+    /// Manage the tokens of the HTTP API.
+    #[command(subcommand)]
+    Tokens(TokensCommand),
     /// Create signing keys, secrets and password hashes, and print public keys.
     #[command(subcommand)]
     Keys(KeysCommand),

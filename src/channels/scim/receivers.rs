@@ -43,9 +43,9 @@ pub struct DestinationSettings {
 #[non_exhaustive]
 pub struct DestinationDetails {
     id: DestinationId,
-    name: String,
+    pub(crate) name: String,
     url: String,
-    authorization: String,
+    pub(crate) authorization: String,
     /// `paused` if an operator holds it, otherwise `enabled`.
     pub status: &'static str,
     patches: Option<bool>,

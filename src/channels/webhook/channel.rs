@@ -122,7 +122,7 @@ impl Transport<Effect> for WebhookTransport {
                 let Ok(headers) = self.sending.headers(lease, &target) else {
                     return Outcome::retry(Reason::declared(&WEBHOOK_KEY)).into();
                 };
-                let outcome = self.sending.post(lease, headers).await;
+                let outcome = self.sending.post(lease, &target, headers).await;
                 let effect = self.failures.change(&self.targets, &target, lease, &outcome, self.sending.hold_after);
                 Attempted { outcome, effect }
             }
@@ -169,10 +169,13 @@ impl Sending {
         Ok(headers)
     }
 
-    async fn post(&self, lease: &Lease, headers: HeaderMap) -> Outcome {
-        let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
+    async fn post(&self, lease: &Lease, target: &Target, headers: HeaderMap) -> Outcome {
+        let Ok(mut destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination);
         };
+        if !target.is_operators(&lease.delivery.destination) {
+            destination.close_private_networks();
+        }
         judge_webhook(&self.client.post(&destination, headers, lease.delivery.payload.clone().into()).await)
     }
 }

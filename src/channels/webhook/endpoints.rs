@@ -150,6 +150,35 @@ pub async fn endpoints(connection: &mut PgConnection, owner: Option<&str>) -> Re
     sqlx::query_as(of_owner).bind(owner).fetch_all(connection).await
 }
 
+/// Up to `limit` endpoints in the order of their ids. Each condition that is set applies.
+#[cfg(feature = "http")]
+pub(crate) async fn endpoint_page(
+    connection: &mut PgConnection,
+    customer: Option<&str>,
+    id: Option<&str>,
+    after: Option<&str>,
+    limit: u32,
+) -> Result<Vec<super::EndpointDetails>, sqlx::Error> {
+    let page = concat!(
+        endpoints_with_state!(),
+        " where ($1::text is null or e.owner = $1) and ($2::uuid is null or e.id = $2::uuid)
+            and ($3::uuid is null or e.id > $3::uuid)
+          order by e.id
+          limit $4"
+    );
+    let page = sqlx::query_as(page).bind(customer).bind(id).bind(after).bind(i64::from(limit));
+    let page: Vec<Endpoint> = page.fetch_all(&mut *connection).await?;
+    let names = sqlx::query_as("select e.id, e.header_names from postrider.webhook_endpoints e where e.id = any ($1)");
+    let names = names.bind(page.iter().map(|endpoint| endpoint.id.0).collect::<Vec<_>>());
+    let mut names: std::collections::HashMap<EndpointId, Vec<String>> =
+        names.fetch_all(connection).await?.into_iter().collect();
+    let details = |endpoint: Endpoint| super::EndpointDetails {
+        header_names: names.remove(&endpoint.id).unwrap_or_default(),
+        endpoint,
+    };
+    Ok(page.into_iter().map(details).collect())
+}
+
 /// The endpoint with this id, if there is one.
 ///
 /// # Errors

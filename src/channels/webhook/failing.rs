@@ -9,7 +9,7 @@ use sqlx::PgConnection;
 use super::channel::GONE;
 use super::{EndpointId, Target, Targets};
 use crate::model::names;
-use crate::queue::{Effect, Operator, hold};
+use crate::queue::{Effect, Operator, hold_softly};
 
 /// An endpoint is held only when a message has been tried for this long. One failure after a quiet week is not enough.
 const TRIED_FOR: Duration = Duration::from_secs(3600);
@@ -130,7 +130,7 @@ async fn hold_if_blocked(connection: &mut PgConnection, id: EndpointId, head: De
 /// Holds the endpoint, and tells the host's own endpoints. They get the URL without its query, which can be a secret.
 async fn hold_failing(connection: &mut PgConnection, id: EndpointId) -> Result<(), sqlx::Error> {
     note_failures(connection, vec![id.0]).await?;
-    if !hold(connection, &names::named(names::WEBHOOK), &id.to_string(), &Operator::named(POSTRIDER)).await? {
+    if !hold_softly(connection, &names::named(names::WEBHOOK), &id.to_string(), &Operator::named(POSTRIDER)).await? {
         return Ok(());
     }
     tracing::warn!(endpoint = %id, "the endpoint is gone or keeps failing, and is held; `postrider webhooks release` sends again");

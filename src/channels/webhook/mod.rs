@@ -17,12 +17,14 @@ mod send;
 mod targets;
 
 pub use self::channel::Webhook;
+#[cfg(feature = "http")]
+pub(crate) use self::endpoints::endpoint_page;
 pub use self::endpoints::{Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints, remove_endpoint};
 pub(crate) use self::failing::Failures;
 pub use self::headers::HeaderChanges;
 pub use self::key::WebhookKey;
 pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
-pub use self::replay::{replay_accepted, replay_cancelled, replay_refused};
+pub use self::replay::{Replay, replay_accepted, replay_cancelled, replay_refused};
 pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret, rotate_secret};
 pub use self::secret::EndpointSecret;
 pub use self::send::{WebhookEvent, send, send_test};

@@ -2,14 +2,60 @@
 
 use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Reason, Status};
+use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use super::{EndpointId, Webhook};
-use crate::queue::{InFlight, Operator, Period, cancel_listed, retry_all};
+use crate::queue::{InFlight, Operator, Period, cancel_listed, note_event, retry_all};
 
 /// How many messages one statement sends again.
 const BATCH: i64 = 1_000;
+
+/// The messages of a period to send again. The failed ones always are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Replay {
+    /// The period in which they were recorded.
+    pub period: Period,
+    /// Also the accepted ones, as [`replay_accepted`] describes.
+    pub accepted: bool,
+    /// Also the cancelled ones, as [`replay_cancelled`] describes.
+    pub cancelled: bool,
+}
+
+impl Replay {
+    /// The failed messages of `period`.
+    pub const fn of(period: Period) -> Self {
+        Self { period, accepted: false, cancelled: false }
+    }
+
+    /// Sends the messages again, records the act, and returns how many there are.
+    ///
+    /// # Errors
+    /// The database failed. Some may have been sent again.
+    pub async fn send(
+        self,
+        connection: &mut PgConnection,
+        endpoint: EndpointId,
+        by: &Operator,
+    ) -> Result<usize, sqlx::Error> {
+        let mut sent = 0;
+        // The copies come first, so that no retried message overtakes them.
+        if self.accepted {
+            let mut transaction = connection.begin().await?;
+            sent += replay_accepted(&mut transaction, endpoint, self.period).await?;
+            let act = json!({ "receiver": "endpoint", "owner": endpoint, "count": sent, "by": by.name() });
+            note_event(&mut transaction, "receiver_replayed", &act).await?;
+            transaction.commit().await?;
+        }
+        sent += replay_refused(connection, endpoint, self.period, by).await?;
+        if self.cancelled {
+            sent += replay_cancelled(connection, endpoint, self.period, by).await?;
+        }
+        Ok(sent)
+    }
+}
 
 /// Sends the messages of a period again that have failed. They keep their ids. Returns how many there are.
 ///

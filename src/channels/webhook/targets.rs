@@ -26,6 +26,15 @@ pub(crate) struct Target {
     pub(crate) now: i64,
     /// For how many seconds it has accepted nothing; `None` if the last attempt succeeded.
     pub(super) failing_for: Option<i64>,
+    /// The last URL that a customer's token set.
+    customer_url: Option<String>,
+}
+
+impl Target {
+    /// Whether an operator is known to have chosen `url`. Once a customer has set a URL, that holds only for a later one.
+    pub(super) fn is_operators(&self, url: &str) -> bool {
+        self.customer_url.as_ref().is_none_or(|customers| url == self.credentials.url && url != customers)
+    }
 }
 
 pub(crate) struct Targets {
@@ -97,10 +106,30 @@ async fn read(connection: &mut PgConnection, ids: &[uuid::Uuid]) -> Result<Vec<T
         credential_columns!(),
         ",
                 extract(epoch from pg_catalog.statement_timestamp())::bigint as now,
-                extract(epoch from pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for
+                extract(epoch from pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for,
+                e.customer_url
            from postrider.webhook_endpoints e where e.id = any ($1)",
     ))
     .bind(ids)
     .fetch_all(connection)
     .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_customer_has_set_a_url_only_a_later_one_is_an_operators() {
+        let trusted = |customer_url: Option<&str>, current: &str| {
+            let (id, url, sealed) = (EndpointId(uuid::Uuid::nil()), current.to_owned(), Default::default());
+            let credentials = Credentials { id, url, generation: 1, rotations: 0, header_names: Vec::new(), sealed };
+            let target =
+                Target { id, credentials, now: 0, failing_for: None, customer_url: customer_url.map(Into::into) };
+            ["first", "second", "third"].map(|url| target.is_operators(url))
+        };
+        assert_eq!(trusted(None, "third"), [true, true, true]);
+        assert_eq!(trusted(Some("second"), "second"), [false, false, false]);
+        assert_eq!(trusted(Some("second"), "third"), [false, false, true]);
+    }
 }

@@ -7,6 +7,7 @@ pub(super) mod explain;
 pub(super) mod filter;
 mod late;
 pub(super) mod list;
+pub(super) mod log;
 pub mod messages;
 pub(super) mod operator_acts;
 pub(super) mod overview;

@@ -1,9 +1,12 @@
 //! Reads the history of a delivery's attempts from its own row.
 
+use std::collections::HashMap;
+
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
+use uuid::Uuid;
 
 use crate::model::tls_fault::TlsFault;
 
@@ -149,17 +152,35 @@ pub async fn attempts(connection: &mut PgConnection, id: DeliveryId) -> Result<V
 /// # Errors
 /// The database failed.
 pub async fn attempt_log(connection: &mut PgConnection, id: DeliveryId) -> Result<Vec<Attempt>, sqlx::Error> {
-    let stored: Option<Stored> = sqlx::query_as(
-        "select d.history, d.attempt, case when d.status = 'succeeded' then d.status_since end as succeeded_at,
+    Ok(attempt_logs(connection, &[id.as_uuid()]).await?.into_values().next().unwrap_or_default())
+}
+
+/// The [`attempt_log`] of each of `ids` that exists.
+///
+/// # Errors
+/// The database failed.
+pub async fn attempt_logs(
+    connection: &mut PgConnection,
+    ids: &[Uuid],
+) -> Result<HashMap<Uuid, Vec<Attempt>>, sqlx::Error> {
+    let stored: Vec<StoredWithId> = sqlx::query_as(
+        "select d.id, d.history, d.attempt, case when d.status = 'succeeded' then d.status_since end as succeeded_at,
                 d.success_millis, d.success_code,
                 coalesce(d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp(), false) as under_way
            from postrider.deliveries d
-          where d.id = $1",
+          where d.id = any ($1)",
     )
-    .bind(id.as_uuid())
-    .fetch_optional(connection)
+    .bind(ids)
+    .fetch_all(connection)
     .await?;
-    Ok(stored.map(Stored::attempts).unwrap_or_default())
+    Ok(stored.into_iter().map(|one| (one.id, one.stored.attempts())).collect())
+}
+
+#[derive(sqlx::FromRow)]
+struct StoredWithId {
+    id: Uuid,
+    #[sqlx(flatten)]
+    stored: Stored,
 }
 
 impl Stored {

@@ -39,15 +39,37 @@ pub async fn hold(
     owner: &str,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
+    begin_hold(connection, channel, owner, by, false).await
+}
+
+/// Like [`hold`], for a hold that the owner's customer may end. An operator's hold replaces it.
+pub(crate) async fn hold_softly(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+    by: &Operator,
+) -> Result<bool, sqlx::Error> {
+    begin_hold(connection, channel, owner, by, true).await
+}
+
+async fn begin_hold(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+    by: &Operator,
+    is_soft: bool,
+) -> Result<bool, sqlx::Error> {
     let mut transaction = connection.begin().await?;
     let done = sqlx::query(
-        "insert into postrider.delivery_holds as h (channel, owner, held_by) values ($1, $2, $3)
-             on conflict (channel, owner) do update set held_by = excluded.held_by, held_since = pg_catalog.statement_timestamp()
-          where h.held_by is null",
+        "insert into postrider.delivery_holds as h (channel, owner, held_by, is_soft) values ($1, $2, $3, $4)
+             on conflict (channel, owner) do update
+            set held_by = excluded.held_by, is_soft = excluded.is_soft, held_since = pg_catalog.statement_timestamp()
+          where h.held_by is null or (h.is_soft and not excluded.is_soft)",
     )
     .bind(channel.as_str())
     .bind(owner)
     .bind(by.name())
+    .bind(is_soft)
     .execute(&mut *transaction)
     .await?;
     if done.rows_affected() == 0 {
@@ -56,6 +78,21 @@ pub async fn hold(
     note(&mut transaction, "owner_held", channel, owner, by).await?;
     transaction.commit().await?;
     Ok(true)
+}
+
+/// Locks the hold of an owner, if there is one, and returns whether its customer may end it.
+#[cfg(feature = "http")]
+pub(crate) async fn lock_hold(
+    transaction: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+) -> Result<Option<bool>, sqlx::Error> {
+    // The lane comes first, as in the statements that hold and release automatically.
+    let lane = "select from postrider.delivery_lanes l where l.channel = $1 and l.owner = $2 for no key update";
+    sqlx::query(lane).bind(channel.as_str()).bind(owner).execute(&mut *transaction).await?;
+    let hold = "select h.held_by is null or h.is_soft from postrider.delivery_holds h
+                 where h.channel = $1 and h.owner = $2 for update";
+    sqlx::query_scalar(hold).bind(channel.as_str()).bind(owner).fetch_optional(transaction).await
 }
 
 /// Releases an owner, whether an operator holds it or it is held automatically. Within seconds its deliveries go out

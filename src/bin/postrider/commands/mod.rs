@@ -14,4 +14,5 @@ pub(crate) mod receivers;
 pub(crate) mod scim;
 pub(crate) mod streams;
 pub(crate) mod test;
+pub(crate) mod tokens;
 pub(crate) mod webhooks;

@@ -9,6 +9,7 @@ use postrider::keys::secrets::LocalSecrets;
 use postrider::keys::signing::KeyFile;
 
 use super::admin::AdminArguments;
+use super::api::ApiArguments;
 use super::engine::{EngineArguments, LimitArguments, PolicyArguments};
 use super::mail::MailArguments;
 use super::scim::ScimArguments;
@@ -33,8 +34,8 @@ pub(crate) struct ServeArguments {
           value_parser = PathBufValueParser::new().try_map(KeyFile::parse))]
     pub(super) signing_keys: Vec<KeyFile>,
 
-    /// The address for HTTP: /admin, /jwks.json, /metrics and /health. Only /admin has a login, so keep the port on
-    /// this machine or a closed network.
+    /// The address for HTTP: /admin, /api, /jwks.json, /metrics and /health. Only the first two have a login, so keep the
+    /// port on this machine or a closed network.
     #[arg(long, env = "POSTRIDER_LISTEN", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
           value_parser = addresses::listen)]
     pub(super) listen: SocketAddr,
@@ -64,6 +65,9 @@ pub(crate) struct ServeArguments {
 
     #[command(flatten)]
     pub(super) admin: AdminArguments,
+
+    #[command(flatten)]
+    pub(super) api: ApiArguments,
 
     #[command(flatten)]
     pub(super) mail: MailArguments,

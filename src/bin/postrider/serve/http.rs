@@ -58,6 +58,7 @@ pub(super) struct Pages {
     /// Present in `postrider dev`.
     pub(super) inbox: Option<Router>,
     pub(super) admin: Option<Router>,
+    pub(super) api: Router,
 }
 
 #[derive(Clone)]
@@ -69,10 +70,10 @@ struct Shared {
 
 impl Server {
     pub(super) fn start(listener: TcpListener, pages: Pages, readiness: Readiness) -> Self {
-        let Pages { jwks, metrics, unsubscribe, ssf, inbox, admin } = pages;
+        let Pages { jwks, metrics, unsubscribe, ssf, inbox, admin, api } = pages;
         let (tasks, end, ended) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
         tasks.spawn(keep_up(metrics.clone(), end.clone()));
-        let router = router(Shared { jwks, metrics, readiness });
+        let router = router(Shared { jwks, metrics, readiness }).nest_service("/api/v1", api);
         let router = match unsubscribe {
             Some(unsubscribe) => {
                 router.nest("/unsubscribe", postrider::channels::mail::unsubscribe::router(unsubscribe))

@@ -1,6 +1,7 @@
 //! `postrider serve`: runs the subsystem and an HTTP server, until a signal comes or one of them ends.
 
 mod admin;
+mod api;
 mod arguments;
 mod connections;
 mod custom_mail;

@@ -99,6 +99,7 @@ impl Ground {
         let listener = shared(listener)?;
         let Plan { channels, config, keys, link_keys, ssf, admin, mail, inbox } = plan;
         let relays = arguments.mail.relays_alone(arguments)?;
+        let api = super::api::router(arguments, database.options.clone())?;
         let queue_timeout = config.engine.queue_timeout;
         let names = channels.policies().iter().map(|policy| policy.name.to_string()).collect();
         let spawn = Subsystem::spawn_with_event_retention(
@@ -124,7 +125,7 @@ impl Ground {
         let admin = admin.map(|access| access.router(database.options.clone(), subsystem.clone())).transpose()?;
         let has_admin_page = admin.is_some();
         let jwks = keys.as_ref().map_or_else(|| "{\"keys\":[]}".to_owned(), |keys| keys.jwks().to_string());
-        let pages = Pages { jwks, metrics: metrics.clone(), unsubscribe, ssf, inbox, admin };
+        let pages = Pages { jwks, metrics: metrics.clone(), unsubscribe, ssf, inbox, admin, api };
         if let Some(starting) = starting {
             starting.end().await;
         }

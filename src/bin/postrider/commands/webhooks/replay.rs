@@ -1,7 +1,7 @@
 //! `postrider webhooks replay`: sends the messages of a period again.
 
 use clap::Args;
-use postrider::channels::webhook::{Endpoint, replay_accepted, replay_cancelled, replay_refused};
+use postrider::channels::webhook::{Endpoint, Replay};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -35,15 +35,8 @@ pub(super) async fn replay(
     if arguments.period.since.is_none() {
         return Err(Failure::new(Exit::Usage, "--since is missing").advise("pass the first time, such as --since 3h"));
     }
-    let (period, again) = (arguments.period.resolve(&mut *connection).await?, "sending messages again");
-    let mut sent = 0;
-    // The copies come first, so that no retried message overtakes them.
-    if arguments.accepted {
-        sent += replay_accepted(connection, endpoint.id, period).await.map_err(failed(again))?;
-    }
-    sent += replay_refused(connection, endpoint.id, period, &by).await.map_err(failed(again))?;
-    if arguments.cancelled {
-        sent += replay_cancelled(connection, endpoint.id, period, &by).await.map_err(failed(again))?;
-    }
+    let mut replay = Replay::of(arguments.period.resolve(&mut *connection).await?);
+    (replay.accepted, replay.cancelled) = (arguments.accepted, arguments.cancelled);
+    let sent = replay.send(connection, endpoint.id, &by).await.map_err(failed("sending messages again"))?;
     Ok(format!("{sent} messages are sent again\n"))
 }

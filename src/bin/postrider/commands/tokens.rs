@@ -1,0 +1,104 @@
+//! `postrider tokens`: manages the tokens of the HTTP API.
+
+use chrono::SecondsFormat;
+use clap::Subcommand;
+use postrider::web::api::tokens::{self, Scope, Token, TokenError};
+use sqlx::PgConnection;
+
+use super::deliveries::table::{Column, Table};
+use super::receivers::HINT;
+use crate::arguments::Global;
+use crate::connection::{ask, failed};
+use crate::failure::{Exit, Failure};
+use crate::json::to_json;
+use crate::operator::By;
+use crate::tell::tell;
+
+const COLUMNS: [Column; 4] = [
+    Column { heading: "NAME", least: 8 },
+    Column { heading: "CUSTOMER", least: 8 },
+    Column { heading: "ACCESS", least: 10 },
+    Column { heading: "ADDED", least: 20 },
+];
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TokensCommand {
+    /// Add a token and print it. It cannot be shown again. The first token switches the API on.
+    Add {
+        /// A unique name. The token's acts are recorded with it.
+        name: String,
+        /// Limit the token to the webhook endpoints of this customer, and to their deliveries.
+        #[arg(long, value_name = "NAME")]
+        customer: Option<String>,
+        /// Let the token change nothing and see no secret.
+        #[arg(long)]
+        read_only: bool,
+        #[command(flatten)]
+        by: By,
+    },
+    /// List the tokens without their texts.
+    List {
+        /// Print a JSON array instead of a table. docs/cli.md lists its fields.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Revoke a token. Every replica refuses it at once.
+    Revoke {
+        /// The token's name.
+        name: String,
+        #[command(flatten)]
+        by: By,
+    },
+}
+
+pub(crate) async fn run(global: &Global, command: &TokensCommand) -> Result<String, Failure> {
+    ask(global, HINT, async |connection| perform(connection, command).await).await
+}
+
+async fn perform(connection: &mut PgConnection, command: &TokensCommand) -> Result<String, Failure> {
+    match command {
+        TokensCommand::Add { name, customer, read_only, by } => {
+            let mut scope = Scope::default();
+            (scope.customer, scope.is_read_only) = (customer.clone(), *read_only);
+            let text = tokens::add(connection, name, &scope, &by.or_user()?).await.map_err(refused)?;
+            tell("keep the token now, because only its digest is stored; `serve` takes it at /api/v1");
+            Ok(format!("{text}\n"))
+        }
+        TokensCommand::List { json } => {
+            let listed = tokens::list(connection).await.map_err(failed("listing tokens"))?;
+            if *json { to_json(&listed) } else { Ok(table(listed)) }
+        }
+        TokensCommand::Revoke { name, by } => {
+            if !tokens::revoke(connection, name, &by.or_user()?).await.map_err(failed("revoking the token"))? {
+                // The argument is not repeated, because it may be the token itself.
+                let unknown = Failure::new(Exit::NotFound, "no token has this name");
+                return Err(unknown.advise("see `postrider tokens list`"));
+            }
+            tell(format!("revoked the token {name}"));
+            Ok(String::new())
+        }
+    }
+}
+
+fn refused(error: TokenError) -> Failure {
+    match error {
+        TokenError::Database(error) => failed("adding the token")(error),
+        TokenError::Taken => Failure::of(Exit::Usage, &error).advise("choose another name, or revoke that token first"),
+        TokenError::Random => Failure::of(Exit::Failed, &error),
+        error => Failure::of(Exit::Usage, &error),
+    }
+}
+
+fn table(listed: Vec<Token>) -> String {
+    if listed.is_empty() {
+        tell("no tokens, so the API is off; add one with `postrider tokens add NAME`");
+        return String::new();
+    }
+    let mut table = Table::new(COLUMNS);
+    for Token { name, customer, is_read_only, created_at, created_by, .. } in listed {
+        let access = if is_read_only { "read-only" } else { "read, write" };
+        let added = format!("{} by {created_by}", created_at.to_rfc3339_opts(SecondsFormat::Secs, true));
+        table.push([name, customer.unwrap_or_else(|| "(all)".to_owned()), access.to_owned(), added]);
+    }
+    table.fitted()
+}

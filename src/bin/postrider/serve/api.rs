@@ -1,0 +1,28 @@
+//! The HTTP API of `serve`, and its flag.
+
+use std::num::NonZeroU32;
+
+use axum::Router;
+use clap::Args;
+use postrider::web::api::{self, Api};
+use sqlx::postgres::PgConnectOptions;
+
+use super::arguments::ServeArguments;
+use crate::commands::webhooks::key;
+use crate::failure::Failure;
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "HTTP API")]
+pub(super) struct ApiArguments {
+    /// The most requests that this process takes from one token in a second. The API is at /api/v1, and off until
+    /// `postrider tokens add` has made a token.
+    #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = Api::PER_SECOND)]
+    api_per_second: NonZeroU32,
+}
+
+/// The routes below `/api/v1`.
+pub(super) fn router(arguments: &ServeArguments, options: PgConnectOptions) -> Result<Router, Failure> {
+    let api =
+        Api::new(options).with_address_policy(arguments.networks.policy()).with_rate(arguments.api.api_per_second);
+    Ok(api::router(key(&arguments.webhooks.webhook_key)?.into_iter().fold(api, Api::with_webhook_key)))
+}

@@ -1,0 +1,81 @@
+//! A request that has passed the guard, and the rights of its token.
+
+use std::sync::Arc;
+
+use axum::extract::FromRequestParts;
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use sqlx::pool::PoolConnection;
+use sqlx::{Postgres, Transaction};
+
+use super::Api;
+use super::once::Once;
+use super::problem::Refusal;
+use super::tokens::Token;
+use crate::outbound::AddressPolicy;
+use crate::queue::Operator;
+
+#[derive(Clone)]
+pub(super) struct Call {
+    pub(super) api: Arc<Api>,
+    pub(super) token: Token,
+    pub(super) once: Once,
+}
+
+impl<S: Sync> FromRequestParts<S> for Call {
+    type Rejection = StatusCode;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, StatusCode> {
+        parts.extensions.remove().ok_or(StatusCode::UNAUTHORIZED)
+    }
+}
+
+impl Call {
+    /// A connection for reading.
+    pub(super) async fn connect(&self) -> Result<PoolConnection<Postgres>, sqlx::Error> {
+        self.api.pool.acquire().await
+    }
+
+    /// Begins the transaction of an act. Unlike the actors' commits, this one waits for standbys if the database says so.
+    pub(super) async fn begin(&self) -> Result<Transaction<'static, Postgres>, sqlx::Error> {
+        self.api.pool.begin_with("begin; set local synchronous_commit to default").await
+    }
+
+    /// The author that acts are recorded with.
+    pub(super) fn by(&self) -> Operator {
+        Operator::new(format!("token {}", self.token.name)).unwrap_or_else(|| Operator::named("token"))
+    }
+
+    /// The customer that the token is limited to.
+    pub(super) fn customer(&self) -> Option<&str> {
+        self.token.customer.as_deref()
+    }
+
+    /// Refuses a customer's token. `act` completes "a customer's token may not".
+    pub(super) fn refuse_customer(&self, act: &str) -> Result<(), Refusal> {
+        self.customer().map_or(Ok(()), |_| Err(Refusal::forbidden(format!("a customer's token may not {act}"))))
+    }
+
+    /// The customer that a request means: the token's own, or else the one that it names.
+    pub(super) fn customer_meant(&self, named: Option<String>) -> Result<Option<String>, Refusal> {
+        if named.is_some() && named != self.token.customer {
+            self.refuse_customer("name another customer")?;
+        }
+        Ok(named.or_else(|| self.token.customer.clone()))
+    }
+
+    pub(super) fn policy(&self) -> AddressPolicy {
+        match self.customer() {
+            Some(_) => self.api.policy.without_private_networks(),
+            None => self.api.policy.clone(),
+        }
+    }
+
+    /// A URL as the token may see it. Its query can be a secret.
+    pub(super) fn shown_url(&self, mut url: String) -> String {
+        if let Some(query) = url.find('?').filter(|_| self.token.is_read_only) {
+            url.truncate(query);
+        }
+        url
+    }
+}

@@ -1,0 +1,64 @@
+//! The rules for a token that is limited to one customer. Each function lets every other token pass.
+
+use sqlx::PgConnection;
+
+use super::call::Call;
+use super::problem::Refusal;
+use crate::model::names;
+use crate::queue;
+use crate::receivers::Receiver;
+
+/// Each endpoint multiplies the deliveries that the host's transactions record.
+const MOST_ENDPOINTS: i64 = 100;
+
+/// Whether the token may see this owner of deliveries.
+pub(super) async fn owns(
+    call: &Call,
+    connection: &mut PgConnection,
+    channel: &str,
+    owner: &str,
+) -> Result<bool, sqlx::Error> {
+    let Some(customer) = call.customer() else { return Ok(true) };
+    let Some(id) = owner.parse::<uuid::Uuid>().ok().filter(|_| channel == names::WEBHOOK) else { return Ok(false) };
+    let owns = "select exists (select from postrider.webhook_endpoints e where e.id = $1 and e.owner = $2)";
+    sqlx::query_scalar(owns).bind(id).bind(customer).fetch_one(connection).await
+}
+
+pub(super) async fn check_room(call: &Call, transaction: &mut PgConnection) -> Result<(), Refusal> {
+    let Some(customer) = call.customer() else { return Ok(()) };
+    // Requests that add at the same time must count each other.
+    let lock = "select from postrider.api_tokens t where t.customer = $1 order by t.id for no key update";
+    sqlx::query(lock).bind(customer).execute(&mut *transaction).await?;
+    let count = "select pg_catalog.count(*) from postrider.webhook_endpoints e where e.owner = $1";
+    let endpoints: i64 = sqlx::query_scalar(count).bind(customer).fetch_one(transaction).await?;
+    if endpoints >= MOST_ENDPOINTS {
+        return Err(Refusal::conflict(format!("a customer may have {MOST_ENDPOINTS} endpoints; remove one first")));
+    }
+    Ok(())
+}
+
+/// Notes that the customer chose the endpoint's URL. Its host name may resolve to a private network at any later time, so
+/// each attempt must know.
+pub(super) async fn note_url(call: &Call, transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+    if call.customer().is_some() {
+        let note = "update postrider.webhook_endpoints set customer_url = url where id = $1::uuid";
+        sqlx::query(note).bind(id).execute(transaction).await?;
+    }
+    Ok(())
+}
+
+/// Refuses to end an operator's hold. Returns false if the customer has no hold to end: the caller must then leave holds
+/// alone, because an operator may begin one at this moment.
+pub(super) async fn may_end_hold(
+    call: &Call,
+    transaction: &mut PgConnection,
+    receiver: &Receiver,
+) -> Result<bool, Refusal> {
+    if call.customer().is_none() {
+        return Ok(true);
+    }
+    match queue::lock_hold(transaction, &receiver.channel, &receiver.id).await? {
+        Some(false) => Err(Refusal::forbidden("an operator holds this endpoint; ask them to release it")),
+        is_soft => Ok(is_soft.is_some()),
+    }
+}

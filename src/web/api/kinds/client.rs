@@ -1,0 +1,68 @@
+//! The clients that are told of logouts.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Call, Common, Refusal, Resource, parsed};
+use crate::channels::logout::{ClientSettings, Clients};
+use crate::identity::ListedClient;
+use crate::model::delivery::MAX_KEY_BYTES;
+
+/// The settings of an OIDC client that is told of logouts.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ClientSettings)]
+pub(in crate::web::api) struct Given {
+    /// The client id. It never changes. Adding a client whose id exists changes that client.
+    #[schema(examples("wiki"))]
+    id: Option<String>,
+    /// The name for people. Default: the id.
+    name: Option<String>,
+    /// The back-channel logout URI.
+    #[schema(examples("https://wiki.example.com/logout"))]
+    url: Option<String>,
+    /// Removes the URI, so that the client is no longer told.
+    remove_url: Option<bool>,
+    /// The algorithm of its ID tokens. Default: ES256.
+    #[schema(pattern = "^(ES256|RS256|EdDSA)$")]
+    algorithm: Option<String>,
+    /// Each attempt has a `jti` of its own.
+    jti_per_attempt: Option<bool>,
+    /// Tokens have no `typ` header.
+    omit_typ: Option<bool>,
+    /// The answer 400 is retried.
+    retry_400: Option<bool>,
+}
+
+/// An OIDC client that is told of logouts. `ClientSettings` describes its fields.
+#[derive(Serialize, ToSchema)]
+pub(in crate::web::api) struct Client {
+    #[serde(flatten)]
+    common: Common,
+    name: String,
+    algorithm: String,
+    jti_per_attempt: bool,
+    omit_typ: bool,
+    retry_400: bool,
+}
+
+impl Resource for Clients {
+    const REQUIRED: &'static [&'static str] = &["id"];
+    type Given = Given;
+    type Shown = Client;
+
+    fn settings(_: &Call, given: Given) -> Result<(Option<String>, ClientSettings), Refusal> {
+        let Given { id, name, url, remove_url, algorithm, jti_per_attempt, omit_typ, retry_400 } = given;
+        // The id becomes the owner of deliveries.
+        if id.as_ref().is_some_and(|id| id.len() > MAX_KEY_BYTES) {
+            return Err(Refusal::invalid(format!("id: it has more than {MAX_KEY_BYTES} bytes")));
+        }
+        let (algorithm, remove_url) = (parsed("algorithm", algorithm)?, remove_url.unwrap_or_default());
+        Ok((url, ClientSettings { id, name, algorithm, remove_url, jti_per_attempt, omit_typ, retry_400 }))
+    }
+
+    fn show(common: Common, client: ListedClient) -> Client {
+        let ListedClient { name, algorithm, jti_per_attempt, omit_typ, retry_400, .. } = client;
+        Client { common, name, algorithm, jti_per_attempt, omit_typ, retry_400 }
+    }
+}

@@ -1,0 +1,60 @@
+//! The SCIM destinations.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Call, Common, Refusal, Resource, parsed};
+use crate::channels::scim::{ChangeMethod, DestinationDetails, DestinationSettings, Destinations};
+
+/// The settings of a SCIM destination.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = DestinationSettings)]
+pub(in crate::web::api) struct Given {
+    /// A unique name for people.
+    #[schema(examples("chat"))]
+    name: Option<String>,
+    /// The base URL of the SCIM API. A new one must lead to the same service.
+    #[schema(examples("https://chat.example.com/scim/v2"))]
+    url: Option<String>,
+    /// The name of the secret for the Authorization header: `file:NAME` or `env:NAME`.
+    #[schema(examples("file:chat"))]
+    authorization: Option<String>,
+    /// The method that changes accounts and groups. Default: `auto`.
+    #[schema(pattern = "^(auto|patch|put)$")]
+    method: Option<String>,
+}
+
+/// A SCIM destination. `DestinationSettings` describes its fields.
+#[derive(Serialize, ToSchema)]
+pub(in crate::web::api) struct Destination {
+    #[serde(flatten)]
+    common: Common,
+    name: String,
+    authorization: String,
+    method: String,
+}
+
+impl Resource for Destinations {
+    const REQUIRED: &'static [&'static str] = &["name", "url", "authorization"];
+    type Given = Given;
+    type Shown = Destination;
+
+    fn settings(
+        _: &Call,
+        Given { name, url, authorization, method }: Given,
+    ) -> Result<(Option<String>, DestinationSettings), Refusal> {
+        let method = match method.as_deref() {
+            None => None,
+            Some("auto") => Some(ChangeMethod::Automatic),
+            Some("patch") => Some(ChangeMethod::Patch),
+            Some("put") => Some(ChangeMethod::Put),
+            Some(_) => return Err(Refusal::invalid("method: expected auto, patch or put")),
+        };
+        Ok((url, DestinationSettings { name, authorization: parsed("authorization", authorization)?, method }))
+    }
+
+    fn show(common: Common, DestinationDetails { name, authorization, method, .. }: DestinationDetails) -> Destination {
+        Destination { common, name, authorization, method: method.to_owned() }
+    }
+}

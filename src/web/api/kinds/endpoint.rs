@@ -1,0 +1,145 @@
+//! The endpoints of webhooks.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+use sqlx::PgConnection;
+use utoipa::ToSchema;
+
+use super::{Call, Common, Refusal, Resource, Wanted};
+use crate::channels::Webhook;
+use crate::channels::webhook::{EndpointDetails, EndpointSettings, Endpoints, HeaderChanges, endpoint_page};
+use crate::receivers::{Listed, Receiver, ReceiverError};
+
+/// The settings of a webhook endpoint.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = EndpointSettings)]
+pub(in crate::web::api) struct Given {
+    /// The name that your service sends events with. A new endpoint needs it, unless the token is a customer's, which can
+    /// name no other. If it changes, the endpoint's deliveries go with it.
+    #[schema(examples("acme"))]
+    customer: Option<String>,
+    /// An https URL. A customer's token cannot reach private networks with it.
+    #[schema(examples("https://hooks.example.com/in"))]
+    url: Option<String>,
+    /// The types of events that it wants: `invoice.paid`, `invoice.*` for all that begin so, or `*`, the default.
+    event_types: Option<Vec<String>>,
+    /// A text for people.
+    description: Option<String>,
+    /// It gets one message at a time, in commit order. One that fails for good holds back all later ones.
+    is_ordered: Option<bool>,
+    /// The most messages that it gets in a second. 0 removes the limit.
+    per_second: Option<u32>,
+    /// Headers for each message, by name. Null removes one, and others stay. A login is the header `authorization`.
+    #[schema(write_only)]
+    headers: Option<BTreeMap<String, Option<String>>>,
+    basic: Option<BasicLogin>,
+    /// A Bearer token to log in with.
+    #[schema(write_only)]
+    bearer: Option<String>,
+    /// A `whsec_` secret that the receiver has from another sender. In a change, it counts as a rotation.
+    #[schema(write_only)]
+    secret: Option<String>,
+}
+
+/// A user and a password to log in with. No answer shows them.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct BasicLogin {
+    user: String,
+    #[schema(write_only)]
+    password: String,
+}
+
+/// A webhook endpoint. `EndpointSettings` describes its settings.
+#[derive(Serialize, ToSchema)]
+pub(in crate::web::api) struct Endpoint {
+    #[serde(flatten)]
+    common: Common,
+    customer: String,
+    event_types: Vec<String>,
+    description: String,
+    is_ordered: bool,
+    per_second: Option<i32>,
+    /// The names of its own headers. No answer shows their values.
+    header_names: Vec<String>,
+    created_at: DateTime<Utc>,
+    /// The first attempt that failed since the last one that succeeded.
+    failing_since: Option<DateTime<Utc>>,
+}
+
+impl Given {
+    fn header_changes(&self) -> Result<HeaderChanges, ReceiverError> {
+        let mut changes = HeaderChanges::default();
+        match (&self.basic, &self.bearer) {
+            (Some(_), Some(_)) => return Err(ReceiverError::advised("there are two logins", "pass basic or bearer")),
+            (Some(BasicLogin { user, password }), None) => changes.set_basic(user, password)?,
+            (None, Some(token)) => changes.set_bearer(token)?,
+            (None, None) => {}
+        }
+        for (name, value) in self.headers.iter().flatten() {
+            if changes.names(name) {
+                return Err(ReceiverError::refused(format!("the header {} is named twice", name.trim())));
+            }
+            match value {
+                Some(value) => changes.set(name, value)?,
+                None => changes.remove(name)?,
+            }
+        }
+        Ok(changes)
+    }
+}
+
+#[async_trait]
+impl Resource for Endpoints {
+    const REQUIRED: &'static [&'static str] = &["url"];
+    const HAS_CUSTOMERS: bool = true;
+    type Given = Given;
+    type Shown = Endpoint;
+
+    fn settings(call: &Call, given: Given) -> Result<(Option<String>, EndpointSettings), Refusal> {
+        let settings = EndpointSettings {
+            headers: given.header_changes()?,
+            customer: call.customer_meant(given.customer)?,
+            event_types: given.event_types,
+            description: given.description,
+            is_ordered: given.is_ordered,
+            per_second: given.per_second,
+            secret: given.secret.map(|secret| secret.parse()).transpose()?,
+            key: call.api.webhook_key.clone(),
+        };
+        Ok((given.url, settings))
+    }
+
+    fn show(common: Common, EndpointDetails { endpoint, header_names }: EndpointDetails) -> Endpoint {
+        Endpoint {
+            common,
+            customer: endpoint.owner,
+            event_types: endpoint.event_types,
+            description: endpoint.description,
+            is_ordered: endpoint.is_ordered,
+            per_second: endpoint.per_second,
+            header_names,
+            created_at: endpoint.created_at,
+            failing_since: endpoint.failing_since,
+        }
+    }
+
+    /// There can be very many endpoints, so the database selects them.
+    async fn read(
+        connection: &mut PgConnection,
+        wanted: &Wanted<'_>,
+    ) -> Result<Vec<Listed<EndpointDetails>>, sqlx::Error> {
+        let listed = |details: EndpointDetails| {
+            let endpoint = details.endpoint.clone();
+            let (id, url) = (endpoint.id.to_string(), Some(endpoint.url));
+            let receiver = Receiver { id, name: endpoint.owner, url, channel: Webhook::channel_name() };
+            Listed { receiver, details, held_since: endpoint.held_since, held_by: endpoint.held_by }
+        };
+        let page = endpoint_page(connection, wanted.name, wanted.id, wanted.after, wanted.limit).await?;
+        Ok(page.into_iter().map(listed).collect())
+    }
+}

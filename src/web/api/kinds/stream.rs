@@ -1,0 +1,90 @@
+//! The streams of security events.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Call, Common, Refusal, Resource, parsed};
+use crate::channels::ssf::{StreamDetails, StreamSettings, Streams};
+
+/// The settings of a stream of security events.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = StreamSettings)]
+pub(in crate::web::api) struct Given {
+    /// The receiver's name for people.
+    #[schema(examples("siem"))]
+    name: Option<String>,
+    /// The `aud` of its tokens.
+    #[schema(examples("https://siem.example.com"))]
+    audience: Option<String>,
+    /// The URL that tokens are pushed to. A new stream needs this or `poll`.
+    #[schema(examples("https://siem.example.com/events"))]
+    url: Option<String>,
+    /// The receiver fetches its tokens. This never changes.
+    poll: Option<bool>,
+    /// The name of the secret for the Authorization header: `file:NAME` or `env:NAME`. A stream that is polled needs it.
+    authorization: Option<String>,
+    /// The event types to send, such as `session-revoked`. Default: all.
+    events: Option<Vec<String>>,
+    /// How events name the account. Default: `complex`.
+    #[schema(pattern = "^(complex|iss_sub|email)$")]
+    subject_format: Option<String>,
+    /// Where tokens name the account. Default: `sub_id`.
+    #[schema(pattern = "^(sub_id|subject|both|subject_user)$")]
+    subject_claim: Option<String>,
+    /// Default: RS256.
+    #[schema(pattern = "^(ES256|RS256|EdDSA)$")]
+    algorithm: Option<String>,
+}
+
+/// A stream of security events. `StreamSettings` describes its fields.
+#[derive(Serialize, ToSchema)]
+pub(in crate::web::api) struct Stream {
+    #[serde(flatten)]
+    common: Common,
+    name: String,
+    audience: String,
+    poll: bool,
+    authorization: Option<String>,
+    events: Vec<String>,
+    subject_format: String,
+    subject_claim: String,
+    algorithm: String,
+    /// The status in the protocol: `enabled`, `paused` or `disabled`.
+    status: String,
+}
+
+impl Resource for Streams {
+    const REQUIRED: &'static [&'static str] = &["name", "audience"];
+    type Given = Given;
+    type Shown = Stream;
+
+    fn settings(_: &Call, given: Given) -> Result<(Option<String>, StreamSettings), Refusal> {
+        let settings = StreamSettings {
+            name: given.name,
+            audience: given.audience,
+            poll: given.poll.unwrap_or_default(),
+            authorization: parsed("authorization", given.authorization)?,
+            events: given.events,
+            subject_format: parsed("subject_format", given.subject_format)?,
+            subject_claim: parsed("subject_claim", given.subject_claim)?,
+            algorithm: parsed("algorithm", given.algorithm)?,
+        };
+        Ok((given.url, settings))
+    }
+
+    fn show(common: Common, StreamDetails { stream, subject_claim, .. }: StreamDetails) -> Stream {
+        Stream {
+            common,
+            name: stream.receiver,
+            audience: stream.audience,
+            poll: stream.endpoint.is_none(),
+            authorization: stream.secret,
+            events: stream.events,
+            subject_format: stream.subject_format,
+            subject_claim: subject_claim.to_string(),
+            algorithm: stream.algorithm,
+            status: stream.status,
+        }
+    }
+}

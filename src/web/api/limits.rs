@@ -1,0 +1,70 @@
+//! The limits that keep requests from burdening the queue, the process and each other.
+
+use std::collections::HashMap;
+use std::num::NonZeroU32;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use governor::clock::Clock;
+use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use uuid::Uuid;
+
+use super::problem::Refusal;
+use super::tokens::Token;
+
+/// The size of the API's own pool.
+pub(super) const CONNECTIONS: u32 = 4;
+/// For one statement, and for the wait for a connection.
+pub(super) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// In bytes.
+pub(super) const LARGEST_BODY: usize = 64 * 1024;
+/// Each request under way takes a file descriptor, which the senders and the probes need too.
+const UNDER_WAY: usize = 256;
+/// One customer must not take all of those.
+pub(super) const UNDER_WAY_OF_CUSTOMER: usize = 8;
+
+#[derive(Debug)]
+pub(super) struct Limits {
+    per_second: NonZeroU32,
+    /// By token. All requests without one share the nil id.
+    rates: DefaultKeyedRateLimiter<Uuid>,
+    under_way: Semaphore,
+    /// Each request of a customer holds a strong reference.
+    of_customers: Mutex<HashMap<String, Weak<()>>>,
+}
+
+impl Limits {
+    pub(super) fn new(per_second: NonZeroU32) -> Self {
+        let rates = RateLimiter::keyed(Quota::per_second(per_second));
+        Self { per_second, rates, under_way: Semaphore::new(UNDER_WAY), of_customers: Mutex::default() }
+    }
+
+    /// Counts a request as under way until the permit is dropped.
+    pub(super) fn enter(&self) -> Result<SemaphorePermit<'_>, Refusal> {
+        self.under_way.try_acquire().map_err(|_| Refusal::unavailable("too many requests are under way"))
+    }
+
+    pub(super) fn check_rate(&self, token: Option<&Token>) -> Result<(), Refusal> {
+        self.rates.check_key(&token.map_or(Uuid::nil(), |token| token.id)).map_err(|refused| {
+            let why = format!("a token may make {} requests in a second; wait and try again", self.per_second);
+            Refusal::new(StatusCode::TOO_MANY_REQUESTS, why).after(refused.wait_time_from(self.rates.clock().now()))
+        })
+    }
+
+    /// Counts a customer's request as under way until the result is dropped.
+    pub(super) fn enter_as(&self, customer: &str) -> Result<Arc<()>, Refusal> {
+        let mut all = self.of_customers.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, requests| requests.strong_count() > 0);
+        let place = all.get(customer).and_then(Weak::upgrade).unwrap_or_default();
+        if Arc::strong_count(&place) > UNDER_WAY_OF_CUSTOMER {
+            let why = format!("a customer may have {UNDER_WAY_OF_CUSTOMER} requests under way; wait and try again");
+            return Err(Refusal::new(StatusCode::TOO_MANY_REQUESTS, why).after(Duration::ZERO));
+        }
+        all.insert(customer.to_owned(), Arc::downgrade(&place));
+        Ok(place)
+    }
+}

@@ -1,0 +1,110 @@
+//! The HTTP API: receivers of all kinds, their secrets, and their deliveries. It calls the same functions as the command
+//! line and the admin page. Its reference is the OpenAPI document that it serves at `/openapi.json`.
+//!
+//! Every request needs one of the [`tokens`], and the API answers 404 until one exists.
+//!
+//! ```no_run
+//! use postrider::channels::webhook::WebhookKey;
+//! use postrider::web::api::{Api, router};
+//!
+//! # fn host(database: sqlx::postgres::PgConnectOptions, key: WebhookKey) -> axum::Router {
+//! let api = Api::new(database).with_webhook_key(key);
+//! axum::Router::new().nest_service("/api/v1", router(api))
+//! # }
+//! ```
+
+mod call;
+mod customer;
+mod deliveries;
+mod guard;
+mod kinds;
+mod limits;
+mod once;
+mod openapi;
+mod paging;
+mod problem;
+mod receivers;
+mod summary;
+pub mod tokens;
+mod webhooks;
+
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use axum::middleware::from_fn_with_state;
+use axum::routing::get;
+use axum::{Json, Router};
+use sqlx::PgPool;
+use sqlx::postgres::PgConnectOptions;
+use utoipa_axum::router::OpenApiRouter;
+
+use self::limits::{CONNECTIONS, Limits, STATEMENT_TIMEOUT};
+use crate::channels::logout::Clients;
+use crate::channels::scim::Destinations;
+use crate::channels::ssf::Streams;
+use crate::channels::webhook::{Endpoints, WebhookKey};
+use crate::outbound::AddressPolicy;
+use crate::queue::{connect_options, pool_options};
+
+/// The only path that needs no token.
+const DOCUMENT: &str = "/openapi.json";
+
+/// The settings of the API.
+#[derive(Debug)]
+pub struct Api {
+    pool: PgPool,
+    policy: AddressPolicy,
+    webhook_key: Option<WebhookKey>,
+    limits: Limits,
+}
+
+impl Api {
+    /// The default of [`with_rate`](Self::with_rate).
+    pub const PER_SECOND: NonZeroU32 = NonZeroU32::new(100).unwrap();
+
+    /// Creates the API over the database of `options`. It has a pool of four connections, so requests never take one from
+    /// the actors. The pool connects at the first request. Call this within a Tokio runtime.
+    pub fn new(options: PgConnectOptions) -> Self {
+        let pool = pool_options(STATEMENT_TIMEOUT).max_connections(CONNECTIONS);
+        Self {
+            pool: pool.connect_lazy_with(connect_options(options)),
+            policy: AddressPolicy::default(),
+            webhook_key: None,
+            limits: Limits::new(Self::PER_SECOND),
+        }
+    }
+
+    /// Judges the addresses in URLs with the policy of your channels. Its private networks stay closed to customers' tokens.
+    pub fn with_address_policy(self, policy: AddressPolicy) -> Self {
+        Self { policy, ..self }
+    }
+
+    /// Sets the key of the webhook channel. Without it, the API refuses requests that show or store an endpoint's secrets.
+    pub fn with_webhook_key(self, key: WebhookKey) -> Self {
+        Self { webhook_key: Some(key), ..self }
+    }
+
+    /// Sets how many requests this process takes from one token in a second.
+    pub fn with_rate(self, per_second: NonZeroU32) -> Self {
+        Self { limits: Limits::new(per_second), ..self }
+    }
+}
+
+/// Returns the API's router for the host to nest.
+pub fn router(api: Api) -> Router {
+    let routes = [
+        receivers::routes::<Endpoints>(),
+        webhooks::routes(),
+        receivers::routes::<Clients>(),
+        receivers::routes::<Streams>(),
+        receivers::routes::<Destinations>(),
+        deliveries::routes(),
+        summary::routes(),
+    ];
+    let routes = routes.into_iter().flatten().fold(OpenApiRouter::with_openapi(openapi::head()), OpenApiRouter::routes);
+    let (router, document) = routes.split_for_parts();
+    router
+        .route(DOCUMENT, get(move || std::future::ready(Json(document.clone()))))
+        .fallback(problem::no_such_path)
+        .layer(from_fn_with_state(Arc::new(api), guard::guard))
+}

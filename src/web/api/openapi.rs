@@ -1,0 +1,159 @@
+//! Declares a route together with its part of the OpenAPI document. The schemas come from the handlers' types.
+//!
+//! The attribute `utoipa::path` cannot describe a handler that is generic over the kind of receiver, so routes use the
+//! builders.
+
+use axum::handler::Handler;
+use axum::routing::on;
+use utoipa::openapi::info::InfoBuilder;
+use utoipa::openapi::path::{OperationBuilder, ParameterBuilder, ParameterIn};
+use utoipa::openapi::request_body::RequestBodyBuilder;
+use utoipa::openapi::schema::{AllOfBuilder, ArrayBuilder, ComponentsBuilder, ObjectBuilder, SchemaType, Type};
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
+use utoipa::openapi::{
+    Content, HttpMethod, OpenApi, OpenApiBuilder, Paths, Ref, RefOr, Required, Response, ResponseBuilder, Schema,
+    Server,
+};
+use utoipa::{IntoParams, PartialSchema, ToSchema};
+use utoipa_axum::PathItemExt;
+use utoipa_axum::router::UtoipaMethodRouter;
+
+use super::limits::{LARGEST_BODY, UNDER_WAY_OF_CUSTOMER};
+use super::once;
+use super::paging::Paging;
+use super::problem::{self, Problem};
+
+const JSON: &str = "application/json";
+
+/// The errors of all routes.
+const ERRORS: [(u16, &str); 11] = [
+    (400, "A parameter or the JSON is malformed."),
+    (401, "The token is missing, wrong or revoked."),
+    (403, "The token does not allow this."),
+    (404, "It does not exist or belongs to another customer, or the API is off."),
+    (408, "The body arrived too slowly."),
+    (409, "The current state does not allow this."),
+    (413, "The body is too large."),
+    (415, "The body is not declared as application/json."),
+    (422, "A value is not valid."),
+    (429, "Too many requests. Retry-After says when to try again."),
+    (503, "The server or its database is busy. Retry-After says when to try again."),
+];
+
+/// The document without paths.
+pub(super) fn head() -> OpenApi {
+    let description = format!(
+        "Manages receivers and their deliveries. A body has at most {LARGEST_BODY} bytes. Each replica limits the rate of \
+         each token, and takes {UNDER_WAY_OF_CUSTOMER} requests of one customer at a time. A customer's token reaches only \
+         that customer's endpoints and their deliveries. Objects in answers may gain fields."
+    );
+    let info = InfoBuilder::new().title("Postrider").version(env!("CARGO_PKG_VERSION")).description(Some(description));
+    let components = ComponentsBuilder::new()
+        .security_scheme("token", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)))
+        .schema_from::<Problem>();
+    let components = ERRORS.iter().fold(components, |components, (status, meaning)| {
+        let content = Content::new(Some(Ref::from_schema_name(Problem::name())));
+        let response = ResponseBuilder::new().description(*meaning).content(problem::MEDIA_TYPE, content);
+        components.response(format!("Error{status}"), response.build())
+    });
+    OpenApiBuilder::new()
+        .info(info.build())
+        // Relative to the document, so it is right wherever the host mounts the router.
+        .servers(Some([Server::new(".")]))
+        .components(Some(components.build()))
+        .security(Some([SecurityRequirement::new("token", Vec::<String>::new())]))
+        .build()
+}
+
+pub(super) struct Route {
+    method: HttpMethod,
+    path: String,
+    operation: OperationBuilder,
+    schemas: Vec<(String, RefOr<Schema>)>,
+}
+
+impl Route {
+    /// `id` names the operation in generated clients. The first segment of the path is its tag.
+    pub(super) fn new(method: HttpMethod, path: &str, id: &str, summary: &str) -> Self {
+        let tag = path.split('/').nth(1).unwrap_or_default();
+        let mut operation = OperationBuilder::new().tag(tag).operation_id(Some(id)).summary(Some(summary));
+        if path.contains("{id}") {
+            operation = operation.parameter(text("id", ParameterIn::Path).required(Required::True).build());
+        }
+        for (status, _) in ERRORS {
+            operation = operation.response(status.to_string(), Ref::from_response_name(format!("Error{status}")));
+        }
+        Self { method, path: path.to_owned(), operation, schemas: Vec::new() }
+    }
+
+    pub(super) fn described(self, description: &str) -> Self {
+        Self { operation: self.operation.description(Some(description)), ..self }
+    }
+
+    pub(super) fn query<P: IntoParams>(self) -> Self {
+        let operation = P::into_params(|| None).into_iter().fold(self.operation, OperationBuilder::parameter);
+        Self { operation, ..self }
+    }
+
+    /// The handler uses [`Once`](once::Once).
+    pub(super) fn repeatable(self) -> Self {
+        let meaning = "For a day, a repeat of the request with the same key and token does not act again.";
+        let schema =
+            ObjectBuilder::new().schema_type(Type::String).min_length(Some(1)).max_length(Some(once::LONGEST_KEY));
+        let key = text(once::HEADER, ParameterIn::Header).schema(Some(schema.build()));
+        let key = key.required(Required::False).description(Some(meaning));
+        Self { operation: self.operation.parameter(key.build()), ..self }
+    }
+
+    /// `required` names the fields of `T` that are optional only in other routes.
+    pub(super) fn body<T: ToSchema>(mut self, required: &[&str]) -> Self {
+        let mut schema = self.refer_to::<T>();
+        if !required.is_empty() {
+            let required = required.iter().fold(ObjectBuilder::new(), |object, field| object.required(*field));
+            schema = AllOfBuilder::new().item(schema).item(required).into();
+        }
+        let body = RequestBodyBuilder::new().required(Some(Required::True)).content(JSON, Content::new(Some(schema)));
+        Self { operation: self.operation.request_body(Some(body.build())), ..self }
+    }
+
+    pub(super) fn answers<T: ToSchema>(mut self, status: u16) -> Self {
+        let schema = self.refer_to::<T>();
+        self.answers_with(status, schema)
+    }
+
+    pub(super) fn answers_page_of<T: ToSchema>(mut self) -> Self {
+        let next = ObjectBuilder::new()
+            .schema_type(SchemaType::from_iter([Type::String, Type::Null]))
+            .description(Some("The cursor of the next page. The list ends only when this is null."));
+        let items = ArrayBuilder::new().items(self.refer_to::<T>());
+        let page =
+            ObjectBuilder::new().property("items", items).required("items").property("next", next).required("next");
+        self.query::<Paging>().answers_with(200, page.into())
+    }
+
+    pub(super) fn answers_nothing(self) -> Self {
+        Self { operation: self.operation.response("204", Response::new("Done.")), ..self }
+    }
+
+    pub(super) fn to<H: Handler<T, ()>, T: 'static>(self, handler: H) -> UtoipaMethodRouter {
+        let router = on(self.method.to_method_filter(), handler);
+        let mut paths = Paths::new();
+        paths.add_path_operation(self.path, vec![self.method], self.operation.build());
+        (self.schemas, paths, router)
+    }
+
+    fn answers_with(self, status: u16, schema: RefOr<Schema>) -> Self {
+        let response = ResponseBuilder::new().description("Done.").content(JSON, Content::new(Some(schema)));
+        Self { operation: self.operation.response(status.to_string(), response), ..self }
+    }
+
+    fn refer_to<T: ToSchema>(&mut self) -> RefOr<Schema> {
+        self.schemas.push((T::name().into_owned(), T::schema()));
+        T::schemas(&mut self.schemas);
+        Ref::from_schema_name(T::name()).into()
+    }
+}
+
+fn text(name: &str, place: ParameterIn) -> ParameterBuilder {
+    ParameterBuilder::new().name(name).parameter_in(place).schema(Some(String::schema()))
+}

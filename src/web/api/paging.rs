@@ -1,0 +1,51 @@
+//! Pages of lists, and the cursors between them.
+
+use axum::http::StatusCode;
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use utoipa::IntoParams;
+
+use super::problem::Refusal;
+
+const USUAL: u32 = 50;
+const MOST: u32 = 100;
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Paging {
+    /// The most items in the page. Default: 50.
+    #[param(minimum = 1, maximum = 100)]
+    limit: Option<u32>,
+    /// The `next` of the previous page.
+    cursor: Option<String>,
+}
+
+impl Paging {
+    pub(super) fn limit(&self) -> Result<u32, Refusal> {
+        let limit = Some(self.limit.unwrap_or(USUAL)).filter(|limit| (1..=MOST).contains(limit));
+        limit.ok_or_else(|| Refusal::new(StatusCode::BAD_REQUEST, format!("limit must be from 1 to {MOST}")))
+    }
+
+    /// The place that the previous page ended at.
+    pub(super) fn after<P: DeserializeOwned>(&self) -> Result<Option<P>, Refusal> {
+        let read = |cursor: &String| serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(cursor).ok()?).ok();
+        let wrong = || Refusal::new(StatusCode::BAD_REQUEST, "the cursor is not valid; pass the `next` of a page");
+        self.cursor.as_ref().map(|cursor| read(cursor).ok_or_else(wrong)).transpose()
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct Page<T> {
+    items: Vec<T>,
+    next: Option<String>,
+}
+
+impl<T> Page<T> {
+    /// `end` is the place that the next page begins behind.
+    pub(super) fn new(items: Vec<T>, end: Option<impl Serialize>) -> Self {
+        let next = end.and_then(|end| serde_json::to_vec(&end).ok()).map(|end| BASE64_URL_SAFE_NO_PAD.encode(end));
+        Self { items, next }
+    }
+}

@@ -1,0 +1,170 @@
+//! Errors as RFC 9457 describes them.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::to_bytes;
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::queue::OperateError;
+use crate::receivers::ReceiverError;
+
+pub(super) const MEDIA_TYPE: &str = "application/problem+json";
+/// A longer text of a rejection repeats too much of the request.
+const LONGEST_REJECTION: usize = 4096;
+
+/// A request was refused or failed.
+#[derive(Debug)]
+pub(super) struct Refusal {
+    status: StatusCode,
+    detail: String,
+    retry_after: Option<Duration>,
+}
+
+/// An error (RFC 9457).
+#[derive(Serialize, ToSchema)]
+pub(super) struct Problem {
+    /// Always `about:blank`: the status names the kind of error.
+    #[serde(rename = "type")]
+    kind: String,
+    /// The name of the status.
+    title: String,
+    /// The HTTP status.
+    status: u16,
+    /// The cause and the next step, for people.
+    detail: String,
+}
+
+impl Refusal {
+    pub(super) fn new(status: StatusCode, detail: impl ToString) -> Self {
+        Self { status, detail: detail.to_string(), retry_after: None }
+    }
+
+    pub(super) fn invalid(detail: impl ToString) -> Self {
+        Self::new(StatusCode::UNPROCESSABLE_ENTITY, detail)
+    }
+
+    pub(super) fn forbidden(detail: impl ToString) -> Self {
+        Self::new(StatusCode::FORBIDDEN, detail)
+    }
+
+    pub(super) fn conflict(detail: impl ToString) -> Self {
+        Self::new(StatusCode::CONFLICT, detail)
+    }
+
+    /// Another customer's data gets the same answer, so that a token cannot find out which ids exist.
+    pub(super) fn missing(noun: &str) -> Self {
+        Self::new(StatusCode::NOT_FOUND, format!("there is no such {noun}"))
+    }
+
+    pub(super) fn unavailable(why: &str) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{why}; try again")).after(Duration::ZERO)
+    }
+
+    pub(super) fn with_status(self, status: StatusCode) -> Self {
+        Self { status, ..self }
+    }
+
+    pub(super) fn after(self, wait: Duration) -> Self {
+        Self { retry_after: Some(wait), ..self }
+    }
+
+    fn internal(error: &dyn std::error::Error) -> Self {
+        tracing::error!(%error, "a request to the API failed");
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "the request failed; the server's log says why")
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let Self { status, detail, retry_after } = self;
+        let title = status.canonical_reason().unwrap_or_default().to_owned();
+        let problem = Problem { kind: "about:blank".to_owned(), title, status: status.as_u16(), detail };
+        let mut response = (status, [(CONTENT_TYPE, MEDIA_TYPE)], Json(problem)).into_response();
+        if let Some(wait) = retry_after {
+            response.headers_mut().insert(RETRY_AFTER, (wait.as_secs() + 1).into());
+        }
+        if status == StatusCode::UNAUTHORIZED {
+            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        }
+        response
+    }
+}
+
+impl From<sqlx::Error> for Refusal {
+    fn from(error: sqlx::Error) -> Self {
+        if crate::receivers::refusal(&error).is_some() {
+            return ReceiverError::from(error).into();
+        }
+        let refused = error.as_database_error();
+        let (code, message) =
+            (refused.and_then(|one| one.code()).unwrap_or_default(), refused.map(|one| one.message()));
+        match (&error, code.get(..2)) {
+            (sqlx::Error::Encode(_), _) => Self::invalid("a value is out of the database's range; correct it"),
+            // Data exceptions such as a NUL, violated constraints, and values that are too large for an index.
+            (_, Some("22" | "23" | "54")) => {
+                Self::invalid(format!("the database refuses a value ({}); correct it", message.unwrap_or_default()))
+            }
+            (_, Some("3F" | "42"))
+                if message.is_some_and(|message| message.contains("postrider_identity")) && code != "42501" =>
+            {
+                let why = "this needs the identity schema; run `postrider migrate` without --without-identity";
+                Self::new(StatusCode::NOT_FOUND, why)
+            }
+            (sqlx::Error::Io(_) | sqlx::Error::Tls(_) | sqlx::Error::PoolTimedOut | sqlx::Error::PoolClosed, _)
+            | (_, Some("08" | "25" | "40" | "53" | "55" | "57")) => {
+                tracing::debug!(%error, "the database did not answer a request to the API");
+                Self::unavailable("the database is busy or cannot be reached")
+            }
+            _ => Self::internal(&error),
+        }
+    }
+}
+
+impl From<ReceiverError> for Refusal {
+    fn from(error: ReceiverError) -> Self {
+        match error {
+            ReceiverError::Missing(field) => Self::invalid(format!("the field {field} is missing or empty")),
+            ReceiverError::WouldRedirect(_) => {
+                Self::conflict(format!("{error}; pass redirect_waiting=true, or wait until they are sent"))
+            }
+            ReceiverError::Refused { why, next: Some(next) } => Self::invalid(format!("{why}; {next}")),
+            ReceiverError::Refused { why, next: None } => Self::invalid(why),
+            ReceiverError::Database(error) => error.into(),
+            error => Self::internal(&error),
+        }
+    }
+}
+
+impl From<OperateError> for Refusal {
+    fn from(error: OperateError) -> Self {
+        match error {
+            OperateError::NotFound(_) => Self::missing("delivery"),
+            OperateError::NotAllowed { .. } => Self::conflict(error),
+            OperateError::Database(error) => error.into(),
+        }
+    }
+}
+
+pub(super) async fn no_such_path() -> Refusal {
+    Refusal::new(StatusCode::NOT_FOUND, "there is no such path; openapi.json lists all")
+}
+
+/// Gives the router's and the extractors' own rejections the form of a problem.
+pub(super) async fn as_problem(response: Response) -> Response {
+    let status = response.status();
+    if status.is_success() || response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == MEDIA_TYPE) {
+        return response;
+    }
+    let text = to_bytes(response.into_body(), LONGEST_REJECTION).await.unwrap_or_default();
+    let detail = match status {
+        StatusCode::METHOD_NOT_ALLOWED => "this path does not take the method; Allow lists those that it takes".into(),
+        _ if text.is_empty() => "the request is not valid; openapi.json describes it".into(),
+        _ => String::from_utf8_lossy(&text),
+    };
+    Refusal::new(status, detail).into_response()
+}

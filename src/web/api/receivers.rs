@@ -1,0 +1,279 @@
+//! The verbs that all kinds of receivers share.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, Query};
+use axum::http::StatusCode;
+use postrider_actors::DeliveryId;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use sqlx::PgConnection;
+use tokio::time::{Instant, sleep};
+use utoipa::openapi::HttpMethod::{Delete, Get, Patch, Post};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::router::UtoipaMethodRouter;
+use uuid::Uuid;
+
+use super::call::Call;
+use super::customer;
+use super::deliveries::{self, Delivery, WithStatus};
+use super::kinds::{Common, Resource, Wanted};
+use super::openapi::Route;
+use super::paging::{Page, Paging};
+use super::problem::Refusal;
+use crate::queue::messages::error_in_words;
+use crate::queue::{self, note_event};
+use crate::receivers::{self, Change, Listed, Receiver, ReceiverError, Tested};
+
+/// Longer than an attempt takes by default.
+const TEST_TIMEOUT: Duration = Duration::from_secs(15);
+const RECHECK_DELAY: Duration = Duration::from_millis(200);
+
+pub(super) fn routes<K: Resource>() -> Vec<UtoipaMethodRouter> {
+    let (noun, all) = (K::NOUN, format!("/{}s", K::NOUN));
+    let one = |method, end: &str, verb: &str, summary: &str| {
+        Route::new(method, &format!("{all}/{{id}}{end}"), &format!("{verb}_{noun}"), &summary.replace('%', noun))
+    };
+    vec![
+        Route::new(Get, &all, &format!("list_{noun}s"), &format!("List {noun}s by id"))
+            .query::<Named>()
+            .answers_page_of::<K::Shown>()
+            .to(list::<K>),
+        Route::new(Post, &all, &format!("add_{noun}"), &format!("Add one {noun}"))
+            .repeatable()
+            .body::<K::Given>(K::REQUIRED)
+            .answers::<K::Shown>(201)
+            .to(add::<K>),
+        one(Get, "", "get", "Read the %").answers::<K::Shown>(200).to(get::<K>),
+        one(Patch, "", "change", "Change the %")
+            .described("Fields that are missing or null stay as they are.")
+            .query::<Redirect>()
+            .body::<K::Given>(&[])
+            .answers::<K::Shown>(200)
+            .to(change::<K>),
+        one(Delete, "", "remove", "Remove the % and cancel its unfinished deliveries")
+            .answers_nothing()
+            .to(remove::<K>),
+        one(Post, "/test", "test", "Send a test message to the %")
+            .described("Waits up to 15 s for the first attempt. A message that is not accepted is cancelled.")
+            .answers::<TestResult>(200)
+            .to(test::<K>),
+        one(Post, "/hold", "hold", "Stop sending to the %")
+            .described("Deliveries wait until the release, and do not expire meanwhile.")
+            .answers::<K::Shown>(200)
+            .to(hold::<K>),
+        one(Post, "/release", "release", "Send to the held % again")
+            .described("A customer's token cannot end an operator's hold.")
+            .answers::<K::Shown>(200)
+            .to(release::<K>),
+        one(Get, "/deliveries", "list_deliveries_of", "List the deliveries of the %")
+            .described(deliveries::ORDER)
+            .query::<WithStatus>()
+            .answers_page_of::<Delivery>()
+            .to(log::<K>),
+    ]
+}
+
+fn admit<K: Resource>(call: &Call) -> Result<(), Refusal> {
+    if K::HAS_CUSTOMERS { Ok(()) } else { call.refuse_customer(&format!("use {}s", K::NOUN)) }
+}
+
+/// The receiver with this id, if the token may see it.
+pub(super) async fn known<K: Resource>(
+    call: &Call,
+    connection: &mut PgConnection,
+    id: &str,
+) -> Result<Receiver, Refusal> {
+    admit::<K>(call)?;
+    match receivers::get(&K::default(), connection, id).await? {
+        Some(found) if customer::owns(call, connection, found.channel.as_str(), &found.id).await? => Ok(found),
+        _ => Err(Refusal::missing(K::NOUN)),
+    }
+}
+
+fn show<K: Resource>(call: &Call, Listed { receiver, details, held_since, held_by }: Listed<K::Details>) -> K::Shown {
+    let url = receiver.url.map(|url| call.shown_url(url));
+    let held_by = held_by.filter(|_| call.customer().is_none());
+    K::show(Common { id: receiver.id, url, held_since, held_by }, details)
+}
+
+async fn shown<K: Resource>(call: &Call, connection: &mut PgConnection, id: &str) -> Result<Json<K::Shown>, Refusal> {
+    let wanted = Wanted { id: Some(id), name: call.customer(), after: None, limit: 1 };
+    let found = K::read(connection, &wanted).await?.pop().ok_or_else(|| Refusal::missing(K::NOUN))?;
+    Ok(Json(show::<K>(call, found)))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct Named {
+    /// Only those with this name. The name of an endpoint is its customer.
+    #[serde(alias = "customer")]
+    name: Option<String>,
+}
+
+async fn list<K: Resource>(
+    call: Call,
+    Query(Named { name }): Query<Named>,
+    Query(paging): Query<Paging>,
+) -> Result<Json<Page<K::Shown>>, Refusal> {
+    admit::<K>(&call)?;
+    let (name, after, limit) = (call.customer_meant(name)?, paging.after::<String>()?, paging.limit()?);
+    let wanted = Wanted { id: None, name: name.as_deref(), after: after.as_deref(), limit: limit + 1 };
+    let mut found = K::read(&mut *call.connect().await?, &wanted).await?;
+    let has_more = found.len() > limit as usize;
+    found.truncate(limit as usize);
+    let end = found.last().filter(|_| has_more).map(|last| last.receiver.id.clone());
+    Ok(Json(Page::new(found.into_iter().map(|one| show::<K>(&call, one)).collect(), end)))
+}
+
+async fn get<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {
+    let mut connection = call.connect().await?;
+    let receiver = known::<K>(&call, &mut connection, &id).await?;
+    shown::<K>(&call, &mut connection, &receiver.id).await
+}
+
+async fn add<K: Resource>(call: Call, Json(given): Json<K::Given>) -> Result<(StatusCode, Json<K::Shown>), Refusal> {
+    admit::<K>(&call)?;
+    let mut transaction = call.begin().await?;
+    let id = match call.once.begin(&mut transaction).await? {
+        Some(id) => id,
+        None => {
+            let (url, settings) = K::settings(&call, given)?;
+            customer::check_room(&call, &mut transaction).await?;
+            let (kind, policy, by) = (K::default(), call.policy(), call.by());
+            let id = receivers::add(&kind, &mut transaction, url.as_deref(), &settings, &policy, &by).await?;
+            customer::note_url(&call, &mut transaction, &id).await?;
+            call.once.finish(&mut transaction, &id).await?;
+            id
+        }
+    };
+    let added = shown::<K>(&call, &mut transaction, &id).await?;
+    transaction.commit().await?;
+    Ok((StatusCode::CREATED, added))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct Redirect {
+    /// Also sends the pending and failed deliveries to the new URL. Without this, they keep the old one.
+    redirect_waiting: Option<bool>,
+}
+
+async fn change<K: Resource>(
+    call: Call,
+    Path(id): Path<String>,
+    Query(Redirect { redirect_waiting }): Query<Redirect>,
+    Json(given): Json<K::Given>,
+) -> Result<Json<K::Shown>, Refusal> {
+    let mut transaction = call.begin().await?;
+    let receiver = known::<K>(&call, &mut transaction, &id).await?;
+    let (url, settings) = K::settings(&call, given)?;
+    let change = Change { url, redirect_waiting: redirect_waiting.unwrap_or_default(), settings };
+    receivers::change(&K::default(), &mut transaction, &receiver, &change, &call.policy(), &call.by()).await?;
+    if change.url.is_some() {
+        customer::note_url(&call, &mut transaction, &receiver.id).await?;
+    }
+    let changed = shown::<K>(&call, &mut transaction, &receiver.id).await?;
+    transaction.commit().await?;
+    Ok(changed)
+}
+
+async fn remove<K: Resource>(call: Call, Path(id): Path<String>) -> Result<StatusCode, Refusal> {
+    let mut transaction = call.begin().await?;
+    let receiver = known::<K>(&call, &mut transaction, &id).await?;
+    // A removal ends the hold. The lock is given up again, because a removal locks deliveries before holds.
+    let mut check = sqlx::Connection::begin(&mut *transaction).await?;
+    customer::may_end_hold(&call, &mut check, &receiver).await?;
+    check.rollback().await?;
+    receivers::remove(&K::default(), &mut transaction, &receiver, &call.by()).await?;
+    transaction.commit().await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn hold<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {
+    let mut transaction = call.begin().await?;
+    let receiver = known::<K>(&call, &mut transaction, &id).await?;
+    match call.customer() {
+        Some(_) => queue::hold_softly(&mut transaction, &receiver.channel, &receiver.id, &call.by()).await?,
+        None => receivers::hold(&mut transaction, &receiver, &call.by()).await?,
+    };
+    let held = shown::<K>(&call, &mut transaction, &receiver.id).await?;
+    transaction.commit().await?;
+    Ok(held)
+}
+
+async fn release<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {
+    let mut transaction = call.begin().await?;
+    let receiver = known::<K>(&call, &mut transaction, &id).await?;
+    if customer::may_end_hold(&call, &mut transaction, &receiver).await? {
+        receivers::release(&K::default(), &mut transaction, &receiver, &call.by()).await?;
+    }
+    let released = shown::<K>(&call, &mut transaction, &receiver.id).await?;
+    transaction.commit().await?;
+    Ok(released)
+}
+
+/// The result of a test message.
+#[derive(Serialize, ToSchema)]
+struct TestResult {
+    /// The id of the message's delivery.
+    delivery: Uuid,
+    /// Whether the receiver accepted it. Null if it still waits: the receiver must fetch it, or no replica has sent it yet.
+    accepted: Option<bool>,
+    /// The status code or kind of error.
+    error: Option<String>,
+    /// The error in words.
+    meaning: Option<String>,
+}
+
+async fn test<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<TestResult>, Refusal> {
+    let mut transaction = call.begin().await?;
+    let receiver = known::<K>(&call, &mut transaction, &id).await?;
+    let delivery = receivers::test(&K::default(), &mut transaction, &receiver).await.map_err(about_state)?;
+    let act = json!({ "receiver": K::NOUN, "owner": receiver.id, "by": call.by().name() });
+    note_event(&mut transaction, "receiver_tested", &act).await?;
+    let is_served = queue::replicas(&mut transaction).await?.why_unserved(receiver.channel.as_str()).is_none();
+    transaction.commit().await?;
+    let tested =
+        if is_served && receiver.url.is_some() { first_attempt(&call, delivery).await? } else { Tested::NotSent };
+    let (accepted, error, meaning) = match tested {
+        Tested::Accepted => (Some(true), None, None),
+        Tested::NotAccepted { error, meaning } => {
+            let meaning = meaning.unwrap_or_else(|| error_in_words(&error));
+            (Some(false), Some(error), Some(meaning))
+        }
+        Tested::NotSent => (None, None, None),
+    };
+    Ok(Json(TestResult { delivery: delivery.as_uuid(), accepted, error, meaning }))
+}
+
+/// The error of an act without input, which only the current state can refuse.
+pub(super) fn about_state(error: ReceiverError) -> Refusal {
+    let is_refusal = matches!(error, ReceiverError::Refused { .. });
+    let refusal = Refusal::from(error);
+    if is_refusal { refusal.with_status(StatusCode::CONFLICT) } else { refusal }
+}
+
+/// Waits without a connection, so that slow receivers cannot use up the pool.
+async fn first_attempt(call: &Call, delivery: DeliveryId) -> Result<Tested, sqlx::Error> {
+    let until = Instant::now() + TEST_TIMEOUT;
+    loop {
+        sleep(RECHECK_DELAY).await;
+        let tested = receivers::first_attempt(&mut *call.connect().await?, delivery, Duration::ZERO).await?;
+        if tested != Tested::NotSent || Instant::now() >= until {
+            return Ok(tested);
+        }
+    }
+}
+
+async fn log<K: Resource>(
+    call: Call,
+    Path(id): Path<String>,
+    Query(with): Query<WithStatus>,
+    Query(paging): Query<Paging>,
+) -> Result<Json<Page<Delivery>>, Refusal> {
+    let mut connection = call.connect().await?;
+    let receiver = known::<K>(&call, &mut connection, &id).await?;
+    deliveries::log(&call, &mut connection, receiver.channel, vec![receiver.id], &with, &paging).await
+}

@@ -1,0 +1,94 @@
+//! The state of each channel, and what is wrong now.
+
+use axum::Json;
+use chrono::{DateTime, Utc};
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa::openapi::HttpMethod::Get;
+use utoipa_axum::router::UtoipaMethodRouter;
+
+use super::call::Call;
+use super::openapi::Route;
+use super::problem::Refusal;
+use crate::channels::name_receivers;
+use crate::queue::{self, ChannelOverview, Problem};
+
+pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
+    let route = Route::new(Get, "/summary", "get_summary", "Read the state of each channel, and what is wrong now");
+    vec![route.described("Not for a customer's token. Counts stop at 10,000.").answers::<Summary>(200).to(summary)]
+}
+
+#[derive(Serialize, ToSchema)]
+struct Summary {
+    /// The channels that have deliveries.
+    channels: Vec<ChannelSummary>,
+    /// Those that hold up most come first.
+    problems: Vec<DeliveryProblem>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ChannelSummary {
+    name: String,
+    pending: u64,
+    /// When the oldest pending delivery was created or last retried.
+    oldest_pending: Option<DateTime<Utc>>,
+    failed: u64,
+    failed_last_hour: u64,
+    succeeded_last_hour: u64,
+    /// How many receivers are held.
+    held: u64,
+}
+
+impl From<ChannelOverview> for ChannelSummary {
+    fn from(overview: ChannelOverview) -> Self {
+        Self {
+            name: overview.channel,
+            pending: overview.pending.least,
+            oldest_pending: overview.oldest_pending,
+            failed: overview.failed.least,
+            failed_last_hour: overview.failed_lately.least,
+            succeeded_last_hour: overview.succeeded_lately.least,
+            held: overview.held.least,
+        }
+    }
+}
+
+/// Deliveries that do not arrive, grouped by receiver and error.
+#[derive(Serialize, ToSchema)]
+struct DeliveryProblem {
+    channel: String,
+    /// `retrying`, `failed`, `held`, `held_automatically`, `unserved`, `late` or `disagreeing`.
+    state: String,
+    /// The id of the receiver. Null if there are many.
+    owner: Option<String>,
+    /// The name of the receiver.
+    receiver: Option<String>,
+    /// The status code or kind of error.
+    error: Option<String>,
+    /// The cause in words.
+    cause: String,
+    deliveries: u64,
+    /// How many more wait behind these, because they share an ordering key.
+    blocked: u64,
+    since: DateTime<Utc>,
+    next_attempt: Option<DateTime<Utc>>,
+}
+
+impl From<Problem> for DeliveryProblem {
+    fn from(problem: Problem) -> Self {
+        let Problem { channel, state, owner, receiver, error, cause, deliveries, blocked, since, next_attempt } =
+            problem;
+        let state = state.as_str().to_owned();
+        Self { channel, state, owner, receiver, error, cause, deliveries, blocked, since, next_attempt }
+    }
+}
+
+async fn summary(call: Call) -> Result<Json<Summary>, Refusal> {
+    call.refuse_customer("read the summary")?;
+    let mut connection = call.connect().await?;
+    let channels = queue::channels_with_rows(&mut connection).await?;
+    let channels = queue::overview(&mut connection, &channels).await?.into_iter().map(Into::into).collect();
+    let mut problems = queue::problems(&mut connection).await?;
+    name_receivers(&mut connection, &mut problems).await?;
+    Ok(Json(Summary { channels, problems: problems.into_iter().map(Into::into).collect() }))
+}

@@ -1,0 +1,154 @@
+//! The limits of a customer's token and of a read-only one.
+
+use serde_json::{Value, json};
+
+use super::{Client, Site};
+
+/// Every row that a request could change.
+const STATE: &str = "select concat(
+    (select jsonb_agg(t order by id) from postrider.webhook_endpoints t),
+    (select jsonb_agg(t order by id) from postrider.deliveries t),
+    (select jsonb_agg(t order by owner) from postrider.delivery_holds t),
+    (select jsonb_agg(t order by id) from postrider.events t),
+    (select jsonb_agg(t order by id) from postrider_identity.oidc_clients t),
+    (select jsonb_agg(t order by id) from postrider_identity.event_streams t),
+    (select jsonb_agg(t order by id) from postrider_identity.scim_destinations t))";
+
+/// A body that the operation takes. It names the other customer if it can.
+fn body_for(operation: &Value) -> Value {
+    let schema = operation["requestBody"].to_string();
+    let url = "https://other.example.com/in";
+    let bodies = [
+        ("EndpointSettings", json!({ "customer": "globex", "url": url })),
+        ("ClientSettings", json!({ "id": "globex-wiki", "url": url })),
+        ("StreamSettings", json!({ "name": "other", "audience": "other", "url": url })),
+        ("DestinationSettings", json!({ "name": "other", "url": url, "authorization": "file:other" })),
+        ("Replay", json!({ "since": "2020-01-01T00:00:00Z" })),
+        ("null", Value::Null),
+    ];
+    bodies.into_iter().find(|(name, _)| schema.contains(name)).unwrap_or_else(|| panic!("add a body for {schema}")).1
+}
+
+#[tokio::test]
+async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a_reader_changes_nothing() {
+    let site = Site::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let tokens = [
+        site.token(&["backend"]).await,
+        site.token(&["acme", "--customer", "acme"]).await,
+        site.token(&["reader", "--read-only"]).await,
+    ];
+    let [operator, acme, reader] = tokens.each_ref().map(|token| Client { serve: &serve, token });
+    let url = "https://globex.example.com/in?key=hush";
+    let endpoint = json!({ "customer": "globex", "url": url, "headers": { "x-key": "hush" } });
+    let endpoint = operator.add("/endpoints", endpoint).await;
+    let client = operator.add("/clients", json!({ "id": "globex-wiki", "url": url })).await;
+    let stream = operator.add("/streams", json!({ "name": "globex", "audience": "globex", "url": url })).await;
+    let destination =
+        json!({ "name": "globex", "url": "https://globex.example.com/v2", "authorization": "file:globex" });
+    let destination = operator.add("/destinations", destination).await;
+    let own = acme.add("/endpoints", json!({ "url": "https://acme.example.com/in" })).await;
+    let (own_delivery, delivery) = (site.send("acme").await, site.send("globex").await);
+    site.sql(&format!("update postrider.deliveries set status = 'failed', last_error = '410' where id = '{delivery}'"))
+        .await;
+    let before = site.sql(STATE).await;
+
+    let document = acme.ask("GET /openapi.json").await.is(200);
+    let mut routes = Vec::new();
+    for (path, operations) in document["paths"].as_object().unwrap() {
+        let id = match path.split('/').nth(1).unwrap() {
+            _ if !path.contains('{') => "",
+            "endpoints" => &endpoint,
+            "clients" => &client,
+            "streams" => &stream,
+            "destinations" => &destination,
+            "deliveries" => &delivery,
+            other => panic!("give the other customer one of {other}"),
+        };
+        for (method, operation) in operations.as_object().unwrap() {
+            routes.push((format!("{} {}", method.to_uppercase(), path.replace("{id}", id)), body_for(operation)));
+        }
+    }
+    assert!(routes.len() >= 45, "{}", routes.len());
+    for (request, body) in &routes {
+        for query in ["", "?customer=globex", "?name=globex", "?channel=webhook"] {
+            let answer = acme.send(&format!("{request}{query}"), body.clone()).await;
+            let is_own_list = ["GET /endpoints", "GET /deliveries"].contains(&request.as_str());
+            assert!([403, 404].contains(&answer.status) || is_own_list, "{request}: {answer:?}");
+            let shown = answer.json.to_string();
+            assert!(
+                !["globex", &endpoint, &delivery].iter().any(|theirs| shown.contains(theirs)),
+                "{request}: {shown}"
+            );
+        }
+        let answer = reader.send(request, body.clone()).await;
+        let may = request.starts_with("GET") && !request.ends_with("/secret");
+        assert_eq!(answer.status, if may { 200 } else { 403 }, "{request}: {answer:?}");
+        assert!(!["hush", "whsec_"].iter().any(|secret| answer.json.to_string().contains(secret)), "{answer:?}");
+        Client { token: "wrong", ..acme }.send(request, body.clone()).await.refused(401, "token");
+    }
+    assert_eq!(site.sql(STATE).await, before);
+    assert_eq!(acme.ids("/endpoints?").await, [own]);
+    assert_eq!(acme.ids("/deliveries?").await, [own_delivery]);
+
+    // The same requests reach their targets with another token, so the refusals above were about the token.
+    routes.sort_by_key(|(request, _)| request.starts_with("DELETE"));
+    for (request, body) in routes {
+        let answer = operator.send(&request, body).await;
+        assert!(![400, 401, 403, 404].contains(&answer.status) && answer.status < 500, "{request}: {answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_customer_cannot_leave_its_name_reach_private_networks_or_undo_what_an_operator_did() {
+    let site = Site::new().await;
+    // It sends nothing, so the address is only judged.
+    let serve = site.serve_idle(&["--private-network", "10.20.0.0/16"]).await;
+    let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];
+    let [operator, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
+    let id = operator.add("/endpoints", json!({ "customer": "acme", "url": "https://acme.example.com/in" })).await;
+    let change = format!("PATCH /endpoints/{id}");
+    acme.send(&change, json!({ "customer": "globex" })).await.refused(403, "another customer");
+
+    let private = json!({ "url": "https://10.20.0.7/in" });
+    acme.send(&change, private.clone()).await.refused(422, "not public");
+    acme.send("POST /endpoints", private).await.refused(422, "not public");
+    // Attempts judge the addresses of a name by this column.
+    let chosen = "select customer_url from postrider.webhook_endpoints";
+    assert_eq!(site.sql(chosen).await, "");
+    acme.send(&change, json!({ "url": "https://inside.example.com/in" })).await.is(200);
+    assert_eq!(site.sql(chosen).await, "https://inside.example.com/in");
+
+    let (hold, release) = (format!("POST /endpoints/{id}/hold"), format!("POST /endpoints/{id}/release"));
+    assert!(acme.ask(&hold).await.is(200)["held_since"].is_string());
+    assert!(acme.ask(&release).await.is(200)["held_since"].is_null());
+    // An operator's hold counts although the customer held first, and whatever the operator is called.
+    acme.ask(&hold).await.is(200);
+    site.run(&["webhooks", "hold", &id, "--by", "postrider"]).await.ok();
+    assert_eq!(acme.ask(&hold).await.is(200)["held_by"], Value::Null);
+    acme.ask(&release).await.refused(403, "an operator holds");
+    acme.ask(&format!("DELETE /endpoints/{id}")).await.refused(403, "an operator holds");
+    acme.ask(&format!("POST /endpoints/{id}/test")).await.refused(409, "held");
+    assert!(operator.ask(&release).await.is(200)["held_since"].is_null());
+
+    let delivery = site.send("acme").await;
+    let retry = format!("POST /deliveries/{delivery}/retry");
+    acme.ask(&retry).await.refused(409, "pending");
+    assert_eq!(operator.ask(&format!("POST /deliveries/{delivery}/cancel")).await.is(200)["status"], "cancelled");
+    acme.ask(&retry).await.refused(403, "cancelled");
+    let replay = json!({ "since": "2020-01-01T00:00:00Z", "cancelled": true });
+    acme.send(&format!("POST /endpoints/{id}/replay"), replay).await.refused(403, "cancelled");
+    assert_eq!(operator.ask(&retry).await.is(200)["status"], "pending");
+    site.sql("update postrider.deliveries set last_error = '503', due_at = now() + interval '1 day'").await;
+    acme.ask(&retry).await.is(200);
+    assert_eq!(site.sql("select due_at <= now() from postrider.deliveries").await, "t");
+
+    let many = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
+                select gen_random_uuid(), 'acme', 'https://acme.example.com/', '{*}' from generate_series(2, 100)";
+    site.sql(many).await;
+    let another = json!({ "url": "https://acme.example.com/in" });
+    acme.send("POST /endpoints", another.clone()).await.refused(409, "100 endpoints");
+    acme.ask(&format!("DELETE /endpoints/{id}")).await.is(204);
+    acme.add("/endpoints", another).await;
+    assert_eq!(acme.ids("/endpoints?limit=30").await.len(), 100);
+}

@@ -1,0 +1,153 @@
+//! The HTTP API of the real `serve`.
+
+mod customers;
+mod limits;
+mod log;
+mod operators;
+mod schema;
+mod way;
+
+use serde_json::Value;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::dns::{Dns, Found};
+use crate::program::{Done, PATIENCE, Scratch, Serve, run};
+use crate::support::{self, TestDatabase};
+
+/// A rate that no test reaches by chance.
+const UNLIMITED: [&str; 2] = ["--api-per-second", "100000"];
+
+struct Site {
+    scratch: Scratch,
+    database: TestDatabase,
+    dns: Dns,
+    key: String,
+}
+
+impl Site {
+    async fn new() -> Self {
+        let (scratch, database) = (Scratch::new(), support::database().await);
+        let key = scratch.arg("webhook.key");
+        run(&["keys", "generate-link-key", &key]).await.ok();
+        Self { scratch, database, dns: Dns::saying(Found::at(&[])).await, key }
+    }
+
+    async fn serve(&self, further: &[&str]) -> Serve {
+        let (url, dns) = (self.database.url(), self.dns.address().to_string());
+        let own = ["--database-url", &url, "--webhook-key", &self.key, "--name-server", &dns];
+        Serve::start(&self.scratch, &[&own, further].concat()).await
+    }
+
+    /// A replica that sends nothing.
+    async fn serve_idle(&self, further: &[&str]) -> Serve {
+        self.serve(&[&["--send", "off"], &UNLIMITED[..], further].concat()).await
+    }
+
+    async fn run(&self, words: &[&str]) -> Done {
+        run(&[words, &["--database-url", &self.database.url()]].concat()).await
+    }
+
+    async fn token(&self, words: &[&str]) -> String {
+        self.run(&[&["tokens", "add"], words].concat()).await.ok().trim().to_owned()
+    }
+
+    /// Runs statements as the owner, and returns the first value as text.
+    async fn sql(&self, statements: &str) -> String {
+        let rows = sqlx::raw_sql(sqlx::AssertSqlSafe(statements)).fetch_all(self.database.pool()).await.unwrap();
+        let first = rows.first().and_then(|row| sqlx::Row::get_unchecked::<Option<String>, _>(row, 0));
+        first.unwrap_or_default()
+    }
+
+    /// Records an event for a customer's endpoints, and returns one of its deliveries.
+    async fn send(&self, customer: &str) -> String {
+        self.sql(&format!(
+            "select postrider.send_webhook('{customer}', 'invoice.paid', '{{\"for\": \"{customer}\"}}')"
+        ))
+        .await;
+        self.sql("select id from postrider.deliveries order by id desc limit 1").await
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Client<'a> {
+    serve: &'a Serve,
+    token: &'a str,
+}
+
+#[derive(Debug)]
+struct Answer {
+    status: u16,
+    head: String,
+    json: Value,
+}
+
+impl Client<'_> {
+    /// `request` is a method and a path.
+    async fn ask(self, request: &str) -> Answer {
+        self.raw(request, "", "").await
+    }
+
+    async fn send(self, request: &str, body: Value) -> Answer {
+        self.raw(request, "Content-Type: application/json\r\n", &body.to_string()).await
+    }
+
+    async fn send_once(self, request: &str, key: &str, body: Value) -> Answer {
+        self.raw(request, &format!("Content-Type: application/json\r\nIdempotency-Key: {key}\r\n"), &body.to_string())
+            .await
+    }
+
+    async fn raw(self, request: &str, headers: &str, body: &str) -> Answer {
+        Answer::of(self.begin(request, &format!("{headers}Content-Length: {}\r\n\r\n{body}", body.len())).await).await
+    }
+
+    async fn begin(self, request: &str, rest: &str) -> TcpStream {
+        let (request, token) = (request.replacen(' ', " /api/v1", 1), self.token);
+        let mut stream = TcpStream::connect(self.serve.address()).await.unwrap();
+        let text = format!("{request} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n{rest}");
+        stream.write_all(text.as_bytes()).await.unwrap();
+        stream
+    }
+
+    /// Adds a receiver and returns its id.
+    async fn add(self, path: &str, body: Value) -> String {
+        self.send(&format!("POST {path}"), body).await.is(201)["id"].as_str().unwrap().to_owned()
+    }
+
+    /// The ids in all pages of a list. `path` has a query.
+    async fn ids(self, path: &str) -> Vec<String> {
+        let (mut ids, mut cursor) = (Vec::new(), String::new());
+        loop {
+            let page = self.ask(&format!("GET {path}{cursor}")).await.is(200);
+            ids.extend(page["items"].as_array().unwrap().iter().map(|item| item["id"].as_str().unwrap().to_owned()));
+            let Some(next) = page["next"].as_str() else { return ids };
+            cursor = format!("&cursor={next}");
+        }
+    }
+}
+
+impl Answer {
+    async fn of(mut stream: TcpStream) -> Self {
+        let mut text = String::new();
+        timeout(PATIENCE, stream.read_to_string(&mut text)).await.unwrap().unwrap();
+        let (head, body) = text.split_once("\r\n\r\n").unwrap();
+        let status = head.split(' ').nth(1).unwrap().parse().unwrap();
+        Self { status, head: head.to_lowercase(), json: serde_json::from_str(body).unwrap_or_default() }
+    }
+
+    #[track_caller]
+    fn is(self, status: u16) -> Value {
+        assert_eq!(self.status, status, "{self:?}");
+        self.json
+    }
+
+    /// It is a problem of RFC 9457 with this status, and its detail has these words.
+    #[track_caller]
+    fn refused(self, status: u16, words: &str) -> Self {
+        assert_eq!((self.status, self.json["status"].as_u64()), (status, Some(status.into())), "{self:?}");
+        assert!(self.head.contains("content-type: application/problem+json"), "{self:?}");
+        assert!(self.json["title"].is_string() && self.json["detail"].as_str().unwrap().contains(words), "{self:?}");
+        self
+    }
+}
