@@ -28,6 +28,8 @@ async fn life_of_an_account(connection: &mut PgConnection, recorder: &Recorder, 
     redeem_code(connection, name.as_bytes()).await.unwrap();
     revoke_sessions(connection, recorder, Sessions::One(session), RevokedBy::SignOut).await.unwrap().committed();
     postrider::webhooks::send(connection, "acme", "account.deleted", &json!({ "name": name })).await.unwrap();
+    let mail = postrider::channels::mail::Mail::new("Goodbye", "Your account is deleted.");
+    mail.to(format!("{name}@rcpt.example")).send(connection).await.unwrap();
     delete_account(connection, recorder, account).await.unwrap().committed();
 }
 
@@ -54,7 +56,7 @@ async fn hosts_record_through_a_transaction_pool_and_leave_no_statement_on_its_b
 
     let counts = "select channel, count(*) from postrider.deliveries group by channel order by channel";
     let counts: Vec<(String, i64)> = sqlx::query_as(counts).fetch_all(database.pool()).await.unwrap();
-    let each = [("backchannel_logout", 1), ("scim", 5), ("ssf_push", 2), ("webhook", 1)];
+    let each = [("backchannel_logout", 1), ("email", 1), ("scim", 5), ("ssf_push", 2), ("webhook", 1)];
     assert_eq!(counts, each.map(|(channel, count)| (channel.to_owned(), count * HOSTS * EACH)));
     let left = sqlx::raw_sql("select statement from pg_prepared_statements");
     let left = left.fetch_all(&mut options.connect().await.unwrap()).await.unwrap();

@@ -14,6 +14,7 @@ use super::{JSON, MIME};
 use crate::channels::mail::message::finished::Finished;
 use crate::keys::seal_key::SealKey;
 use crate::queue::interval;
+use crate::queue::pooler::statement;
 
 /// Any e-mail, with the arguments of `postrider.send_mail`. Recording it needs only a connection: `postrider serve` or a
 /// host with the channel [`Email`](crate::channels::Email) sends it. `Debug` shows no part of it.
@@ -136,7 +137,7 @@ impl<'a> Mail<'a> {
     pub async fn send(self, connection: &mut PgConnection) -> Result<Vec<DeliveryId>, sqlx::Error> {
         let sealed = self.key.map(|key| self.seal(key)).transpose().map_err(invalid)?;
         let (parts, mime) = if sealed.is_some() { (Parts::default(), None) } else { (self.parts, self.mime) };
-        let ids: Vec<Uuid> = sqlx::query_scalar(
+        let ids: Vec<Uuid> = statement::query_scalar(
             "select postrider.send_mail($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)",
         )
         .bind(self.recipients)
