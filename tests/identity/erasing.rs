@@ -148,3 +148,17 @@ async fn a_key_goes_on_after_an_erasure_but_not_before_the_lease_of_an_erased_at
     ];
     refused(connection, &wrong).await;
 }
+
+#[tokio::test]
+async fn a_sealed_mail_to_several_people_still_goes_to_the_others_and_then_names_nobody_else() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    let send = "select postrider.send_mail('{Ada <Lovelace@rcpt.example>,charles@rcpt.example}',
+                                           sealed => decode(repeat('01', 60), 'hex'))";
+    execute(connection, send.into()).await;
+    assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (1, 1));
+    execute(connection, "update postrider.deliveries set status = 'succeeded'".into()).await;
+    assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (0, 0));
+    let after = dump(&database);
+    assert!(!after.contains("lovelace") && after.contains("charles@rcpt.example"));
+}
