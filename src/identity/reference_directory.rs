@@ -176,6 +176,11 @@ impl Directory for ReferenceDirectory {
         Ok(found.map(AnnouncementRow::mail))
     }
 
+    async fn language(&self, connection: &mut PgConnection, account: AccountId) -> Result<Option<String>, sqlx::Error> {
+        let select = "select (select a.language from postrider_identity.accounts a where a.id = $1)";
+        statement::query_scalar(select).bind(account).fetch_one(connection).await
+    }
+
     async fn unsubscribe(&self, connection: &mut PgConnection, account: AccountId) -> Result<(), sqlx::Error> {
         preferences::set_announcements(connection, account, false).await.map(|_| ())
     }

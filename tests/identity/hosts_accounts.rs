@@ -1,14 +1,24 @@
 //! Hosts copy their own accounts and groups from SQL.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use postrider::channels::mail::content::{Letterhead, Renderer};
+use postrider::channels::mail::links::{Links, Pages};
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
+use postrider::channels::{Announcement, mail};
 use postrider::identity::{
-    AccountId, GroupId, account_changed, create_session, delete_account, delete_group, issue_code, join_group,
-    leave_group, preview_announcement, redeem_code, rename_group, send_announcement,
+    AccountId, GroupId, ReferenceDirectory, account_changed, create_session, delete_account, delete_group, issue_code,
+    join_group, leave_group, preview_announcement, redeem_code, rename_group, send_announcement,
 };
-use serde_json::{Value, json};
+use postrider::local::mailbox::Mailbox;
+use postrider::{Channels, Recorder};
+use serde_json::Value;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use crate::messages_from_sql::refused;
 use crate::same_messages::{execute, logout_streams_and_scim};
+use crate::support::eventually;
 use crate::world::World;
 
 /// One receiver of each kind. The stream knows accounts by address.
@@ -96,8 +106,28 @@ async fn each_change_from_sql_records_what_the_same_change_records_from_rust() {
     }
 }
 
+/// Sends the announcements with a German template beside the built-in one, until so many have arrived.
+async fn deliver_announcements(world: &World, count: usize) -> Mailbox {
+    let folder = std::env::temp_dir().join(world.database.name());
+    std::fs::create_dir_all(folder.join("de")).unwrap();
+    std::fs::write(folder.join("de/announcement.txt.hbs"), "Subject: Mitteilung\n\n{{text}}\n").unwrap();
+    let links = Links { pages: Pages::new("https://id.example").unwrap(), keys: world.keys.clone() };
+    let renderer = Renderer::from_folder(&Letterhead { service: "ID".into(), home: links.pages.home() }, &folder);
+    std::fs::remove_dir_all(folder).unwrap();
+    let mailbox = Mailbox::start(None).await.unwrap();
+    let relay = Relay::parse(&format!("smtp+plain://{}", mailbox.address())).unwrap();
+    let smtp = Smtp::new(SmtpConfig::new(vec![relay], "id.example")).unwrap();
+    let from = mail::Mailbox { name: None, address: mail::EmailAddress::parse("no-reply@id.example").unwrap() };
+    let mailer = mail::Mailer::new(from, renderer.unwrap(), Some(smtp));
+    let channel = Announcement::new(Arc::new(ReferenceDirectory), links, mailer);
+    let subsystem = postrider::Subsystem::builder(world.pool()).channel(channel).start().await.unwrap();
+    eventually(Duration::from_secs(60), "the announcements arrive", async || mailbox.received().len() == count).await;
+    subsystem.shut_down().await;
+    mailbox
+}
+
 #[tokio::test]
-async fn announcements_reach_the_hosts_accounts_at_their_present_addresses() {
+async fn announcements_reach_the_hosts_accounts_at_their_present_addresses_and_in_their_languages() {
     let world = World::new().await;
     let connection = &mut world.connect().await;
     for (call, is_change) in [
@@ -108,19 +138,24 @@ async fn announcements_reach_the_hosts_accounts_at_their_present_addresses() {
         ("put_account('2', 'twin', 'ada@rcpt.example')", true),
         ("put_account('2', 'twin', 'ada@rcpt.example')", false),
         ("put_account('3', 'bob', 'old@rcpt.example')", true),
+        ("put_account('5', 'uli', 'uli@rcpt.example', language => 'de_CH')", true),
         ("put_account('4', 'gone', 'gone@rcpt.example', active => false)", true),
     ] {
         assert_eq!(changes(connection, call).await, is_change, "{call}");
     }
     let announcement = world.draft(false).await;
     let reach = preview_announcement(connection, announcement).await.unwrap();
-    assert_eq!((reach.recipients, reach.mailed()), (3, 2));
-    send_announcement(connection, &world.recorder, announcement, &mut |_| ()).await.unwrap().committed();
+    assert_eq!((reach.recipients, reach.mailed()), (4, 3));
+    let channel = Announcement::recording(Arc::new(ReferenceDirectory));
+    let recorder = Recorder::new(Channels::new(vec![Arc::new(channel)]).unwrap());
+    send_announcement(connection, &recorder, announcement, &mut |_| ()).await.unwrap().committed();
     assert!(changes(connection, "remove_account('3')").await);
-    let addresses = "select jsonb_agg(e.address) from postrider.deliveries d
-                       left join postrider_identity.email_addresses e on e.account_id::text = d.owner";
-    let addresses: Value = sqlx::query_scalar(addresses).fetch_one(&mut *connection).await.unwrap();
-    assert_eq!(addresses, json!(["Ada@rcpt.example"]));
+    assert_eq!(world.count("postrider.deliveries").await, 2);
+    let mailbox = deliver_announcements(&world, 2).await;
+    for (address, is_german) in [("Ada@rcpt.example", false), ("uli@rcpt.example", true)] {
+        let subject = mailbox.received_by(address)[0].field("Subject").unwrap();
+        assert_eq!(subject.starts_with("Mitteilung"), is_german, "{address}: {subject}");
+    }
 
     assert!(changes(connection, "put_group('1', 'staff')").await);
     let wrong = [

@@ -5,12 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport};
+use postrider_actors::{
+    Attempted, ChannelName, DeliveryId, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport,
+};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::post::{Attempt, Prepared, post};
+use super::unsent::NoMessage;
 use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
 use crate::channels::mail::smtp::ERRORS;
@@ -44,7 +47,7 @@ pub struct AnnouncementPayload {
 
 /// The channel: no order, MAX_AGE 3 d. Apart from `email`, so that an announcement never delays a verification link.
 ///
-/// Of the [`Directory`] it asks for `announcement_recipients` and `announcement`.
+/// Of the [`Directory`] it asks for `announcement_recipients`, `announcement` and `language`.
 pub struct Announcement {
     directory: Arc<dyn Directory>,
     sending: Option<(Links, Arc<Mailer>)>,
@@ -148,15 +151,24 @@ impl AnnouncementTransport {
             return left_for_newer();
         };
         let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer };
-        post(attempt, self.prepare(payload)).await
+        post(attempt, self.prepare(lease.delivery.id, payload)).await
     }
 
     /// Reads and composes the letter. No connection is held when this returns.
-    async fn prepare(&self, payload: AnnouncementPayload) -> Result<Prepared, QueueError> {
+    async fn prepare(&self, delivery: DeliveryId, payload: AnnouncementPayload) -> Result<Prepared, QueueError> {
         let AnnouncementPayload { account, announcement } = payload;
         let mut reading = self.reads.connection().await?;
-        let found = self.directory.announcement(reading.get()?, announcement, account).await;
-        let Some(mail) = reading.end(found)? else { return Ok(Prepared::Moot) };
+        let connection = reading.get()?;
+        let found = async {
+            let mail = self.directory.announcement(&mut *connection, announcement, account).await?;
+            let language = match self.mailer.renderer().has_languages() {
+                true => self.directory.language(connection, account).await?,
+                false => None,
+            };
+            Ok(mail.map(|mail| (mail, language.unwrap_or_default())))
+        };
+        let found = found.await;
+        let Some((mail, language)) = reading.end(found)? else { return Ok(Prepared::Moot) };
         let unsubscribe = (!mail.essential).then(|| {
             let token = self.links.keys.unsubscribe_token(account);
             self.links.pages.unsubscribe(&token)
@@ -170,6 +182,7 @@ impl AnnouncementTransport {
             page: self.links.pages.notification(mail.notification),
             unsubscribe,
         };
-        Ok(Prepared::Letter(Letter { to: mail.address, content: content.into(), unsubscribe: one_click }))
+        let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
+        Ok(Prepared::Message(self.mailer.message_in(delivery, &letter, &language).map_err(NoMessage::from)))
     }
 }

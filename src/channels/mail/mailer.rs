@@ -185,8 +185,13 @@ impl Mailer {
     /// [`Reason::InvalidAddress`] or [`Reason::InvalidMessage`]; [`Reason::UnreadablePayload`] if the delivery's id
     /// contains no time; [`Reason::SigningKey`] if the DKIM key cannot sign.
     pub fn message(&self, delivery: DeliveryId, letter: &Letter) -> Result<Message, Reason> {
+        self.message_in(delivery, letter, "")
+    }
+
+    /// Builds the message from the templates of `language`, or of the closest one that has it.
+    pub(super) fn message_in(&self, delivery: DeliveryId, letter: &Letter, language: &str) -> Result<Message, Reason> {
         let (_, to) = EmailAddress::parse_with_name(&letter.to).map_err(|_| Reason::InvalidAddress)?;
-        let rendered = self.renderer.render(&letter.content).map_err(|_| Reason::InvalidMessage)?;
+        let rendered = self.renderer.render_in(&letter.content, language).map_err(|_| Reason::InvalidMessage)?;
         let draft = Draft {
             delivery,
             date: created_at(delivery).ok_or(Reason::UnreadablePayload)?,

@@ -117,6 +117,12 @@ pub trait Directory: Send + Sync + 'static {
         Err(not_served("announcement"))
     }
 
+    /// Returns the language of `account`, such as `de-CH`. It chooses the templates of an announcement. None by default.
+    async fn language(&self, connection: &mut PgConnection, account: AccountId) -> Result<Option<String>, sqlx::Error> {
+        let _ = (connection, account);
+        Ok(None)
+    }
+
     /// Opts `account` out of announcements. Calling it again changes nothing, and an account that no longer exists is
     /// not an error.
     async fn unsubscribe(&self, connection: &mut PgConnection, account: AccountId) -> Result<(), sqlx::Error> {

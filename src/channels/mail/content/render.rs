@@ -160,7 +160,16 @@ impl Renderer {
         self.fill(&language.registries, name, values.clone(), values).ok_or(NotRendered::Fields)
     }
 
-    fn render_in(&self, content: &Content, language: &str) -> Result<Rendered, RenderError> {
+    /// Whether the operator has templates for any language.
+    pub(in crate::channels::mail) fn has_languages(&self) -> bool {
+        self.folder.languages().any(|language| !language.is_empty())
+    }
+
+    pub(in crate::channels::mail) fn render_in(
+        &self,
+        content: &Content,
+        language: &str,
+    ) -> Result<Rendered, RenderError> {
         let (facts, name) = (content.facts(), content.name());
         let (mut text, mut html) = (facts.values(Twin::Text)?, facts.values(Twin::Html)?);
         let language = self.folder.language_of(name, language);
