@@ -281,7 +281,7 @@ impl Host {
         let from_sql =
             "select postrider.send_webhook('acme', 'invoice.paid', to_jsonb(n)) from generate_series(1, 3) n;
                         select postrider.log_out('ada', session => 'from SQL', client => 'wiki');
-                        select postrider.put_account('7', 'cleo', 'cleo@rcpt.example', 'Cleo', 'van Dam', language => 'nl')";
+                        select postrider.put_account('7', 'dana', 'dana@rcpt.example', 'Dana', 'van Dam', language => 'nl')";
         sqlx::raw_sql(from_sql).execute(connection).await.unwrap();
     }
 }
