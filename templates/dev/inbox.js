@@ -101,9 +101,9 @@ function showMessage(message) {
 function row(message, isCurrent) {
   const anchor = element("a", { href: `#${message.id}` },
     element("span", { className: "subject" }, message.subject || "(no subject)"),
-    element("time", { dateTime: message.at }, new Date(message.at).toLocaleTimeString()),
+    element("span", { className: `tag ${message.kind}` }, KINDS[message.kind]),
     element("span", { className: "to" }, message.to),
-    element("span", { className: `tag ${message.kind}` }, KINDS[message.kind]));
+    element("time", { dateTime: message.at }, new Date(message.at).toLocaleTimeString()));
   if (isCurrent) anchor.setAttribute("aria-current", "true");
   return element("li", {}, anchor);
 }

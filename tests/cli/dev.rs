@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use postrider::channels::mail::{Mail, SealKey};
 use postrider::local::mailbox::Mailbox;
 use postrider::outbound::{AddressPolicy, Bytes, Destination, DestinationError, HeaderMap, HttpsClient, HttpsConfig};
 use postrider_actors::Reason;
@@ -13,6 +14,11 @@ use crate::dns::{Dns, Found};
 use crate::http::request;
 use crate::program::{PATIENCE, Scratch, Serve, command, key, run, run_command};
 use crate::support::{self, eventually};
+
+const WITH_IMAGE: &str = "From: webmaster@localhost\r\nSubject: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\nMIME-Version: 1.0\r\n\
+    Content-Type: multipart/related; boundary=b\r\n\r\n--b\r\nContent-Type: text/html\r\n\r\n\
+    <!DOCTYPE html><LINK rel=preconnect href=//shop.invalid><img src=cid:logo>\r\n--b\r\n\
+    Content-Type: image/gif; name=logo.gif\r\nContent-ID: <logo>\r\nContent-Transfer-Encoding: base64\r\n\r\nR0lG\r\n--b--\r\n";
 
 fn in_folder(scratch: &Scratch, arguments: &[&str]) -> Command {
     let mut command = command(arguments);
@@ -52,11 +58,21 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
     let address = running.address().to_owned();
     let programs = Path::new(env!("CARGO_BIN_EXE_postrider")).parent().unwrap();
     let said = running.stderr();
-    for line in said.lines().filter(|line| line.starts_with("  postrider ")) {
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", line]).current_dir(scratch.path("")).env_clear().env("PATH", programs).env("USER", "ada");
-        assert!(run_command(shell).await.ok().contains("accepted the message"), "{line}");
-    }
+    let script: Vec<&str> =
+        said.lines().filter(|line| line.starts_with("  export ") || line.starts_with("  postrider ")).collect();
+    let mut shell = Command::new("/bin/sh");
+    shell
+        .args([
+            "-ec",
+            &script.join(
+                "
+",
+            ),
+        ])
+        .env_clear()
+        .env("PATH", programs)
+        .env("USER", "ada");
+    assert_eq!(run_command(shell).await.ok().matches("accepted the message").count(), 2);
     let mail = caught(&running, "to", "ada@example.com").await;
     assert!(mail["text"].as_str().unwrap().contains("https://example.com/") && mail["delivery"].is_string(), "{mail}");
     assert_eq!(relay.connections(), 0, "a relay of the environment was used");
@@ -87,7 +103,7 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
     let add = async |url: &str| postrider(&["webhooks", "add", "--customer", "far", "--url", url]).await;
     add("http://shop.invalid/").await.failed(2, &["must begin with https://"]);
     let far = add("https://shop.invalid/").await.ok();
-    postrider(&["webhooks", "test", far.trim()]).await.failed(1, &[]);
+    postrider(&["webhooks", "test", far.trim()]).await.failed(1, &["sends nothing off this machine"]);
     assert_eq!(caught(&running, "kind", "refused").await["to"], far.trim());
     assert!(running.stderr().contains("was not sent"), "{}", running.stderr());
 
@@ -103,16 +119,33 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
     assert_eq!(request(&address, "GET /inbox/messages", "", "").await.is(200), json!([]));
 
     let (url, seal_key) = (printed(&running, "DATABASE_URL="), printed(&running, "POSTRIDER_SEAL_KEY="));
-    PgConnection::connect(&url).await.unwrap().close().await.unwrap();
+    let (mut application, sealing) =
+        (PgConnection::connect(&url).await.unwrap(), SealKey::from_file(Path::new(&seal_key)).unwrap());
+    let sealed = Mail::mime(WITH_IMAGE).to("bob@example.com").with_sender("webmaster@localhost").sealed(&sealing);
+    sealed.send(&mut application).await.unwrap();
+    let mail = caught(&running, "subject", "Gr\u{fc}\u{df}e").await;
+    assert_eq!((&mail["from"], &mail["attachments"]), (&json!("webmaster@localhost"), &json!(["logo.gif"])));
+    let part =
+        async |path: &str| running.get(&format!("/inbox/messages/{}/{path}", mail["id"].as_str().unwrap())).await.2;
+    let html = part("html").await;
+    assert!(html.starts_with("<!DOCTYPE html><base") && !html.contains("<LINK"), "{html}");
+    assert!(html.contains("data:image/gif;base64,R0lG"), "{html}");
+    assert_eq!(part("attachments/0").await, "GIF");
     let keys = (std::fs::read(&seal_key).unwrap(), running.get("/jwks.json").await.2);
     assert!(std::fs::read_to_string(scratch.path(".postrider/.gitignore")).unwrap().ends_with("\n*\n"));
     running.terminate().await;
 
-    let mut again = dev(&scratch, &[]);
+    std::fs::create_dir(scratch.path("templates")).unwrap();
+    std::fs::write(scratch.path("templates/code.txt.hbs"), "Subject: Code {{code}}\n\nHello").unwrap();
+    std::fs::write(scratch.path("templates/code.json"), r#"{"code": "1"}"#).unwrap();
+    let mut again = dev(&scratch, &["--mail-templates", "templates"]);
     again.env("DATABASE_URL", &url);
     let running = Serve::of(&scratch, again).await;
     assert_eq!((std::fs::read(&seal_key).unwrap(), running.get("/jwks.json").await.2), keys);
     assert_eq!(postrider(&["webhooks", "secret", &endpoint]).await.ok(), secret);
+    let send = r#"select postrider.send_mail('{eve@example.com}', template => 'code', fields => '{"code": "123"}')"#;
+    sqlx::query(send).execute(&mut PgConnection::connect(&url).await.unwrap()).await.unwrap();
+    assert_eq!(caught(&running, "to", "eve@example.com").await["subject"], "Code 123");
     running.terminate().await;
 }
 

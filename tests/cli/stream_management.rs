@@ -77,7 +77,7 @@ impl Transmitter {
         let issuer = Issuer::start("/tenant/.well-known/openid-configuration").await;
         let (signing_key, ssf_key, url) = (scratch.arg("rsa.pem"), scratch.arg("ssf.key"), database.url());
         run(&["keys", "generate", "--algorithm", "RS256", &signing_key]).await.ok();
-        run(&["keys", "generate-link-key", &ssf_key]).await.ok();
+        run(&["keys", "generate-secret", &ssf_key]).await.ok();
         let flags = [
             ["--database-url", url.as_str()],
             ["--issuer", &issuer.url],

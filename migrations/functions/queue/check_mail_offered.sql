@@ -18,7 +18,7 @@ begin
     if offers is null then
         return;
     end if;
-    if domain is not null and not exists (select from unnest(offers) as o (offer) where o.offer -> 'domains' ? domain) then
+    if domain is not null and not exists (select from unnest(offers) as o (offer) where o.offer -> 'domains' ?| array[domain, '*']) then
         raise exception 'postrider: mail from the domain % is not allowed', domain
             using errcode = 'invalid_parameter_value',
                   hint = format('Choose another sender, or start `postrider serve` with --mail-domain %s.', domain);

@@ -1,7 +1,7 @@
 //! Tells a database of `postrider dev` from one that a real service delivers from.
 //!
 //! Every process declares its channels at its start, and `dev` notes the time after it has done so. A later declaration of a
-//! built-in channel is therefore a real service's, of whatever release. The host's own channels do not count, because `dev`
+//! built-in channel is therefore that of a real service, in any release. The host's own channels do not count, because `dev`
 //! leaves them alone.
 
 use postrider::channels::built_in;

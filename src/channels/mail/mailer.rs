@@ -49,6 +49,8 @@ pub struct Mailer {
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
 /// Ids of missing keys come from the database, so their number needs a limit.
 const MOST_NAMED: usize = 100;
+/// Stands for all domains, here and in `postrider.check_mail_offered`. No host name is spelt so.
+const ANY_DOMAIN: &str = "*";
 
 impl Mailer {
     /// Sends as `from`. Without `smtp`, the channels leave their deliveries to other processes. If the database has never
@@ -101,6 +103,12 @@ impl Mailer {
         Ok(self)
     }
 
+    /// Allows mail from every domain, for a relay that only catches mail.
+    pub fn with_any_domain(mut self) -> Self {
+        self.domains.insert(ANY_DOMAIN.to_owned(), None);
+        self
+    }
+
     /// Opens [sealed mail](super::Mail::sealed) with these keys. Mail that is sealed with another key waits.
     pub fn with_seal_keys(self, seal_keys: Vec<SealKey>) -> Self {
         Self { seal_keys, ..self }
@@ -120,7 +128,7 @@ impl Mailer {
 
     /// Checks that mail may be from `address`. The error does not name it, because it may come from inside a seal.
     pub(super) fn allow(&self, address: &EmailAddress) -> Result<(), NoMessage> {
-        if self.domains.contains_key(address.domain()) {
+        if self.domains.contains_key(address.domain()) || self.domains.contains_key(ANY_DOMAIN) {
             return Ok(());
         }
         let allowed: Vec<&str> = self.domains.keys().map(String::as_str).collect();

@@ -8,13 +8,14 @@ use postrider::channels::{logout, mail};
 use postrider::queue::messages::error_in_words;
 use postrider::queue::{self, Operator, declared};
 use postrider::receivers::{self, ReceiverError, Tested};
-use postrider_actors::DeliveryId;
+use postrider_actors::{DeliveryId, Reason};
 use sqlx::PgConnection;
 
 use super::receivers::{HINT, Verb, perform};
 use super::webhooks::EndpointFlags;
 use crate::arguments::Global;
 use crate::connection::{ask, failed};
+use crate::dev_mark::{ServedBy, served_by};
 use crate::failure::{Exit, Failure};
 
 /// Longer than an attempt usually takes, and shorter than the time limit of a command.
@@ -76,6 +77,13 @@ pub(crate) async fn first_attempt(
     let tested = receivers::first_attempt(connection, delivery, ATTEMPT_TIMEOUT).await;
     let failure = match tested.map_err(failed("reading the attempt"))? {
         Tested::Accepted => return Ok(format!("{delivery} {receiver} accepted the message\n")),
+        Tested::NotAccepted { error, .. }
+            if error == Reason::RefusedDestination.to_string()
+                && matches!(served_by(connection).await, Ok(ServedBy::Dev)) =>
+        {
+            Failure::new(Exit::Failed, "not sent, because `postrider dev` sends nothing off this machine")
+                .advise("give the receiver a URL on localhost")
+        }
         Tested::NotAccepted { error, meaning } => Failure::new(
             Exit::Failed,
             meaning.unwrap_or_else(|| format!("{receiver} did not accept the message: {}", error_in_words(&error))),

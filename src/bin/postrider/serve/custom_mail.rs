@@ -30,6 +30,10 @@ pub(super) struct CustomMailArguments {
     /// A folder with templates that replace the built-in ones or add e-mails, and a folder in it for each language.
     #[arg(long, env = "POSTRIDER_MAIL_TEMPLATES", value_name = "DIR")]
     mail_templates: Option<PathBuf>,
+
+    /// Only `postrider dev` sets this.
+    #[arg(skip)]
+    pub(super) allows_any_domain: bool,
 }
 
 impl CustomMailArguments {
@@ -58,6 +62,7 @@ impl CustomMailArguments {
         mailer: Mailer,
         adjust: impl Fn(DkimSigner) -> DkimSigner,
     ) -> Result<Mailer, Failure> {
+        let mailer = if self.allows_any_domain { mailer.with_any_domain() } else { mailer };
         self.mail_domains.iter().try_fold(mailer, |mailer, given| {
             let failure =
                 || Failure::new(Exit::Usage, format!("cannot use --mail-domain (POSTRIDER_MAIL_DOMAINS) {given}"));

@@ -18,7 +18,7 @@ use super::plan::client_with;
 use crate::failure::{Exit, Failure};
 
 const FLAG: &str = "--ssf-management (POSTRIDER_SSF_MANAGEMENT)";
-const NEW_KEY: &str = "create one with `postrider keys generate-link-key FILE`, and give every replica the same";
+const NEW_KEY: &str = "create one with `postrider keys generate-secret FILE`, and give every replica the same";
 /// The operator names the issuer, so it may be in a private network that stays closed to receivers.
 const PRIVATE: [&str; 5] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
 

@@ -97,7 +97,7 @@ impl Caught {
     }
 
     pub(super) fn refusal(transition: &Transition) -> Self {
-        let subject = format!("A delivery in {} was not sent", transition.channel);
+        let subject = format!("{} to another machine", transition.channel);
         Self {
             text: Some(NOT_SENT.to_owned()),
             delivery: Some(transition.delivery.as_uuid()),
@@ -111,7 +111,7 @@ impl Caught {
         match self.summary.kind {
             Kind::Mail => format!("caught an e-mail to {to}"),
             Kind::Request => format!("caught a request to {}", to.split('?').next().unwrap_or_default()),
-            Kind::Refused => format!("{} to {to}: {NOT_SENT}", self.summary.subject),
+            Kind::Refused => format!("a delivery to {to} was not sent: {NOT_SENT}"),
         }
     }
 

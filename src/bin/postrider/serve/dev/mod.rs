@@ -50,9 +50,21 @@ pub(crate) struct DevArguments {
     #[arg(long = "signing-key", value_name = "FILE")]
     signing_keys: Vec<PathBuf>,
 
-    /// The sender of e-mail that names none.
+    /// The sender of e-mail that names none. E-mail may be from any domain.
     #[arg(long, env = "POSTRIDER_MAIL_FROM", value_name = "ADDRESS", default_value = "no-reply@example.com")]
     mail_from: String,
+
+    /// The name of your service in e-mails from templates.
+    #[arg(long, env = "POSTRIDER_SERVICE_NAME", value_name = "NAME", default_value = "Example")]
+    service_name: String,
+
+    /// The base URL of the pages that e-mails link to. Default: the issuer.
+    #[arg(long, env = "POSTRIDER_PAGES", value_name = "URL")]
+    pages: Option<String>,
+
+    /// A folder with your own templates, as for `serve`. It is read at the start.
+    #[arg(long, env = "POSTRIDER_MAIL_TEMPLATES", value_name = "DIR")]
+    mail_templates: Option<PathBuf>,
 
     /// Use the database although a real service has delivered from it, as in a copy of production.
     #[arg(long)]
@@ -95,7 +107,7 @@ async fn start(global: &Global, dev: &DevArguments) -> Result<(Running, Beside),
     let mut plan = Plan::new(&arguments)?;
 
     let inbox = Arc::new(Inbox::default());
-    let commands = first_commands(&dev.folder, listen);
+    let commands = first_commands(&folder, listen);
     plan.inbox = Some(pages::router(Arc::clone(&inbox), &commands));
     plan.config.observers = Observers::new(vec![inbox.clone()]);
     let mut catching = JoinSet::new();
@@ -116,16 +128,16 @@ async fn start(global: &Global, dev: &DevArguments) -> Result<(Running, Beside),
 }
 
 /// Commands that put an e-mail and a webhook into the inbox.
-fn first_commands(folder: &std::path::Path, listen: SocketAddr) -> [String; 2] {
-    let postrider = format!("postrider --settings {}", quoted(&folder.join(folder::SETTINGS).to_string_lossy()));
+fn first_commands(folder: &Folder, listen: SocketAddr) -> [String; 3] {
     let url = quoted(&format!("http://{listen}/hooks/acme"));
     [
-        format!("{postrider} test email --to ada@example.com"),
-        format!("{postrider} webhooks test $({postrider} webhooks add --customer acme --url {url})"),
+        format!("export POSTRIDER_SETTINGS={}", quoted(&folder.path(folder::SETTINGS).to_string_lossy())),
+        "postrider test email --to ada@example.com".to_owned(),
+        format!("postrider webhooks test $(postrider webhooks add --customer acme --url {url})"),
     ]
 }
 
-fn announce(database: &Database, folder: &Folder, issuer: &str, listen: SocketAddr, commands: &[String; 2]) {
+fn announce(database: &Database, folder: &Folder, issuer: &str, listen: SocketAddr, commands: &[String]) {
     let path = |name| quoted(&folder.path(name).to_string_lossy());
     let database = match database.private_url() {
         Some(url) => format!("DATABASE_URL={}", quoted(&url)),
@@ -145,14 +157,12 @@ For your application:
   POSTRIDER_SEAL_KEY={seal_key}
 
 Try it in another terminal:
-  {mail}
-  {webhook}
+  {commands}
 
 listening on http://{listen}: Ctrl-C stops",
         version = env!("CARGO_PKG_VERSION"),
         root = path(""),
         seal_key = path(folder::SEAL_KEY),
-        mail = commands[0],
-        webhook = commands[1],
+        commands = commands.join("\n  "),
     ));
 }

@@ -25,7 +25,8 @@ const PAGE: &str = include_str!("../../../../../templates/dev/inbox.html");
 const STYLE: &str = include_str!("../../../../../templates/dev/inbox.css");
 const SCRIPT: &str = include_str!("../../../../../templates/dev/inbox.js");
 
-const PAGE_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
+/// The script parses an e-mail for its links, and browsers would report each style in it.
+const PAGE_POLICY: &str = "default-src 'none'; style-src 'self' 'unsafe-inline'; script-src 'self'; img-src 'self'; connect-src 'self'; \
                            frame-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'";
 /// An e-mail runs no script and loads nothing, even if it is opened outside its frame.
 const MAIL_POLICY: &str = "sandbox allow-popups allow-popups-to-escape-sandbox; default-src 'none'; \
@@ -36,7 +37,7 @@ type Shared = State<Arc<Inbox>>;
 
 /// The empty inbox shows `commands`.
 pub(super) fn router(inbox: Arc<Inbox>, commands: &[String]) -> Router {
-    let page = PAGE.replace("{commands}", &handlebars::html_escape(&commands.join("\n\n")));
+    let page = PAGE.replace("{commands}", &handlebars::html_escape(&commands.join("\n")));
     Router::new()
         .route("/", get(Html(page)))
         .route("/inbox/inbox.css", get(([(CONTENT_TYPE, "text/css; charset=utf-8")], STYLE)))

@@ -7,7 +7,7 @@ use clap::builder::Resettable;
 use clap::{Args, Command, FromArgMatches};
 
 use super::DevArguments;
-use super::folder::{Folder, LINK_KEY, SECRETS, SIGNING_KEYS, WEBHOOK_KEY};
+use super::folder::{Folder, LINK_KEY, SEAL_KEY, SECRETS, SIGNING_KEYS, WEBHOOK_KEY};
 use crate::failure::{Exit, Failure};
 use crate::serve::ServeArguments;
 
@@ -23,6 +23,8 @@ pub(super) fn of_serve(
         ("issuer", dev.issuer.clone().unwrap_or_else(|| format!("http://{listen}")).into()),
         ("smtp-url", format!("smtp+plain://{mailbox}").into()),
         ("mail-from", dev.mail_from.clone().into()),
+        ("service-name", dev.service_name.clone().into()),
+        ("seal-key", folder.path(SEAL_KEY).into()),
         ("link-key", folder.path(LINK_KEY).into()),
         ("webhook-key", folder.path(WEBHOOK_KEY).into()),
         ("secrets", folder.path(SECRETS).into()),
@@ -30,6 +32,8 @@ pub(super) fn of_serve(
         ("backoff-first", "1s".into()),
         ("backoff-cap", "30s".into()),
     ];
+    flags.extend(dev.pages.as_ref().map(|url| ("pages", OsString::from(url))));
+    flags.extend(dev.mail_templates.as_ref().map(|templates| ("mail-templates", OsString::from(templates))));
     let own_keys = SIGNING_KEYS.map(|(name, _)| folder.path(name));
     let signing_keys = if dev.signing_keys.is_empty() { own_keys.as_slice() } else { dev.signing_keys.as_slice() };
     flags.extend(signing_keys.iter().map(|file| ("signing-key", OsString::from(file))));
@@ -42,5 +46,6 @@ pub(super) fn of_serve(
     let parsed = serve.try_get_matches_from(words).and_then(|matches| ServeArguments::from_arg_matches(&matches));
     let mut arguments = parsed.map_err(|error| Failure::of(Exit::Usage, &error))?;
     arguments.networks.is_confined = true;
+    arguments.mail.custom.allows_any_domain = true;
     Ok(arguments)
 }
