@@ -68,6 +68,7 @@ pub use self::inspect::filter::{Filter, Period};
 pub use self::inspect::list::{Cursor, DeliveryRow, Found, Listing, get, list, page, search, search_in};
 pub use self::inspect::log::Log;
 pub use self::inspect::messages;
+pub use self::inspect::of_owner::{Backlog, activity_of_owner, backlogs};
 pub use self::inspect::operator_acts::{OperatorAct, operator_acts};
 pub use self::inspect::overview::{ChannelOverview, overview};
 pub(crate) use self::inspect::problems::TEST_SUBJECT;

@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use serde::ser::Error as _;
 use serde::{Serialize, Serializer};
 use serde_json::json;
-use sqlx::PgConnection;
+use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
 use super::{Receiver, ReceiverKind, Receivers};
@@ -54,6 +54,48 @@ pub async fn names(
     Ok(find(receivers, connection, ids, None).await?.into_iter().map(|found| (found.id, found.name)).collect())
 }
 
+/// Lists up to `limit` receivers of several kinds, sorted by name and beginning behind `after`. Their name or their URL
+/// before its query contains `text` in any case, or it is their id. Kinds that the role may not read are left out.
+///
+/// # Errors
+/// The database failed.
+pub async fn search(
+    kinds: &[&dyn Receivers],
+    connection: &mut PgConnection,
+    text: &str,
+    after: Option<&Receiver>,
+    limit: u32,
+) -> Result<Vec<Receiver>, sqlx::Error> {
+    let mut selects = Vec::new();
+    for kind in kinds {
+        if access(*kind, connection).await? == Some(true) {
+            selects.push(format!("({} or true)", kind.select()));
+        }
+    }
+    if selects.is_empty() {
+        return Ok(Vec::new());
+    }
+    let statement = format!(
+        "select r.id, r.name, r.url, r.channel
+           from ({}) as r (id, name, url, channel)
+          where ($3 = '' or r.id = $3 or pg_catalog.strpos(pg_catalog.lower(r.name), pg_catalog.lower($3)) > 0
+                 or pg_catalog.strpos(pg_catalog.lower(pg_catalog.split_part(r.url, '?', 1)), pg_catalog.lower($3)) > 0)
+            and ($4::text is null or (pg_catalog.lower(r.name), r.id) > (pg_catalog.lower($4), $5))
+          order by pg_catalog.lower(r.name), r.id
+          limit $6",
+        selects.join(" union all ")
+    );
+    let rows = sqlx::query_as(AssertSqlSafe(statement))
+        .bind(Vec::<String>::new())
+        .bind(Vec::<Uuid>::new())
+        .bind(text)
+        .bind(after.map(|after| after.name.as_str()))
+        .bind(after.map(|after| after.id.as_str()))
+        .bind(i64::from(limit))
+        .persistent(false);
+    read(rows.fetch_all(connection).await?)
+}
+
 async fn find(
     receivers: &dyn Receivers,
     connection: &mut PgConnection,
@@ -64,8 +106,10 @@ async fn find(
         return Ok(Vec::new());
     }
     let uuids: Vec<Uuid> = ids.iter().filter_map(|id| id.parse().ok()).collect();
-    let rows: Vec<(String, String, Option<String>, String)> =
-        sqlx::query_as(receivers.select()).bind(ids).bind(uuids).bind(name).fetch_all(connection).await?;
+    read(sqlx::query_as(receivers.select()).bind(ids).bind(uuids).bind(name).fetch_all(connection).await?)
+}
+
+fn read(rows: Vec<(String, String, Option<String>, String)>) -> Result<Vec<Receiver>, sqlx::Error> {
     let read = |(id, name, url, channel): (_, _, _, String)| {
         Ok(Receiver { id, name, url, channel: channel.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))? })
     };

@@ -17,7 +17,7 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 pub use self::error::{ReceiverError, refusal};
-pub use self::find::{Listed, get, list, named, names};
+pub use self::find::{Listed, get, list, named, names, search};
 pub use self::life::{Change, Changed, add, change, hold, release, remove};
 pub(crate) use self::life::{cancel_unfinished, retire};
 pub use self::test_message::{Tested, first_attempt, test};
@@ -47,7 +47,8 @@ pub trait Receivers: Send + Sync {
     fn table(&self) -> &'static str;
 
     /// A statement that selects the fields of [`Receiver`] as text, in their order. It finds the receivers with one of
-    /// the ids in `$1` and those with the name `$3`. `$2` holds the ids that are UUIDs, with that type.
+    /// the ids in `$1` and those with the name `$3`. `$2` holds the ids that are UUIDs, with that type. It ends
+    /// with this condition, because [`search`] appends `or true` to select all.
     fn select(&self) -> &'static str;
 
     /// Whether a test message goes to an address instead of a registered receiver.

@@ -9,7 +9,7 @@
 
   const button = document.createElement("button");
   button.type = "button";
-  button.className = "live";
+  button.className = "plain";
   let paused = false;
   const label = () => { button.textContent = paused ? "Resume updates" : "Pause updates"; };
   button.addEventListener("click", () => { paused = !paused; label(); });
@@ -17,7 +17,7 @@
   document.querySelector("footer").append(button);
 
   const inUse = (part) =>
-    part.contains(document.activeElement) || part.querySelector("details[open]") || !getSelection().isCollapsed;
+    part.contains(document.activeElement) || part.querySelector("details[open]:not(.card)") || !getSelection().isCollapsed;
 
   function renewRows(fresh) {
     const known = new Map([...table.querySelectorAll("tr[data-row]")].map((row) => [row.dataset.row, row]));
@@ -28,7 +28,8 @@
       // The cell with the checkbox and the link stay: they may have the focus.
       [...row.cells].forEach((cell, index) => {
         const cellBefore = old.cells[index];
-        if (cell.tagName === "TD" && !cell.classList.contains("pick") && cellBefore.innerHTML !== cell.innerHTML) {
+        const isFree = !cell.classList.contains("pick") && !cellBefore.contains(document.activeElement);
+        if (cell.tagName === "TD" && isFree && cellBefore.innerHTML !== cell.innerHTML) {
           cellBefore.replaceChildren(...cell.childNodes);
         }
       });
@@ -66,7 +67,10 @@
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
     for (const part of parts()) {
       const next = fresh.querySelector(`[data-live="${part.dataset.live}"]`);
-      if (next && !inUse(part) && part.innerHTML !== next.innerHTML) part.replaceChildren(...next.childNodes);
+      if (!next || inUse(part)) continue;
+      // A card that the visitor has opened stays open.
+      if (part.querySelector("details.card[open]")) next.querySelector("details.card")?.setAttribute("open", "");
+      if (part.innerHTML !== next.innerHTML) part.replaceChildren(...next.childNodes);
     }
     if (table) renewRows(fresh);
   }

@@ -196,7 +196,8 @@ async fn in_a_browser_by_keyboard_alone_a_failure_is_found_understood_retried_an
     let hostile = waiting(&database).await;
     sqlx::query(
         "update postrider.deliveries set status = 'failed', last_error = 'timeout', owner = $1, subject = $1, ordering_key = $1,
-                ordinal = 1, destination = $1, dedup_key = $1, metadata = to_jsonb($1::text), attempt = 2, history = array[$2]",
+                ordinal = 1, destination = $1, dedup_key = $1, metadata = to_jsonb($1::text),
+                payload = jsonb_build_object($1::text, $1::text), attempt = 2, history = array[$2]",
     )
     .bind(HOSTILE)
     .bind(format!("2 {} 12 retried <script>window.hit=1</script> <img/src=x/onerror=window.hit=1>", Utc::now().timestamp_millis()))
@@ -208,18 +209,22 @@ async fn in_a_browser_by_keyboard_alone_a_failure_is_found_understood_retried_an
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
     eventually(PATIENCE, "it failed", async || status(&database, id).await == "failed").await;
-    browse(&serve, id, hostile).await;
+    let rename = "update postrider_identity.oidc_clients c set name = $1 from postrider.deliveries d
+                   where d.id = $2 and d.owner = c.id returning c.id";
+    let owner: String = sqlx::query_scalar(rename).bind(HOSTILE).bind(id).fetch_one(database.pool()).await.unwrap();
+    browse(&serve, id, hostile, owner).await;
     assert_eq!(status(&database, id).await, "succeeded");
     assert_eq!(status(&database, hostile).await, "failed");
     serve.terminate().await;
 }
 
-async fn browse(serve: &Serve, id: Uuid, hostile: Uuid) {
+async fn browse(serve: &Serve, id: Uuid, hostile: Uuid, owner: String) {
     let mut browsing = Command::new(peer::python());
     browsing.arg(peer::script("browse_admin.py")).args([
         format!("http://{}/admin", serve.address()),
         id.to_string(),
         hostile.to_string(),
+        owner,
     ]);
     browsing.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/target/admin")).kill_on_drop(true);
     let browsed = timeout(3 * PATIENCE, browsing.output()).await.expect("the browser ends").unwrap();
@@ -285,5 +290,76 @@ async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
         page.contains("3 succeeded, 0 retried, 0 failed")
     })
     .await;
+    serve.terminate().await;
+}
+
+/// The request line for the link that follows `start`.
+fn link(page: &str, start: &str) -> String {
+    let (_, rest) = page.split_once(start).unwrap_or_else(|| panic!("{start} is missing in {page}"));
+    format!("GET {}", rest.split('"').next().unwrap().replace("&#x3D;", "=").replace("&amp;", "&"))
+}
+
+#[tokio::test]
+async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_and_again() {
+    let (scratch, database) = (Scratch::new(), support::database().await);
+    let answer = |status| vec![Step::Send(http(status, &["content-length: 6", "connection: close"], "Sorry!"))];
+    let receiving = Receiving::scripted(&scratch, vec![answer("503 Busy"), answer("202 Accepted")]).await;
+    let (url, key, pool) = (database.url(), scratch.arg("webhook.key"), database.pool());
+    run(&["keys", "generate-link-key", &key]).await.ok();
+    let add = ["webhooks", "add", "--owner", "acme", "--url", &receiving.uri(), "--database-url", &url];
+    let added = run(&[&add[..], &["--allow-network-for-tests-and-demos", "127.0.0.0/8"]].concat()).await.ok();
+    let of_acme = format!("GET /admin/channels/webhook?owner={}", added.trim());
+    let others = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
+                  select gen_random_uuid(), 'Shop ' || n, 'https://shop.example/?key=s3cret', '{*}' from generate_series(11, 70) n";
+    sqlx::query(others).execute(pool).await.unwrap();
+    let flags = ["--database-url", &url, "--webhook-key", &key, "--backoff", "webhook=23h..23h"];
+    let serve = receiving.serve(&scratch, &flags).await;
+    let (cookie, token) = token(&serve, &[]).await;
+    let (cookie, form) = ([("Cookie", cookie.as_str())], format!("token={token}"));
+    let shows = async |line: &str, texts: &[&str], absent: &[&str]| {
+        let (code, _, page) = send(&serve, line, &cookie, "").await;
+        assert!(code == 200 && texts.iter().all(|text| page.contains(text)), "{line} lacks one of {texts:?}: {page}");
+        assert!(!absent.iter().any(|text| page.contains(text)), "{line} has one of {absent:?}: {page}");
+        page
+    };
+    let record =
+        r#"select postrider.send_webhook('acme', 'invoice.paid', '{"total": 4711, "to": "ada@rcpt.example"}')"#;
+    sqlx::query(record).execute(pool).await.unwrap();
+    // The wait is random, so the test sets it.
+    let waits =
+        "update postrider.deliveries set due_at = due_at + interval '1 hour', ready_at = ready_at + interval '1 hour'
+                  where last_error = '503' and claim_token is null";
+    eventually(PATIENCE, "it waits for a retry", async || {
+        sqlx::query(waits).execute(pool).await.unwrap().rows_affected() > 0
+    })
+    .await;
+    let id: Uuid = sqlx::query_scalar("select id from postrider.deliveries").fetch_one(pool).await.unwrap();
+
+    let first = shows("GET /admin/receivers", &[">acme<", "retrying", "Shop 59"], &["Shop 60", "s3cret"]).await;
+    shows(&link(&first, "rel=\"next\" href=\""), &["Shop 60", "Shop 70"], &["Shop 59", "Next page"]).await;
+    shows("GET /admin/receivers?q=ACM", &[">acme<"], &["Shop"]).await;
+    for query in ["q=s3cret", "q=%25", "q=%00", "q=acme&kind=client"] {
+        shows(&format!("GET /admin/receivers?{query}"), &["No receiver matches"], &[]).await;
+    }
+    shows(&of_acme, &["503", "0 succeeded, 1 retried, 0 failed", "invoice.paid"], &["Shop"]).await;
+    let by_name = send(&serve, "GET /admin/deliveries?owner=acme", &cookie, "").await;
+    shows(&format!("GET {}", header(&by_name, "location")), &["Deliveries to acme", "invoice.paid"], &[]).await;
+    let page = format!("GET /admin/deliveries/{id}");
+    shows(&page, &["4711", "…@rcpt.example", "<code>503</code>", "Send now"], &["ada@", "Sorry!", "Send again"]).await;
+    shows(&format!("{page}?addresses=shown"), &["ada@rcpt.example"], &[]).await;
+
+    let act = async |act: &str| send(&serve, &format!("POST /admin/deliveries/{id}/{act}"), &cookie, &form).await;
+    assert_eq!(act("again").await.0, 400, "it has not succeeded yet");
+    assert!(header(&act("send").await, "location").ends_with("done=send"));
+    eventually(PATIENCE, "it is sent", async || status(&database, id).await == "succeeded").await;
+    shows(&page, &["<code>202</code>", " ms<", "Send again"], &["Send now", "Sorry!"]).await;
+    assert_eq!(act("send").await.0, 409);
+    let copied = act("again").await;
+    let copy: Uuid = header(&copied, "location")["/admin/deliveries/".len()..][..36].parse().unwrap();
+    eventually(PATIENCE, "the copy is sent", async || status(&database, copy).await == "succeeded").await;
+    assert!(copy != id && receiving.receiver.seen().last().unwrap().request.contains("4711"));
+    shows(&of_acme, &["2 succeeded, 1 retried, 0 failed", "up to date"], &[]).await;
+    let acts = ["added endpoint acme", &format!("sent delivery {id} at once"), &format!("sent delivery {id} again")];
+    shows("GET /admin/history", &acts, &[]).await;
     serve.terminate().await;
 }

@@ -39,7 +39,9 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
     ] {
         postrider(command).await.ok();
     }
-    for page in ["", "/deliveries", &format!("/deliveries/{id}"), "/holds", "/history", "/channels/webhook"] {
+    for page in
+        ["", "/deliveries", &format!("/deliveries/{id}"), "/receivers", "/holds", "/history", "/channels/webhook"]
+    {
         let (status, _, body) = serve.get(&format!("/admin{page}")).await;
         assert_eq!(status, 200, "{page}: {body}");
     }

@@ -1,6 +1,6 @@
 """Drives the admin page in Chromium through its DevTools protocol, with the keyboard alone.
 
-browse_admin.py URL DELIVERY HOSTILE FOLDER: opens every page in light and dark, wide and narrow, and saves pictures of
+browse_admin.py URL DELIVERY HOSTILE OWNER FOLDER: opens every page in light and dark, wide and narrow, and saves pictures of
 them in FOLDER. Then finds the failed delivery, reads why it failed, retries it, and waits until the open page shows its
 success. Fails if a stored text ran as code or if the browser reported an error.
 """
@@ -82,10 +82,10 @@ class Browser:
             self.call("Input.dispatchKeyEvent", type=kind, key=key, code=key, windowsVirtualKeyCode=code, text=text if kind == "keyDown" else "")
 
     def tab_to(self, text):
-        """Moves the focus with the Tab key to the element with this text. The focus must be visible."""
+        """Moves the focus with the Tab key to the element that ends with this text. The focus must be visible."""
         for _ in range(80):
             self.key("Tab", 9)
-            if self.js("(document.activeElement.innerText || document.activeElement.value || '').trim()") == text:
+            if self.js("(document.activeElement.innerText || document.activeElement.value || '').trim()").endswith(text):
                 assert self.js("getComputedStyle(document.activeElement).outlineStyle") != "none", f"no focus is seen on {text}"
                 return
         raise AssertionError(f"no way to {text!r} by keyboard")
@@ -111,12 +111,14 @@ def pictures(browser, pages, folder):
         assert browser.js("document.querySelectorAll('main script, main img, main iframe').length") == 0, url
         wide = browser.js("document.documentElement.scrollWidth")
         assert wide <= width, f"{url} is {wide} wide at {width}"
+        cut_off = browser.js("[...document.querySelectorAll('main .card')].filter(one => one.scrollWidth > one.clientWidth + 1).length")
+        assert cut_off == 0, f"{cut_off} cards of {url} are too wide at {width}"
         unlabelled = browser.js("[...document.querySelectorAll('input:not([type=hidden]), select, button')].filter(one => !one.labels?.length && !one.ariaLabel && !one.textContent.trim()).length")
         assert unlabelled == 0, f"{unlabelled} inputs without a label on {url}"
         browser.picture(folder / f"{name}-{width}-{scheme}.png")
 
 
-def main(url, delivery, hostile, folder):
+def main(url, delivery, hostile, owner, folder):
     folder = pathlib.Path(folder)
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
@@ -130,6 +132,8 @@ def main(url, delivery, hostile, folder):
                 "confirm": f"{url}/confirm?act=retry-all&status=failed",
                 "holds": f"{url}/holds",
                 "channel": f"{url}/channels/backchannel_logout?range=day",
+                "receivers": f"{url}/receivers",
+                "receiver": f"{url}/channels/backchannel_logout?owner={owner}",
                 "history": f"{url}/history",
             }
             pictures(browser, pages, folder)

@@ -93,7 +93,11 @@ impl Why {
                 format!("{by} held it {}. It waits until it is released.", when(since))
             }
             Self::ReceiverDead(since, next) => {
-                let next = next.map(|next| format!(" The next test is {}.", when(&next))).unwrap_or_default();
+                let next = match next {
+                    Some(next) if *next > now => format!(" The next test is {}.", when(next)),
+                    Some(_) => " The next delivery that is due tests it.".to_owned(),
+                    None => String::new(),
+                };
                 format!("Its owner was held automatically {}: the receiver does not answer.{next}", when(since))
             }
             Self::AskedToWait(until) => {

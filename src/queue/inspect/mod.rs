@@ -9,6 +9,7 @@ mod late;
 pub(super) mod list;
 pub(super) mod log;
 pub mod messages;
+pub(super) mod of_owner;
 pub(super) mod operator_acts;
 pub(super) mod overview;
 pub(super) mod pending;

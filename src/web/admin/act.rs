@@ -55,6 +55,8 @@ async fn question(visit: &Visit) -> Result<Value, Problem> {
         Scope::All => Vec::new(),
     };
     let asked_for = visit.query.ids()?.len();
+    let mut connection = visit.connection().await?;
+    let channels = visit.channels(&mut connection).await?;
     Ok(json!({
         "act": visit.query.get("act"),
         "word": act.word(),
@@ -68,6 +70,7 @@ async fn question(visit: &Visit) -> Result<Value, Problem> {
         "typed": selected.ids.len() >= TYPED,
         "retry": act == BulkAction::Retry,
         "at": selected.at.to_rfc3339_opts(SecondsFormat::Micros, true),
+        "receiver": visit.filtered_receiver(&mut connection, &channels).await,
         "back": query(&fields, &[]),
         "fields": if scope == Scope::All { fields } else { Vec::new() },
         "ids": ids,

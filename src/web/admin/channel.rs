@@ -5,13 +5,15 @@ use axum::response::Response;
 use postrider_actors::ChannelName;
 use serde_json::{Value, json};
 
-use super::chart::{Range, chart};
-use super::fields::{Field, query};
-use super::list::shown;
+use super::chart::{Range, chart_with_times};
+use super::fields::query;
+use super::overview::tiles;
 use super::problem::Problem;
+use super::receiver;
+use super::rows::rows;
 use super::visit::{Acting, Visit};
 use super::wrong_now::wrong_now;
-use crate::channels::{receiver_names, receivers_of};
+use crate::channels::receivers_of;
 use crate::queue::{self, Filter, Waiting};
 use crate::receivers::{self, Receivers};
 
@@ -20,7 +22,8 @@ const LATEST: u32 = 20;
 
 pub(super) async fn show(visit: Visit, Path(name): Path<String>) -> Response {
     let page = page(&visit, &name).await;
-    visit.answer("channel", &name, page)
+    let title = page.as_ref().ok().and_then(|page| page["name"].as_str()).unwrap_or(&name).to_owned();
+    visit.answer("channel", &title, page)
 }
 
 async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
@@ -31,31 +34,39 @@ async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
     let wrong = wrong_now(visit, &mut connection, now, Some(name), owner).await?;
     let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
     let latest = queue::search(&mut connection, &filter, LATEST).await?.rows;
-    // Attempts are counted for whole channels.
-    let (receiver, chart) = match owner {
-        Some(owner) => {
-            let names = receiver_names(&mut connection, &[(name, owner)]).await.unwrap_or_default();
-            (Some(visit.shown(names.values().next().map_or(owner, String::as_str))), None)
-        }
+    let latest = rows(visit, &mut connection, &latest, now).await?;
+    let held = queue::is_held(&mut connection, &channel, owner).await?;
+    let parts = match owner {
+        Some(owner) => receiver::parts(visit, &mut connection, (name, owner), now).await?,
         None => {
             let range = Range::named(visit.query.get("range"));
-            let mut activity = queue::activity(&mut connection, range.length, range.step).await?;
+            let mut activity = queue::activity(&mut connection, range.length(), range.step()).await?;
             activity.retain(|one| one.channel == name);
-            (None, Some(chart(&activity, range, now)))
+            json!({
+                "name": name,
+                "state": held.then(|| json!({ "word": "held", "mark": "held" })),
+                "tiles": tiles(&queue::overview(&mut connection, &[name.to_owned()]).await?, Some(name)),
+                "chart": chart_with_times(&activity, range, now),
+            })
         }
     };
-    let field = |name: &str, value: &str| Field { name: name.to_owned(), value: value.to_owned() };
-    let fields = [Some(field("channel", name)), owner.map(|owner| field("owner", owner))];
+    // The recipient of a mail may be known only from its deliveries.
+    let known = parts["name"].as_str().or(latest[0]["receiver"].as_str());
     Ok(json!({
         "channel": name,
         "owner": owner,
-        "receiver": receiver,
+        "name": known.map_or_else(|| visit.shown(owner.unwrap_or(name)), str::to_owned),
+        "state": parts["state"],
+        "tiles": parts["tiles"],
+        "chart": parts["chart"],
+        "facts": parts["facts"],
         "wrong": wrong,
-        "held": queue::is_held(&mut connection, &channel, owner).await?,
-        "rows": latest.iter().map(|row| shown(visit, row, now)).collect::<Value>(),
-        "all": query(&fields.into_iter().flatten().collect::<Vec<_>>(), &[]),
-        "chart": chart,
+        "held": held,
+        "rows": latest,
+        "all": query(&visit.query.only(&["owner", "addresses"]), &[("channel", name)]),
         "tests": tested(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" }),
+        "addresses": visit.shows_addresses(),
+        "toggled": query(&visit.query.only(&["owner", "range"]), visit.toggled_addresses()),
         "done": visit.query.get("done").and_then(done),
     }))
 }
@@ -107,7 +118,9 @@ async fn perform(acting: &Acting, name: &str) -> Result<String, Problem> {
         }
         (Some("hold"), Some(owner)) => queue::hold(&mut connection, &channel, owner, by).await.map(|_| "hold"),
         (Some("hold"), None) => queue::hold_channel(&mut connection, &channel, by).await.map(|_| "hold"),
-        (Some("release"), Some(owner)) => queue::release(&mut connection, &channel, owner, by).await.map(|_| "release"),
+        (Some("release"), Some(owner)) => {
+            receiver::release(&mut connection, &channel, owner, by).await.map(|_| "release")
+        }
         (Some("release"), None) => queue::release_channel(&mut connection, &channel, by).await.map(|_| "release"),
         _ => return Err(Problem::Unreadable("action")),
     }?;

@@ -1,93 +1,162 @@
-//! Charts of the attempts in a channel, as SVG that needs no script.
+//! Charts of attempts, as SVG that needs no script. Horizontal positions are in percent, so that a chart fits any width
+//! and its labels keep their size.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use crate::queue::Activity;
+use super::fields::{Field, query};
+use crate::queue::{Activity, Counted};
 
-/// The size of a chart, in its own units.
-const WIDTH: f64 = 720.0;
+/// The height of the bars' area, in pixels.
 const HEIGHT: f64 = 120.0;
+/// Replicas count attempts in periods of so many seconds.
+const PERIOD: i64 = 300;
 
-/// The ranges that the page offers: name, length and the period of one bar.
-const RANGES: [(&str, u64, u64); 3] = [("hour", 3_600, 300), ("day", 86_400, 3_600), ("week", 604_800, 21_600)];
-
-/// A range of time, and how it is divided.
+/// A range of time, and how it is divided. Times are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Range {
-    pub(super) name: &'static str,
-    pub(super) length: Duration,
-    pub(super) step: Duration,
+    name: &'static str,
+    length: i64,
+    /// The time of one bar, also in words.
+    step: (i64, &'static str),
+    /// The time between two labels, and their format.
+    tick: (i64, &'static str),
 }
+
+const RANGES: [Range; 3] = [
+    Range { name: "hour", length: 3_600, step: (PERIOD, "5 minutes"), tick: (600, "%H:%M") },
+    Range { name: "day", length: 86_400, step: (3_600, "hour"), tick: (10_800, "%H:%M") },
+    Range { name: "week", length: 604_800, step: (21_600, "6 hours"), tick: (86_400, "%b %-d") },
+];
 
 impl Range {
     /// The range of this name, or the last hour.
     pub(super) fn named(name: Option<&str>) -> Self {
-        let (name, length, step) = RANGES.into_iter().find(|(known, ..)| Some(*known) == name).unwrap_or(RANGES[0]);
-        Self { name, length: Duration::from_secs(length), step: Duration::from_secs(step) }
+        RANGES.into_iter().find(|range| Some(range.name) == name).unwrap_or(RANGES[0])
     }
 
-    /// Links for the page to choose from.
-    pub(super) fn choices(self) -> Value {
-        RANGES.iter().map(|(name, ..)| json!({ "name": name, "chosen": *name == self.name })).collect()
+    pub(super) const fn name(self) -> &'static str {
+        self.name
+    }
+
+    pub(super) const fn length(self) -> Duration {
+        Duration::from_secs(self.length.unsigned_abs())
+    }
+
+    pub(super) const fn step(self) -> Duration {
+        Duration::from_secs(self.step.0.unsigned_abs())
     }
 }
 
-/// The chart of one channel.
-pub(super) fn chart(activity: &[Activity], range: Range, now: DateTime<Utc>) -> Value {
-    let step = i64::try_from(range.step.as_secs()).unwrap_or(1);
-    let bars = i64::try_from(range.length.as_secs()).unwrap_or(0) / step + 1;
-    let last = now.timestamp().div_euclid(step);
-    let highest = activity.iter().map(|one| one.succeeded + one.retried + one.failed).max().unwrap_or(0).max(1);
-    let width = WIDTH / bars as f64;
-    let bar = |one: &Activity| {
-        let place = bars - 1 - (last - one.began_at.timestamp().div_euclid(step));
-        let mut top = HEIGHT;
-        let parts =
-            [("succeeded", one.succeeded), ("retried", one.retried), ("failed", one.failed)].map(|(name, count)| {
-                // A single failure among thousands is still visible.
-                let height = if count == 0 { 0.0 } else { (count as f64 / highest as f64 * (HEIGHT - 8.0)).max(2.0) };
-                top -= height;
-                json!({ "name": name, "y": round(top), "height": round(height) })
-            });
-        json!({
-            "x": round(place as f64 * width + 1.0),
-            "width": round(width - 2.0),
-            "parts": parts,
-            "from": one.began_at.format("%Y-%m-%d %H:%M").to_string(),
-            "succeeded": one.succeeded,
-            "retried": one.retried,
-            "failed": one.failed,
-            "shown": (0..bars).contains(&place),
-        })
+/// The chart of the sum of `activity`. The links to other ranges keep `fields`.
+pub(super) fn chart(activity: &[Activity], range: Range, now: DateTime<Utc>, fields: &[Field]) -> Value {
+    let step = range.step.0;
+    let (first, last) = ((now.timestamp() - range.length + PERIOD).div_euclid(step), now.timestamp().div_euclid(step));
+    let mut periods: BTreeMap<i64, [i64; 3]> = BTreeMap::new();
+    for one in activity {
+        let [succeeded, retried, failed] = periods.entry(one.began_at.timestamp().div_euclid(step)).or_default();
+        (*succeeded, *retried, *failed) = (*succeeded + one.succeeded, *retried + one.retried, *failed + one.failed);
+    }
+    periods.retain(|period, _| (first..=last).contains(period));
+    let top = top_of_scale(periods.values().map(|counts| counts.iter().sum()).max().unwrap_or(0));
+    let width = 100.0 / (last - first + 1) as f64;
+    let left = |period: i64| (period - first) as f64 * width;
+    let label = |period: i64, format: &str| {
+        DateTime::from_timestamp(period * step, 0).unwrap_or_default().format(format).to_string()
     };
-    let all: Vec<&Activity> = activity.iter().collect();
-    let total = |count: fn(&Activity) -> i64| activity.iter().map(count).sum::<i64>();
-    let took = |share| Activity::quantile(&all, share).map_or_else(|| "over 60 s".to_owned(), length);
+    let bars = periods.iter().map(|(period, counts)| {
+        json!({
+            "x": round(left(*period) + width * 0.12),
+            "width": round(width * 0.76),
+            "parts": stacked(*counts, top),
+            "from": label(*period, "%b %-d %H:%M"),
+            "succeeded": number(counts[0]),
+            "retried": number(counts[1]),
+            "failed": number(counts[2]),
+        })
+    });
+    let (tick, format) = range.tick;
+    let ticks = (first..=last).filter(|period| period * step % tick == 0).map(|period| {
+        let minor = period * step / tick % 2 == 1;
+        json!({ "x": round(left(period)), "below": HEIGHT + 4.0, "label": label(period, format), "minor": minor })
+    });
+    let levels = [(0, HEIGHT), (top / 2, HEIGHT / 2.0), (top, 0.0)];
+    let ranges = RANGES.map(|Range { name, .. }| {
+        json!({ "name": name, "chosen": name == range.name, "query": query(fields, &[("range", name)]) })
+    });
+    let total = |part: usize| number(periods.values().map(|counts| counts[part]).sum());
     json!({
-        "width": WIDTH,
         "height": HEIGHT,
-        "bars": activity.iter().map(bar).filter(|bar| bar["shown"] == true).collect::<Value>(),
+        "bars": bars.collect::<Value>(),
+        "ticks": ticks.collect::<Value>(),
+        "levels": levels.map(|(count, y)| json!({ "y": y, "label": short(count) })),
         "range": range.name,
-        "ranges": range.choices(),
-        "succeeded": total(|one| one.succeeded),
-        "retried": total(|one| one.retried),
-        "failed": total(|one| one.failed),
-        "any": !activity.is_empty(),
-        "half": (total(|one| one.succeeded) > 0).then(|| took(0.5)),
-        "most": (total(|one| one.succeeded) > 0).then(|| took(0.99)),
+        "ranges": ranges,
+        "step": range.step.1,
+        "succeeded": total(0),
+        "retried": total(1),
+        "failed": total(2),
+        "any": !periods.is_empty(),
+        "half": null,
+        "most": null,
+        "limit": null,
     })
 }
 
-fn round(number: f64) -> f64 {
-    (number * 10.0).round() / 10.0
+/// Like [`chart`], with the times from due to delivered, which are known for whole channels.
+pub(super) fn chart_with_times(activity: &[Activity], range: Range, now: DateTime<Utc>) -> Value {
+    let mut chart = chart(activity, range, now, &[]);
+    if activity.iter().any(|one| one.succeeded > 0) {
+        let all: Vec<&Activity> = activity.iter().collect();
+        for (name, share) in [("half", 0.5), ("most", 0.99)] {
+            chart[name] = took(Activity::quantile(&all, share)).into();
+        }
+    }
+    chart
 }
 
-fn length(duration: Duration) -> String {
-    match duration.as_millis() {
-        millis @ 0..1_000 => format!("{millis} ms"),
-        millis => format!("{} s", millis as f64 / 1_000.0),
+/// The parts of one bar, from the bottom up.
+fn stacked(counts: [i64; 3], top: i64) -> Value {
+    let mut y = HEIGHT;
+    let parts = ["succeeded", "retried", "failed"].into_iter().zip(counts).filter(|(_, count)| *count > 0);
+    let part = |(name, count): (&str, i64)| {
+        // A single failure among thousands is still visible.
+        let height = (count as f64 / top as f64 * HEIGHT).max(2.0);
+        y -= height;
+        json!({ "name": name, "y": round(y), "height": round(height) })
+    };
+    parts.map(part).collect()
+}
+
+/// A round number at or above `highest` whose half is a whole number.
+fn top_of_scale(highest: i64) -> i64 {
+    let larger = (0..17).flat_map(|power| [10, 16, 20, 30, 40, 60, 80].map(|digits| digits * 10_i64.pow(power)));
+    [2, 4, 6, 8].into_iter().chain(larger).find(|top| *top >= highest).unwrap_or(highest)
+}
+
+fn round(number: f64) -> f64 {
+    (number * 100.0).round() / 100.0
+}
+
+fn number(count: i64) -> String {
+    Counted { least: count.unsigned_abs(), more: false }.to_string()
+}
+
+fn short(count: i64) -> String {
+    match count {
+        ..1_000 => count.to_string(),
+        1_000..1_000_000 => format!("{}k", count as f64 / 1e3),
+        _ => format!("{}M", count as f64 / 1e6),
+    }
+}
+
+fn took(bound: Option<Duration>) -> String {
+    match bound.map(|bound| bound.as_millis()) {
+        Some(millis @ 0..1_000) => format!("up to {millis} ms"),
+        Some(millis) => format!("up to {} s", millis as f64 / 1_000.0),
+        None => "over a minute".to_owned(),
     }
 }

@@ -1,19 +1,23 @@
-//! The page of one delivery: the reasons for its state, its attempts and the possible actions.
+//! The page of one delivery: the reasons for its state, its attempts, its payload and the possible actions.
 
 use std::collections::HashMap;
 
 use axum::extract::Path;
 use axum::response::Response;
-use chrono::{DateTime, SecondsFormat, Utc};
+use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId, Status};
 use serde_json::{Value, json};
 
-use super::list::link;
+use super::fields::query;
+use super::mask::masked_payload;
 use super::problem::Problem;
-use super::view::time;
+use super::receiver::release;
+use super::rows::rows;
+use super::view::{fact, time, timed_fact};
 use super::visit::{Acting, Visit};
-use crate::queue::inspect::messages::{error_in_words, when};
-use crate::queue::{self, AttemptRow, DeliveryRow, Why};
+use crate::channels::{Withheld, about, can_send_again, send_again};
+use crate::queue::inspect::messages::error_in_words;
+use crate::queue::{self, Attempt, DeliveryRow, Why};
 
 pub(super) async fn show(visit: Visit, Path(id): Path<String>) -> Response {
     let page = page(&visit, &id).await;
@@ -30,19 +34,23 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
     let row = queue::get(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
     let explained = queue::explain(&mut connection, id, &visit.admin.0.policies()).await?;
     let (now, reasons) = explained.ok_or(Problem::NoDelivery(id))?;
-    let attempts = queue::attempts(&mut connection, id).await?;
+    let attempts = queue::attempt_log(&mut connection, id).await?;
+    let about = about(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
+    let payload = if visit.shows_addresses() { about.payload } else { masked_payload(about.payload) };
+    let shown = rows(visit, &mut connection, std::slice::from_ref(&row), now).await?;
     let meanings = queue::declared::error_meanings(&mut connection, &row.channel).await?;
     let (pending, failed) = (row.status == Status::Pending.as_str(), row.status == Status::Failed.as_str());
     let ordered = row.ordering_key.is_some();
     let held = reasons.iter().any(|why| matches!(why, Why::Held(..) | Why::ReceiverDead(..)));
     Ok(json!({
-        "id": row.id,
-        "status": row.status,
-        "when": when(&row, now),
+        "row": shown[0],
+        "payload": format!("{payload:#}"),
+        "withheld": about.withheld.map(withheld),
         "why": reasons.iter().map(|why| reason(why, now)).collect::<Value>(),
         "facts": facts(visit, &row, now),
         "attempts": attempts.iter().map(|one| attempt(one, &meanings, now)).collect::<Value>(),
-        "made": row.attempts,
+        "can_send": !held && row.due_at.is_some_and(|due| due > now),
+        "can_send_again": can_send_again(&row),
         "can_retry": failed || (row.status == Status::Cancelled.as_str() && !ordered),
         "can_cancel": pending || failed,
         "under_way": row.leased_until.is_some_and(|until| until > now),
@@ -53,13 +61,24 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
     }))
 }
 
+const fn withheld(reason: Withheld) -> &'static str {
+    match reason {
+        Withheld::Sealed => "The content is sealed. Only the senders can open it.",
+        Withheld::Secret => {
+            "The content of an e-mail is not shown, because it can hold a link or a code that signs in."
+        }
+    }
+}
+
 /// Returns the message for a completed action, or `None` if the word names none.
 fn done(word: &str) -> Option<&'static str> {
     match word {
-        "retry" => Some("Due now. The next free sender takes it."),
+        "retry" | "send" => Some("Due now. The next free sender takes it."),
+        "unchanged" => Some("Nothing was changed: it is due already, or it waits for its ordering key."),
+        "again" => Some("This is the copy. The next free sender takes it."),
         "cancel" => Some("Cancelled."),
-        "hold" => Some("Owner held. This channel sends nothing to it until you release it."),
-        "release" => Some("Owner released. Its deliveries are sent again, oldest first."),
+        "hold" => Some("Receiver held. This channel sends nothing to it until you release it."),
+        "release" => Some("Receiver released. Its deliveries are sent again, oldest first."),
         _ => None,
     }
 }
@@ -73,64 +92,69 @@ fn reason(why: &Why, now: DateTime<Utc>) -> Value {
 }
 
 fn facts(visit: &Visit, row: &DeliveryRow, now: DateTime<Utc>) -> Value {
-    let fact =
-        |name: &str, value: &str| json!({ "name": name, "value": visit.shown(value), "link": null, "time": null });
+    let text = |name: &str, value: &str| fact(name, &visit.shown(value), None);
     // A link contains the text itself, so a masked value gets none.
     let linked = |name: &str, field: &str, value: &str| {
-        let link = (visit.shown(value) == value).then(|| link(field, value));
-        json!({ "name": name, "value": visit.shown(value), "link": link, "time": null })
+        let path = (visit.shown(value) == value).then(|| format!("/deliveries?{}", query(&[], &[(field, value)])));
+        fact(name, &visit.shown(value), path)
     };
-    let timed =
-        |name: &str, at: DateTime<Utc>| json!({ "name": name, "value": null, "link": null, "time": time(at, now) });
-    let ordinal = row.ordinal.map(|ordinal| fact("Number in the key", &ordinal.to_string()));
+    let original = row.metadata.as_ref().and_then(|metadata| parse(metadata["copy_of"].as_str()?).ok());
     let facts = [
         Some(linked("Channel", "channel", &row.channel)),
+        Some(text("Destination", &row.destination)),
         Some(linked("Owner", "owner", &row.owner)),
         row.subject.as_deref().map(|subject| linked("Subject", "subject", subject)),
         row.ordering_key.as_deref().map(|key| linked("Ordering key", "key", key)),
-        ordinal,
-        row.dedup_key.as_deref().map(|key| fact("Dedup key", key)),
-        Some(fact("Destination", &row.destination)),
+        row.ordinal.map(|ordinal| text("Number in the key", &ordinal.to_string())),
+        row.dedup_key.as_deref().map(|key| text("Dedup key", key)),
         row.last_error.as_deref().map(|error| linked("Last error", "error", error)),
-        Some(timed("Recorded", row.created_at)),
-        Some(timed("Status since", row.status_since)),
-        row.metadata.as_ref().map(|metadata| fact("Metadata", &metadata.to_string())),
+        Some(timed_fact("Recorded", row.created_at, now)),
+        Some(timed_fact("Status since", row.status_since, now)),
+        original.map(|id| fact("Copy of", &id.to_string(), Some(format!("/deliveries/{id}")))),
+        row.metadata.as_ref().map(|metadata| text("Metadata", &metadata.to_string())),
     ];
     facts.into_iter().flatten().collect()
 }
 
-fn attempt(attempt: &AttemptRow, meanings: &HashMap<String, String>, now: DateTime<Utc>) -> Value {
+fn attempt(attempt: &Attempt, meanings: &HashMap<String, String>, now: DateTime<Utc>) -> Value {
     let meaning = |error: &str| meanings.get(error).cloned().unwrap_or_else(|| error_in_words(error));
-    let took = attempt.started_at.zip(attempt.ended_at).map(|(began, ended)| (ended - began).num_milliseconds());
     let clock = |at: DateTime<Utc>| {
-        let (iso, shown) =
-            (at.to_rfc3339_opts(SecondsFormat::Millis, true), at.format("%Y-%m-%d %H:%M:%S%.3f").to_string());
-        json!({ "iso": iso, "at": shown })
+        let mut time = time(at, now);
+        time["at"] = at.format("%Y-%m-%d %H:%M:%S%.3f").to_string().into();
+        time
     };
+    let took = |millis: u32| match millis {
+        ..10_000 => format!("{millis} ms"),
+        _ => format!("{:.1} s", f64::from(millis) / 1000.0),
+    };
+    // An error that is a number repeats the code.
+    let error = attempt.error.as_deref().filter(|error| error.parse::<u16>().is_err());
     json!({
         "number": attempt.number,
-        "began": attempt.started_at.map(clock),
-        "ended": attempt.ended_at.map(clock),
-        "ago": attempt.ended_at.map(|ended| time(ended, now)["ago"].clone()),
-        "took": took.map(|millis| if millis < 10_000 { format!("{millis} ms") } else { format!("{:.1} s", millis as f64 / 1000.0) }),
+        "began": attempt.started_at.or(attempt.ended_at).map(clock),
+        "took": attempt.duration_ms.map(took),
         "outcome": attempt.outcome.as_str(),
         "word": attempt.outcome.as_str().replace('_', " "),
-        "error": attempt.error,
-        "meaning": attempt.error.as_deref().filter(|error| error.parse::<u16>().is_err()).map(meaning),
+        "code": attempt.code,
+        "error": error,
+        "meaning": error.map(meaning),
         "replica": attempt.replica,
     })
 }
 
-/// Retries or cancels the delivery, or holds or releases its owner.
+/// Sends the delivery now or again, retries or cancels it, or holds or releases its owner.
 pub(super) async fn act(Path((id, act)): Path<(String, String)>, acting: Acting) -> Response {
     let done = perform(&acting, &id, &act).await;
-    acting.visit.redirect(done.map(|id| format!("/deliveries/{id}?done={act}")))
+    acting.visit.redirect(done.map(|(id, done)| format!("/deliveries/{id}?done={done}")))
 }
 
-async fn perform(acting: &Acting, id: &str, act: &str) -> Result<DeliveryId, Problem> {
+/// Returns the delivery that shows the result, and the word for it.
+async fn perform<'a>(acting: &Acting, id: &str, act: &'a str) -> Result<(DeliveryId, &'a str), Problem> {
     let (id, by) = (parse(id)?, acting.by());
     let mut connection = acting.visit.connection().await?;
     match act {
+        "send" => return Ok((id, if queue::send_now(&mut connection, id, by).await? { act } else { "unchanged" })),
+        "again" => return Ok((send_again(&mut connection, id, by).await?, act)),
         "retry" => queue::retry(&mut connection, id, by).await?,
         "cancel" => queue::cancel(&mut connection, id, by).await?,
         "hold" | "release" => {
@@ -139,10 +163,10 @@ async fn perform(acting: &Acting, id: &str, act: &str) -> Result<DeliveryId, Pro
             if act == "hold" {
                 queue::hold(&mut connection, &channel, &row.owner, by).await?;
             } else {
-                queue::release(&mut connection, &channel, &row.owner, by).await?;
+                release(&mut connection, &channel, &row.owner, by).await?;
             }
         }
         _ => return Err(Problem::Unreadable("action")),
     }
-    Ok(id)
+    Ok((id, act))
 }

@@ -26,6 +26,8 @@ pub(super) struct Field {
 impl Fields {
     pub(super) fn parse(encoded: &[u8]) -> Self {
         let pairs = parse(encoded).map(|(name, value)| (name.into_owned(), value.trim().to_owned()));
+        // PostgreSQL refuses a text with a null character.
+        let pairs = pairs.map(|(name, value)| (name, value.replace('\0', "\u{fffd}")));
         Self(pairs.filter(|(_, value)| !value.is_empty()).collect())
     }
 
@@ -58,7 +60,12 @@ impl Fields {
 
     /// Returns the fields that filter deliveries.
     pub(super) fn of_filter(&self) -> Vec<Field> {
-        let described = self.0.iter().filter(|(name, _)| FILTER.contains(&name.as_str()));
+        self.only(&FILTER)
+    }
+
+    /// Returns the fields with these names.
+    pub(super) fn only(&self, names: &[&str]) -> Vec<Field> {
+        let described = self.0.iter().filter(|(name, _)| names.contains(&name.as_str()));
         described.map(|(name, value)| Field { name: name.clone(), value: value.clone() }).collect()
     }
 }

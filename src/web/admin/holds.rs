@@ -4,8 +4,10 @@ use axum::response::Response;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
+use super::names::Names;
 use super::problem::Problem;
-use super::view::time;
+use super::receiver::release;
+use super::view::{time, upcoming};
 use super::visit::{Acting, Visit};
 use crate::channels::owners_meant;
 use crate::queue::{self, HeldOwner};
@@ -23,8 +25,10 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     let now = queue::now(&mut connection).await?;
     let channels = visit.channels(&mut connection).await?;
     let owners = queue::held_owners(&mut connection, None, SHOWN).await?;
+    let ids: Vec<_> = owners.iter().map(|held| (held.channel.as_str(), held.owner.as_str())).collect();
+    let names = Names::read(&mut connection, &ids).await;
     Ok(json!({
-        "owners": owners.iter().map(|held| shown(visit, held, now)).collect::<Value>(),
+        "owners": owners.iter().map(|held| shown(visit, held, &names, now)).collect::<Value>(),
         "cut": owners.len() == SHOWN as usize,
         "channels": channels,
         "addresses": visit.shows_addresses(),
@@ -34,15 +38,15 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
 
 fn done(word: &str) -> Option<&'static str> {
     match word {
-        "held" => Some("Owner held. Deliveries that are being sent may still arrive."),
-        "held_already" => Some("This owner is already held."),
-        "released" => Some("Owner released. Its deliveries are sent again, oldest first."),
-        "not_held" => Some("This owner was not held."),
+        "held" => Some("Receiver held. Deliveries that are being sent may still arrive."),
+        "held_already" => Some("This receiver is already held."),
+        "released" => Some("Receiver released. Its deliveries are sent again, oldest first."),
+        "not_held" => Some("This receiver was not held."),
         _ => None,
     }
 }
 
-fn shown(visit: &Visit, held: &HeldOwner, now: DateTime<Utc>) -> Value {
+fn shown(visit: &Visit, held: &HeldOwner, names: &Names, now: DateTime<Utc>) -> Value {
     let why = match (held.held_since, &held.held_by) {
         (Some(_), Some(by)) => format!("held by {by}"),
         (Some(_), None) => "held automatically: the receiver does not answer".to_owned(),
@@ -50,12 +54,13 @@ fn shown(visit: &Visit, held: &HeldOwner, now: DateTime<Utc>) -> Value {
     };
     json!({
         "channel": held.channel,
-        "owner": visit.shown(&held.owner),
+        "name": visit.shown(names.get(&held.channel, &held.owner).unwrap_or(&held.owner)),
+        "link": visit.of_receiver(&held.owner),
         // The form sends this value. There is none while the owner is masked.
         "value": (visit.shown(&held.owner) == held.owner).then_some(&held.owner),
         "why": why,
         "since": held.held_since.map(|since| time(since, now)),
-        "next": held.next_try_at.map(|next| time(next, now)),
+        "next": held.next_try_at.map(|next| upcoming(next, now)),
         "failures": held.failures,
         "is_held": held.held_since.is_some(),
     })
@@ -80,7 +85,7 @@ async fn perform(acting: &Acting) -> Result<&'static str, Problem> {
             }
             done
         }
-        Some("release") if queue::release(&mut connection, &channel, owner, acting.by()).await? => "released",
+        Some("release") if release(&mut connection, &channel, owner, acting.by()).await? => "released",
         Some("release") => "not_held",
         _ => return Err(Problem::Unreadable("action")),
     })

@@ -8,12 +8,13 @@ use uuid::Uuid;
 
 use super::fields::{Field, query};
 use super::problem::Problem;
+use super::rows::rows;
 use super::view::time;
 use super::visit::Visit;
+use crate::channels::receivers_named;
 use crate::identity::owner_of_mail;
 use crate::queue;
-use crate::queue::inspect::messages as words;
-use crate::queue::{Cursor, DeliveryRow, ShortId};
+use crate::queue::{Cursor, ShortId};
 
 /// The number of deliveries on a page.
 const ROWS: u32 = 50;
@@ -43,7 +44,7 @@ pub(super) async fn show(visit: Visit) -> Response {
     visit.answer("list", "Deliveries", page)
 }
 
-/// The path that an id, its ending, or a recipient leads to.
+/// The path that an id, its ending, a recipient or the name of a receiver leads to.
 async fn find(visit: &Visit) -> Result<Option<String>, Problem> {
     if let Some(id) = visit.query.read::<ShortId>("id")? {
         let found = match id {
@@ -53,8 +54,18 @@ async fn find(visit: &Visit) -> Result<Option<String>, Problem> {
         let [id] = found.as_slice() else { return Err(Problem::Unreadable("id")) };
         return Ok(Some(format!("/deliveries/{id}")));
     }
-    let Some(to) = visit.query.get("to") else { return Ok(None) };
-    let owner = owner_of_mail(&mut *visit.connection().await?, to).await?.ok_or(Problem::Unreadable("to"))?;
+    let owner = match (visit.query.get("to"), visit.query.get("owner")) {
+        (Some(to), _) => owner_of_mail(&mut *visit.connection().await?, to).await?.ok_or(Problem::Unreadable("to"))?,
+        (None, Some(name)) => {
+            let channel = visit.query.read("channel")?;
+            match receivers_named(&mut *visit.connection().await?, channel.as_ref(), name).await?.as_slice() {
+                [] => return Ok(None),
+                [one] => one.id.clone(),
+                _ => return Ok(Some(format!("/receivers?{}", query(&[], &[("q", name)])))),
+            }
+        }
+        (None, None) => return Ok(None),
+    };
     let fields: Vec<Field> = visit.query.of_filter().into_iter().filter(|field| field.name != "owner").collect();
     Ok(Some(format!("/deliveries?{}", query(&fields, &[("owner", &owner)]))))
 }
@@ -68,6 +79,7 @@ async fn corrected(visit: &Visit, field: &'static str) -> Result<Value, Problem>
         "filter": options(visit, &channels),
         "wrong": wrong,
         "refused": true,
+        "receiver": null,
         "any": false,
         "narrow": true,
         "first": true,
@@ -97,14 +109,14 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         (_, Some(back_to)) => Some(Cursor { status_since: back_to, id: Uuid::max() }),
         _ => None,
     };
-    let addresses = if visit.shows_addresses() { &[("addresses", "shown")][..] } else { &[] };
+    let addresses = visit.addresses();
     let older = next.map(|next| {
         let (since, id) = (next.status_since.to_rfc3339_opts(SecondsFormat::Micros, true), next.id.to_string());
         query(&fields, &[&[("since", since.as_str()), ("before", id.as_str())], addresses].concat())
     });
-    let toggled = if visit.shows_addresses() { &[][..] } else { &[("addresses", "shown")] };
     Ok(json!({
-        "rows": found.rows.iter().map(|row| shown(visit, row, now)).collect::<Value>(),
+        "rows": rows(visit, &mut connection, &found.rows, now).await?,
+        "receiver": visit.filtered_receiver(&mut connection, &channels).await,
         "count": count.to_string(),
         "one": count.to_string() == "1",
         "any": count.least > 0 || !found.rows.is_empty(),
@@ -118,7 +130,7 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         "older": older,
         "back_to": found.back_to.map(|back_to| time(back_to, now)),
         "addresses": visit.shows_addresses(),
-        "toggled": query(&fields, toggled),
+        "toggled": query(&fields, visit.toggled_addresses()),
         "can_retry": filter.status.is_none_or(|status| matches!(status, Status::Failed | Status::Cancelled)),
         "can_cancel": filter.status.is_none_or(|status| matches!(status, Status::Pending | Status::Failed)),
     }))
@@ -130,30 +142,22 @@ fn cursor(visit: &Visit) -> Result<Option<Cursor>, Problem> {
     Ok(since.zip(id).map(|(status_since, id)| Cursor { status_since, id }))
 }
 
-pub(super) fn shown(visit: &Visit, row: &DeliveryRow, now: DateTime<Utc>) -> Value {
-    let id = row.id.to_string();
-    json!({
-        "id": id,
-        "short": id[id.len() - 12..],
-        "channel": row.channel,
-        "status": row.status,
-        "when": words::when(row, now),
-        "since": time(row.status_since, now),
-        "attempts": row.attempts,
-        "error": row.last_error,
-        "owner": visit.shown(&row.owner),
-        "destination": visit.shown(&row.destination),
-    })
-}
-
 /// Returns the filter's inputs as the operator filled them in.
 fn options(visit: &Visit, channels: &[String]) -> Value {
     let chosen = |name, value: &str| visit.query.get(name) == Some(value);
     let option =
         |name, value: &str, label: &str| json!({ "value": value, "label": label, "chosen": chosen(name, value) });
     let text = |name| visit.query.get(name).unwrap_or_default();
+    let others: Vec<Field> = visit.query.of_filter().into_iter().filter(|field| field.name != "status").collect();
+    let tab = |status: Option<&str>| {
+        let further: Vec<_> = status.map(|status| ("status", status)).into_iter().collect();
+        let query = query(&others, &[&further[..], visit.addresses()].concat());
+        json!({ "name": status.unwrap_or("all"), "chosen": visit.query.get("status") == status, "query": query })
+    };
     json!({
-        "statuses": Status::ALL.map(|status| option("status", status.as_str(), status.as_str())),
+        "statuses": std::iter::once(None).chain(Status::ALL.map(|status| Some(status.as_str()))).map(tab).collect::<Value>(),
+        "status": text("status"),
+        "more": !visit.query.only(&["subject", "key", "age"]).is_empty(),
         "channels": channels.iter().map(|channel| option("channel", channel, channel)).collect::<Value>(),
         "ages": AGES.map(|(seconds, label)| option("age", seconds, label)),
         "owner": text("owner"),
@@ -163,9 +167,4 @@ fn options(visit: &Visit, channels: &[String]) -> Value {
         "id": text("id"),
         "to": text("to"),
     })
-}
-
-/// Returns the query for all deliveries with this value in this field.
-pub(super) fn link(name: &str, value: &str) -> String {
-    query(&[Field { name: name.to_owned(), value: value.to_owned() }], &[])
 }

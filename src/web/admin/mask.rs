@@ -1,18 +1,39 @@
 //! Masks addresses and the secret parts of links, unless an operator asks to see them.
 
+use serde_json::Value;
+
+/// Masks each word in the texts and names of a payload.
+pub(super) fn masked_payload(payload: Value) -> Value {
+    let words = |text: &str| {
+        let word = |with_space: &str| {
+            let word = with_space.trim_end();
+            masked(word) + &with_space[word.len()..]
+        };
+        text.split_inclusive(char::is_whitespace).map(word).collect::<String>()
+    };
+    match payload {
+        Value::String(text) => words(&text).into(),
+        Value::Array(items) => items.into_iter().map(masked_payload).collect(),
+        Value::Object(members) => {
+            members.into_iter().map(|(name, value)| (words(&name), masked_payload(value))).collect()
+        }
+        other => other,
+    }
+}
+
 /// Returns the text without the local parts of addresses and without the queries and credentials of links.
 pub(super) fn masked(text: &str) -> String {
     if text.contains("://") {
         return link(text);
     }
-    let mut masked = String::new();
+    let (mut masked, signs) = (String::new(), text.matches('@').count());
     for (index, part) in text.split('@').enumerate() {
         if index > 0 {
             masked.push('@');
         }
         masked.push_str(part);
         // The text before an @ ends with a local part.
-        if index < text.matches('@').count() {
+        if index < signs {
             let kept = masked
                 .rfind(|c: char| !is_local(c))
                 .map_or(0, |at| at + masked[at..].chars().next().map_or(1, char::len_utf8));

@@ -35,9 +35,13 @@ mod holds;
 mod list;
 mod login;
 mod mask;
+mod names;
 mod operations;
 mod overview;
 mod problem;
+mod receiver;
+mod receivers;
+mod rows;
 mod view;
 mod visit;
 mod wrong_now;
@@ -218,6 +222,7 @@ fn pages(admin: Admin) -> Router {
         .route("/confirm", get(act::confirm))
         .route("/operations", post(act::begin))
         .route("/operations/{id}", get(act::progress).post(act::stop))
+        .route("/receivers", get(receivers::show))
         .route("/holds", get(holds::show).post(holds::change))
         .route("/channels/{name}", get(channel::show).post(channel::act))
         .route("/history", get(history::show))

@@ -5,12 +5,14 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{ActorHealth, ActorState, TreeHealth};
 use serde_json::{Value, json};
 
+use super::chart::{Range, chart_with_times};
+use super::fields::query;
 use super::problem::Problem;
-use super::view::time;
+use super::view::{tile, time};
 use super::visit::Visit;
 use super::wrong_now::wrong_now;
 use crate::queue::inspect::messages::length;
-use crate::queue::{self, ChannelOverview, Replica, Replicas};
+use crate::queue::{self, ChannelOverview, Counted, Replica, Replicas};
 
 pub(super) async fn show(visit: Visit) -> Response {
     let page = page(&visit).await;
@@ -24,6 +26,8 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     let wrong = wrong_now(visit, &mut connection, now, None, None).await?;
     let overview = queue::overview(&mut connection, &channels).await?;
     let replicas = queue::replicas(&mut connection).await?;
+    let range = Range::named(visit.query.get("range"));
+    let activity = queue::activity(&mut connection, range.length(), range.step()).await?;
     let health = visit.admin.0.subsystem.as_ref().map(|subsystem| subsystem.health().tree);
     let channels = overview.iter().map(|one| {
         json!({
@@ -44,6 +48,8 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     Ok(json!({
         "now": time(now, now),
         "channels": channels.collect::<Value>(),
+        "tiles": tiles(&overview, None),
+        "chart": chart_with_times(&activity, range, now),
         "wrong": wrong,
         "replicas": replicas.iter().map(|one| replica(&replicas, one, now)).collect::<Value>(),
         "actors_well": actors_well,
@@ -52,11 +58,34 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     }))
 }
 
+/// The sums of some channels. If it is only one, the links lead to its deliveries.
+pub(super) fn tiles(channels: &[ChannelOverview], only: Option<&str>) -> [Value; 4] {
+    let sum = |count: fn(&ChannelOverview) -> Counted| Counted {
+        least: channels.iter().map(|one| count(one).least).sum(),
+        more: channels.iter().any(|one| count(one).more),
+    };
+    let list = |status| {
+        let fields: Vec<_> = only.map(|channel| ("channel", channel)).into_iter().chain([("status", status)]).collect();
+        Some(format!("/deliveries?{}", query(&[], &fields)))
+    };
+    let failed = sum(|one| one.failed);
+    [
+        tile("Pending", sum(|one| one.pending).to_string(), list("pending"), false),
+        tile("Succeeded, last hour", sum(|one| one.succeeded_lately).to_string(), list("succeeded"), false),
+        tile("Failed", failed.to_string(), list("failed"), failed.least > 0),
+        tile("Held receivers", sum(|one| one.held).to_string(), Some("/holds".to_owned()), false),
+    ]
+}
+
 /// Returns the state of a channel in this process. A channel that is not served here may be served by another process.
 fn state(tree: &TreeHealth, channel: &ChannelOverview) -> Value {
     let known = tree.channels.iter().find(|one| one.channel.as_str() == channel.channel);
-    let state = known.map_or("not served here", |one| one.state.as_str());
-    json!({ "word": state.replace('_', " "), "well": known.is_some_and(|one| one.state == ActorState::Running) })
+    known.map_or_else(|| json!({ "word": "none", "mark": "cancelled" }), |one| actor_state(one.state))
+}
+
+fn actor_state(state: ActorState) -> Value {
+    let mark = if state == ActorState::Running { "succeeded" } else { "failed" };
+    json!({ "word": state.as_str().replace('_', " "), "mark": mark })
 }
 
 fn replica(replicas: &Replicas, replica: &Replica, now: DateTime<Utc>) -> Value {
@@ -75,7 +104,7 @@ fn replica(replicas: &Replicas, replica: &Replica, now: DateTime<Utc>) -> Value 
 fn actor(actor: &ActorHealth) -> Value {
     json!({
         "name": actor.child.to_string(),
-        "state": { "word": actor.state.as_str().replace('_', " "), "well": actor.state == ActorState::Running },
+        "state": actor_state(actor.state),
         "restarts": actor.restarts,
         "last_restart": actor.last_restart.map(|reason| reason.as_str()),
         "in_flight": actor.in_flight,

@@ -90,7 +90,7 @@ impl Problem {
             ),
             Self::TooMuch => (
                 "The search took too long",
-                "Narrow it down: filter by channel and status, by owner or by ordering key.",
+                "Narrow it down: filter by channel and status, by receiver or by ordering key.",
             ),
             Self::Unreadable(field) => {
                 let advice = match *field {
@@ -98,12 +98,13 @@ impl Problem {
                     "id" => "No recent delivery has this id or ending, or several have.",
                     "to" => "No account has this handle, and no recent e-mail went to this address.",
                     "channel" => "There is no such channel. The filter of the list offers the existing ones.",
+                    "kind" => "The kinds of receivers are endpoint, client, stream and destination.",
                     _ => "Go back and correct it.",
                 };
                 return (format!("“{field}” is not valid"), advice);
             }
             Self::NoDelivery(id) => {
-                let advice = "By default, finished deliveries are deleted after 7 or 30 days. Search the list by owner or ordering key.";
+                let advice = "By default, finished deliveries are deleted after 7 or 30 days. Search the list by receiver or ordering key.";
                 return (format!("There is no delivery {id}"), advice);
             }
             Self::NoOperation => (

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{Html, IntoResponse, Response};
 use chrono::{DateTime, SecondsFormat, Utc};
-use handlebars::{Handlebars, TemplateError};
+use handlebars::{Context, Handlebars, Helper, HelperResult, Output, RenderContext, TemplateError, html_escape};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -19,10 +19,14 @@ macro_rules! file {
     };
 }
 
-const TEMPLATES: [(&str, &str); 15] = [
+const TEMPLATES: [(&str, &str); 19] = [
     ("frame", file!("frame.html.hbs")),
     ("time", file!("time.html.hbs")),
     ("token", file!("token.html.hbs")),
+    ("tiles", file!("tiles.html.hbs")),
+    ("rows", file!("rows.html.hbs")),
+    ("facts", file!("facts.html.hbs")),
+    ("receivers", file!("receivers.html.hbs")),
     ("overview", file!("overview.html.hbs")),
     ("wrong_now", file!("wrong_now.html.hbs")),
     ("chart", file!("chart.html.hbs")),
@@ -40,10 +44,26 @@ const TEMPLATES: [(&str, &str); 15] = [
 pub(super) fn templates() -> Result<Handlebars<'static>, TemplateError> {
     let mut registry = Handlebars::new();
     registry.set_strict_mode(true);
+    registry.register_helper("prose", Box::new(prose));
     for (name, template) in TEMPLATES {
         registry.register_template_string(name, template)?;
     }
     Ok(registry)
+}
+
+/// Writes a sentence that the command line prints too. The parts between backticks become code.
+fn prose(
+    helper: &Helper<'_>,
+    _: &Handlebars<'_>,
+    _: &Context,
+    _: &mut RenderContext<'_, '_>,
+    out: &mut dyn Output,
+) -> HelperResult {
+    let text = helper.param(0).and_then(|text| text.value().as_str()).unwrap_or_default();
+    for (index, part) in text.split('`').map(html_escape).enumerate() {
+        out.write(&if index % 2 == 1 { format!("<code>{part}</code>") } else { part })?;
+    }
+    Ok(())
 }
 
 /// The values for the frame around every page.
@@ -51,6 +71,8 @@ pub(super) fn templates() -> Result<Handlebars<'static>, TemplateError> {
 struct Frame<'a, T> {
     base: &'a str,
     title: &'a str,
+    /// The entry of the navigation that the page belongs to.
+    section: &'a str,
     version: &'static str,
     visitor: Value,
     token: &'a str,
@@ -71,9 +93,16 @@ pub(super) fn render<T: Serialize>(
         let acts = visit.visitor.role == Role::Operator;
         json!({ "name": visit.visitor.operator.name(), "acts": acts })
     });
+    let section = match template {
+        "list" | "delivery" | "confirm" | "operation" => "deliveries",
+        "channel" if visit.is_some_and(|visit| visit.query.get("owner").is_some()) => "receivers",
+        "channel" => "overview",
+        other => other,
+    };
     let frame = Frame {
         base,
         title,
+        section,
         version: env!("CARGO_PKG_VERSION"),
         visitor,
         token: visit.map_or("", |visit| &visit.token),
@@ -106,7 +135,31 @@ impl Visit {
 
 /// Returns a time for the template `time`, both relative to `now` and absolute.
 pub(super) fn time(time: DateTime<Utc>, now: DateTime<Utc>) -> Value {
-    json!({ "iso": time.to_rfc3339_opts(SecondsFormat::Millis, true), "at": at(time), "ago": ago(time, now) })
+    let ago = if (now - time).num_seconds() == 0 { "now".to_owned() } else { ago(time, now) };
+    json!({ "iso": time.to_rfc3339_opts(SecondsFormat::Millis, true), "at": at(time), "ago": ago })
+}
+
+/// Like [`time`], for something that has not happened yet, even if its time has passed.
+pub(super) fn upcoming(at: DateTime<Utc>, now: DateTime<Utc>) -> Value {
+    let mut time = time(at, now);
+    if at <= now {
+        time["ago"] = "due now".into();
+    }
+    time
+}
+
+/// One figure for the template `tiles`. `path` leads to the things that it counts.
+pub(super) fn tile(name: &str, value: impl Serialize, path: Option<String>, is_bad: bool) -> Value {
+    json!({ "name": name, "value": value, "path": path, "bad": is_bad })
+}
+
+/// One line for the template `facts`.
+pub(super) fn fact(name: &str, value: &str, path: Option<String>) -> Value {
+    json!({ "name": name, "value": value, "path": path, "time": null })
+}
+
+pub(super) fn timed_fact(name: &str, at: DateTime<Utc>, now: DateTime<Utc>) -> Value {
+    json!({ "name": name, "value": null, "path": null, "time": time(at, now) })
 }
 
 /// Serves the style, the script and the icon, which change only with a release.

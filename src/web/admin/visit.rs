@@ -19,6 +19,7 @@ use crate::queue::{Operator, channels_with_rows};
 
 /// The cookie with the token that every form must repeat.
 const TOKEN_COOKIE: &str = "postrider_admin_token";
+const SHOW_ADDRESSES: [(&str, &str); 1] = [("addresses", "shown")];
 
 /// A request with its visitor and the path that the page is mounted at.
 pub(super) struct Visit {
@@ -104,6 +105,16 @@ impl Visit {
     /// Returns whether addresses are shown. Only operators can ask for them.
     pub(super) fn shows_addresses(&self) -> bool {
         self.visitor.role == Role::Operator && self.query.get("addresses") == Some("shown")
+    }
+
+    /// The part of a query that keeps addresses as they are shown now.
+    pub(super) fn addresses(&self) -> &'static [(&'static str, &'static str)] {
+        if self.shows_addresses() { &SHOW_ADDRESSES } else { &[] }
+    }
+
+    /// The part of a query that shows addresses if they are masked now, and masks them otherwise.
+    pub(super) fn toggled_addresses(&self) -> &'static [(&'static str, &'static str)] {
+        if self.shows_addresses() { &[] } else { &SHOW_ADDRESSES }
     }
 
     pub(super) fn shown(&self, text: &str) -> String {

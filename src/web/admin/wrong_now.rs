@@ -6,7 +6,7 @@ use sqlx::PgConnection;
 
 use super::fields::{Field, query};
 use super::problem::Problem;
-use super::view::time;
+use super::view::{time, upcoming};
 use super::visit::Visit;
 use crate::channels::name_receivers;
 use crate::channels::next_step;
@@ -40,11 +40,21 @@ fn shown(visit: &Visit, problem: &queue::Problem, now: DateTime<Utc>) -> Value {
     let linked = owner.filter(|owner| visit.shown(owner) == *owner);
     fields.extend(linked.map(|owner| field("owner", owner)));
     fields.extend(problem.error.as_deref().map(|error| field("error", error)));
+    let (state, mark) = match problem.state {
+        ProblemState::Retrying => ("retrying", "retrying"),
+        ProblemState::Failed => ("failed", "failed"),
+        ProblemState::Held | ProblemState::HeldAutomatically => ("held", "held"),
+        ProblemState::Late => ("late", "retrying"),
+        ProblemState::Unserved => ("not served", "failed"),
+        ProblemState::Disagreeing => ("mismatch", "failed"),
+    };
     json!({
+        "state": state,
+        "mark": mark,
         "channel": problem.channel,
         "receiver": problem.receiver.as_deref().or(owner).map(|name| visit.shown(name)),
         "owner": linked,
-        "of_receiver": linked.map(|owner| query(&[field("owner", owner)], &[])),
+        "of_receiver": owner.and_then(|owner| visit.of_receiver(owner)),
         "error": problem.error,
         // Most causes contain a status code already.
         "code": problem.error.as_deref().filter(|error| !problem.cause.contains(*error)),
@@ -52,7 +62,7 @@ fn shown(visit: &Visit, problem: &queue::Problem, now: DateTime<Utc>) -> Value {
         "count": problem.count().to_string(),
         "blocked": problem.blocked,
         "since": time(problem.since, now),
-        "next": problem.next_attempt.map(|next| time(next, now)),
+        "next": problem.next_attempt.map(|next| upcoming(next, now)),
         "deliveries": query(&fields, &[]),
         "retry": query(&fields, &[("act", "retry-all")]),
         "retries": problem.state == ProblemState::Retrying,

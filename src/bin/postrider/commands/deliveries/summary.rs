@@ -71,7 +71,7 @@ fn lines(problem: &Problem, now: DateTime<Utc>) -> String {
         ProblemState::Late | ProblemState::Unserved => format!("{count} waiting, the first due {since}"),
         ProblemState::Disagreeing => "replicas disagree".to_owned(),
         ProblemState::Failed => format!("{count} failed, the first {since}"),
-        _ => format!("{count} held, since {since}"),
+        _ => format!("{count} held, the hold began {since}"),
     };
     let mut text = format!("{channel}{receiver}: {stands}\n  {}\n", visible(cause));
     if *blocked > 0 {

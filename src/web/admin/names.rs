@@ -1,0 +1,43 @@
+//! Shows receivers by their names instead of their ids.
+
+use std::collections::HashMap;
+
+use sqlx::PgConnection;
+
+use super::fields::query;
+use super::visit::Visit;
+use crate::channels::receiver_names;
+
+/// The names of some receivers, by channel and owner.
+pub(super) struct Names(HashMap<(String, String), String>);
+
+impl Names {
+    /// Reads the names. There are none if the page's role may only use the queue.
+    pub(super) async fn read(connection: &mut PgConnection, owners: &[(&str, &str)]) -> Self {
+        let names = receiver_names(connection, owners).await;
+        Self(
+            names
+                .inspect_err(|error| tracing::debug!(%error, "cannot read the names of receivers"))
+                .unwrap_or_default(),
+        )
+    }
+
+    pub(super) fn get(&self, channel: &str, owner: &str) -> Option<&str> {
+        self.0.get(&(channel.to_owned(), owner.to_owned())).map(String::as_str)
+    }
+}
+
+impl Visit {
+    /// The query of a receiver's page. A link contains the text itself, so a masked owner gets none.
+    pub(super) fn of_receiver(&self, owner: &str) -> Option<String> {
+        (self.shown(owner) == owner).then(|| query(&[], &[&[("owner", owner)], self.addresses()].concat()))
+    }
+
+    /// The name of the receiver that the query's filter asks for.
+    pub(super) async fn filtered_receiver(&self, connection: &mut PgConnection, channels: &[String]) -> Option<String> {
+        let owner = self.query.get("owner")?;
+        let owners: Vec<_> = channels.iter().map(|channel| (channel.as_str(), owner)).collect();
+        let names = Names::read(connection, &owners).await;
+        channels.iter().find_map(|channel| names.get(channel, owner)).map(|name| self.shown(name))
+    }
+}

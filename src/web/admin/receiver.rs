@@ -1,0 +1,142 @@
+//! The page of one receiver: its state, backlog, problems, attempts, settings and latest deliveries.
+
+use chrono::{DateTime, Utc};
+use postrider_actors::ChannelName;
+use serde_json::{Value, json};
+use sqlx::PgConnection;
+
+use super::chart::{Range, chart};
+use super::fields::query;
+use super::problem::Problem;
+use super::view::{fact, tile, time, timed_fact};
+use super::visit::Visit;
+use crate::channels::logout::Clients;
+use crate::channels::receivers_of;
+use crate::channels::scim::Destinations;
+use crate::channels::ssf::Streams;
+use crate::channels::webhook::{EndpointId, Endpoints, endpoint};
+use crate::model::names;
+use crate::queue::inspect::messages::at;
+use crate::queue::{self, Backlog, Operator};
+use crate::receivers::{self, Receiver, ReceiverKind, Receivers};
+
+/// Counts stop at this number.
+const COUNTED: u32 = 10_000;
+
+/// A kind of receivers that operators register.
+pub(super) struct Kind {
+    pub(super) noun: &'static str,
+    pub(super) title: &'static str,
+    pub(super) all: &'static dyn Receivers,
+}
+
+pub(super) static KINDS: [Kind; 4] = [
+    Kind { noun: Endpoints::NOUN, title: "Webhooks", all: &Endpoints },
+    Kind { noun: Clients::NOUN, title: "Logout", all: &Clients },
+    Kind { noun: Streams::NOUN, title: "SSF", all: &Streams },
+    Kind { noun: Destinations::NOUN, title: "SCIM", all: &Destinations },
+];
+
+/// The receiver that an owner is. `None` if it is not registered, or if the page's role may only use the queue.
+pub(super) async fn registered(connection: &mut PgConnection, channel: &str, owner: &str) -> Option<Receiver> {
+    let found = receivers::get(receivers_of(channel)?, connection, owner).await;
+    found.inspect_err(|error| tracing::debug!(%error, "cannot read the receiver")).ok()?
+}
+
+/// Ends the hold of an owner. The row of a registered receiver may have a part in it.
+pub(super) async fn release(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+    by: &Operator,
+) -> Result<bool, sqlx::Error> {
+    let receiver = registered(connection, channel.as_str(), owner).await.filter(|found| found.channel == *channel);
+    match (channel.as_str(), &receiver) {
+        (names::WEBHOOK, Some(found)) => receivers::release(&Endpoints, connection, found, by).await,
+        (names::BACKCHANNEL_LOGOUT, Some(found)) => receivers::release(&Clients, connection, found, by).await,
+        (names::SSF_PUSH | names::SSF_POLL, Some(found)) => receivers::release(&Streams, connection, found, by).await,
+        (names::SCIM, Some(found)) => receivers::release(&Destinations, connection, found, by).await,
+        _ => queue::release(connection, channel, owner, by).await,
+    }
+}
+
+/// The state of a receiver as a word and the style of its mark.
+pub(super) fn state(backlog: &Backlog) -> Value {
+    let (word, mark) = match backlog {
+        Backlog { is_held: true, .. } => ("held", "held"),
+        Backlog { retried_for: Some(_), .. } => ("retrying", "retrying"),
+        Backlog { failed_for: Some(_), .. } => ("has failures", "failed"),
+        _ if backlog.pending.least > 0 => ("waiting", "pending"),
+        _ => ("up to date", "succeeded"),
+    };
+    json!({ "word": word, "mark": mark })
+}
+
+/// The parts of the page that differ from those of a whole channel.
+pub(super) async fn parts(
+    visit: &Visit,
+    connection: &mut PgConnection,
+    (channel, owner): (&str, &str),
+    now: DateTime<Utc>,
+) -> Result<Value, Problem> {
+    let receiver = registered(connection, channel, owner).await;
+    let backlog = queue::backlogs(connection, &[(channel, owner)], COUNTED).await?.pop().unwrap_or_default();
+    let range = Range::named(visit.query.get("range"));
+    let (activity, back_to) =
+        queue::activity_of_owner(connection, channel, owner, range.length(), range.step()).await?;
+    let mut chart = chart(&activity, range, now, &visit.query.only(&["owner", "addresses"]));
+    if let Some(back_to) = back_to.filter(|back_to| *back_to > now - range.length()) {
+        let searched = "only the channel's latest 20,000 are searched";
+        chart["limit"] = format!("Successes before {} are missing, because {searched}.", at(back_to)).into();
+    }
+    let list = |status| {
+        Some(format!("/deliveries?{}", query(&[], &[("channel", channel), ("owner", owner), ("status", status)])))
+    };
+    let oldest = backlog.oldest_pending.map_or_else(|| "none".into(), |oldest| time(oldest, now)["ago"].clone());
+    let tiles = [
+        tile("Pending", backlog.pending.to_string(), list("pending"), false),
+        tile("Oldest pending", oldest, None, false),
+        tile("Failed", backlog.failed.to_string(), list("failed"), backlog.failed.least > 0),
+        tile(&format!("Succeeded, last {}", range.name()), chart["succeeded"].clone(), list("succeeded"), false),
+    ];
+    let facts = match &receiver {
+        Some(receiver) => settings(visit, connection, receiver, now).await?,
+        None => Vec::new(),
+    };
+    Ok(json!({
+        "name": receiver.as_ref().map(|receiver| visit.shown(&receiver.name)),
+        "state": state(&backlog),
+        "tiles": tiles,
+        "chart": chart,
+        "facts": facts,
+    }))
+}
+
+async fn settings(
+    visit: &Visit,
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+    now: DateTime<Utc>,
+) -> Result<Vec<Value>, Problem> {
+    let text = |name: &str, value: &str| fact(name, &visit.shown(value), None);
+    let mut facts: Vec<Value> = receiver.url.iter().map(|url| text("URL", url)).collect();
+    if receiver.channel.as_str() == names::WEBHOOK {
+        if let Some(endpoint) = endpoint(connection, EndpointId(receiver.id.parse().unwrap_or_default())).await? {
+            facts.push(text("Customer", &endpoint.owner));
+            facts.push(text("Event types", &endpoint.event_types.join(", ")));
+            facts.push(text("Order", if endpoint.is_ordered { "one at a time, in commit order" } else { "none" }));
+            facts.extend(endpoint.per_second.map(|rate| text("Rate", &format!("{rate} a second at most"))));
+            facts.extend(endpoint.failing_since.map(|since| timed_fact("Failing since", since, now)));
+            facts.push(timed_fact("Added", endpoint.created_at, now));
+        }
+    } else if Streams.channels().contains(&receiver.channel.as_str()) {
+        let named = receivers::list(&Streams, connection, Some(&receiver.name)).await?;
+        if let Some(stream) = named.iter().find(|one| one.receiver.id == receiver.id).map(|one| &one.details.stream) {
+            facts.push(text("Audience", &stream.audience));
+            facts.push(text("Events", &stream.events.join(", ")));
+            facts.push(text("Stream status", &stream.status));
+        }
+    }
+    facts.push(text("Id", &receiver.id));
+    Ok(facts)
+}
