@@ -128,7 +128,9 @@ pub async fn remove<K: ReceiverKind>(
     let mut transaction = connection.begin().await?;
     let cancelled = retire(&mut transaction, &receiver.channel, &receiver.id).await?;
     kind.delete(&mut transaction, &receiver.id).await?;
-    note::<K>(&mut transaction, "receiver_removed", &receiver.id, by).await?;
+    // From now on, only the act knows the name.
+    let act = json!({ "receiver": K::NOUN, "owner": receiver.id, "name": receiver.name, "by": by.name() });
+    queue::note_event(&mut transaction, "receiver_removed", &act).await?;
     transaction.commit().await?;
     Ok(cancelled)
 }

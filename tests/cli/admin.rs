@@ -361,5 +361,8 @@ async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_a
     shows(&of_acme, &["2 succeeded, 1 retried, 0 failed", "up to date"], &[]).await;
     let acts = ["added endpoint acme", &format!("sent delivery {id} at once"), &format!("sent delivery {id} again")];
     shows("GET /admin/history", &acts, &[]).await;
+    run(&["webhooks", "remove", added.trim(), "--database-url", &url]).await.ok();
+    shows("GET /admin/history", &["removed endpoint acme"], &[]).await;
+    assert_eq!(act("again").await.0, 400, "its endpoint is gone");
     serve.terminate().await;
 }

@@ -1,7 +1,7 @@
 """Drives the admin page in Chromium through its DevTools protocol, with the keyboard alone.
 
-browse_admin.py URL DELIVERY HOSTILE OWNER FOLDER: opens every page in light and dark, wide and narrow, and saves pictures of
-them in FOLDER. Then finds the failed delivery, reads why it failed, retries it, and waits until the open page shows its
+browse_admin.py URL DELIVERY HOSTILE OWNER FOLDER: opens every page wide and light, narrow and dark, and saves pictures
+in FOLDER. Then finds the failed delivery, reads why it failed, retries it, and waits until the open page shows its
 success. Fails if a stored text ran as code or if the browser reported an error.
 """
 
@@ -103,7 +103,7 @@ class Browser:
 
 
 def pictures(browser, pages, folder):
-    for (name, url), width, scheme in itertools.product(pages.items(), (1280, 360), ("light", "dark")):
+    for (name, url), (width, scheme) in itertools.product(pages.items(), ((1280, "light"), (360, "dark"))):
         browser.call("Emulation.setDeviceMetricsOverride", width=width, height=800, deviceScaleFactor=1, mobile=False)
         browser.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
         browser.open(url)

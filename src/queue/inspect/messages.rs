@@ -83,6 +83,7 @@ pub fn when(row: &DeliveryRow, now: DateTime<Utc>) -> String {
     match (row.leased_until, row.due_at) {
         (Some(until), _) if until > now => format!("being sent, {} left", length(until - now)),
         (Some(until), _) => format!("lease expired {} ago", length(now - until)),
+        (None, Some(due)) if (due - now).num_seconds() == 0 => "due now".to_owned(),
         (None, Some(due)) if due > now => format!("due in {}", length(due - now)),
         (None, Some(due)) => format!("due {} ago", length(now - due)),
         (None, None) => format!("for {}", length(now - row.status_since)),

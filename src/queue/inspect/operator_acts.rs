@@ -71,7 +71,7 @@ impl OperatorAct {
             kind => {
                 let (thing, verb) = kind.rsplit_once('_').unwrap_or(("", kind));
                 let thing = if thing == "receiver" { self.text("receiver") } else { thing }.replace('_', " ");
-                let name = [owner, self.text("name")].into_iter().find(|name| !name.is_empty()).unwrap_or_default();
+                let name = [self.text("name"), owner].into_iter().find(|name| !name.is_empty()).unwrap_or_default();
                 [verb, &thing, name].join(" ").trim_end().to_owned()
             }
         }
