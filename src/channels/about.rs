@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::model::names;
 
 /// The members of an e-mail's `message` that say nothing of its content. A subject can hold a one-time code.
-const ENVELOPE: [&str; 8] = ["kind", "address", "notification", "recovery", "template", "language", "sender", "from"];
+const ENVELOPE: [&str; 7] = ["kind", "address", "notification", "recovery", "template", "language", "sender"];
 
 /// A delivery in a few words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -29,7 +29,7 @@ pub struct Topic {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Withheld {
-    /// The content is sealed.
+    /// The content is sealed, or was sealed and has been erased.
     Sealed,
     /// The content of an e-mail can hold a link or a code that signs its reader in.
     Secret,
@@ -113,6 +113,8 @@ fn without_secrets(channel: &str, text: String) -> (Value, Option<Withheld>) {
     let (members, reason) =
         (message.len(), if message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret });
     message.retain(|name, _| ENVELOPE.contains(&name.as_str()));
-    let withheld = (message.len() < members).then_some(reason);
+    // A link has no content. Other mail has none once its sealed body is erased.
+    let had_content = message.get("kind").is_some_and(|kind| kind == "mail");
+    let withheld = if message.len() < members { Some(reason) } else { had_content.then_some(Withheld::Sealed) };
     (payload, withheld)
 }

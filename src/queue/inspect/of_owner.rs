@@ -24,7 +24,7 @@ pub struct Backlog {
     pub retried_for: Option<String>,
     /// Deliveries that failed and have not been retried or cancelled yet.
     pub failed: Counted,
-    /// Their most frequent error. Test messages do not count, because their sender sees the result.
+    /// The most frequent error of those. Test messages do not count, because their sender sees the result.
     pub failed_for: Option<String>,
     /// The owner is held, by an operator or automatically.
     pub is_held: bool,

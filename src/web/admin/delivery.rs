@@ -63,7 +63,7 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
 
 const fn withheld(reason: Withheld) -> &'static str {
     match reason {
-        Withheld::Sealed => "The content is sealed. Only the senders can open it.",
+        Withheld::Sealed => "The content was sealed, so this page cannot show it.",
         Withheld::Secret => {
             "The content of an e-mail is not shown, because it can hold a link or a code that signs in."
         }
