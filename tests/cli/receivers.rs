@@ -268,7 +268,7 @@ async fn a_new_url_applies_to_waiting_deliveries_only_on_request(site: Site) {
     site.delivered(&id, 3).await;
     assert_eq!(["acme", "second", "third"].map(|path| site.posts_to(path)), [1, 0, 2]);
     let acts = postrider::queue::operator_acts(&mut site.database.connect().await, 10).await.unwrap();
-    let words = format!("redirected 1 deliveries of {id} in {} to its new URL", site.kind.channel);
+    let words = format!("redirected 1 delivery of {id} in {} to its new URL", site.kind.channel);
     assert!(acts.iter().any(|act| act.by() == "kim" && act.words() == words), "{acts:?}");
 }
 
