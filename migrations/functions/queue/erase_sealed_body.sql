@@ -6,6 +6,16 @@ as $$
 declare
     kept_until timestamptz;
 begin
+    -- Successes are written many at once. The first call erases all of them, because one update for each costs much more.
+    if new.status = 'succeeded' then
+        if exists (select from postrider.deliveries d where d.id = new.id and d.erased_at is null) then
+            update postrider.deliveries d
+               set payload = d.payload #- '{message,sealed}' #- '{message,recipients}', erased_at = pg_catalog.statement_timestamp()
+             where d.channel = new.channel and d.status = 'succeeded' and d.status_since = new.status_since
+               and d.payload -> 'message' ? 'sealed';
+        end if;
+        return null;
+    end if;
     if new.status = 'failed' and new.last_error is distinct from 'expired' then
         kept_until := least(new.expires_at, old.status_since + coalesce(
             (select c.max_age from postrider.channels c where c.name = new.channel), postrider.built_in_max_age(new.channel)));
