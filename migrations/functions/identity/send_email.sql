@@ -11,20 +11,21 @@ create or replace function postrider.send_email(
 as $$
 #variable_conflict use_column
 declare
-    notice  jsonb := postrider.checked_notice(send_email.template, send_email.fields);
+    notice  jsonb;
     mailbox text := postrider.mail_address(send_email.address);
     named   text := nullif(send_email.account, '');
     owner   uuid := postrider.mail_owner(named, mailbox);
 begin
+    if mailbox is null then
+        raise exception 'postrider: the recipient is not an e-mail address'
+            using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';
+    end if;
+    notice := postrider.checked_notice(send_email.template, send_email.fields);
     if notice is null then
         raise exception 'postrider: there is no template % for send_email', coalesce(send_email.template, 'null')
             using errcode = 'invalid_parameter_value',
                   hint = 'There are account_secured, account_recovered, address_added, address_removed, address_replaced, '
                          'passkey_added, passkey_removed, new_sign_in and alert. For other mail, call send_mail.';
-    end if;
-    if mailbox is null then
-        raise exception 'postrider: the recipient is not an e-mail address'
-            using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';
     end if;
     return postrider.record_delivery(
         'email', owner::text, format('account %s', owner),

@@ -110,6 +110,11 @@ impl MailPlan {
     pub(super) fn new(arguments: &ServeArguments, send_timeout: Duration) -> Result<Self, Failure> {
         let mail = &arguments.mail;
         let (pages, link_keys) = (mail.pages(&arguments.issuer)?, mail.link_keys()?);
+        if link_keys.is_some() && pages.is_none() {
+            let what = "the address of your pages is missing: with --link-key, e-mail needs --pages (POSTRIDER_PAGES)";
+            return Err(Failure::new(Exit::Usage, what)
+                .advise("set it to the URL that e-mails link to, such as https://example.com"));
+        }
         let host = mail.host(&arguments.issuer);
         let from = mail.from(&host)?;
         let host = if host.is_empty() { from.address.domain().to_owned() } else { host };
@@ -119,13 +124,7 @@ impl MailPlan {
             (Some(pages), Some(keys)) => Some(Links { pages, keys }),
             // Without a relay no link is sent, so any key will do.
             (Some(pages), None) if !mail.has_relay() => Some(Links { pages, keys: unused_keys()? }),
-            (None, Some(_)) => {
-                let what =
-                    "the address of your pages is missing: with --link-key, e-mail needs --pages (POSTRIDER_PAGES)";
-                return Err(Failure::new(Exit::Usage, what)
-                    .advise("set it to the URL that e-mails link to, such as https://example.com"));
-            }
-            (_, None) => None,
+            _ => None,
         };
         let dkim = mail.dkim(&from)?;
         let mailer = || {
