@@ -77,7 +77,7 @@ impl Mailer {
         }
         let links = links.map(|links| SharedSetting::advised("--link-key", links.keys.fingerprints()));
         let seals = SharedSetting::advised("--seal-key", self.seal_keys.iter().map(SealKey::id));
-        policy.sharing(links.into_iter().chain(Some(seals).filter(|seals| !seals.values.is_empty())))
+        policy.sharing(links.into_iter().chain((!self.seal_keys.is_empty()).then_some(seals)))
     }
 
     /// The senders' domains and the operator's templates, as `postrider.check_mail_offered` reads them.
