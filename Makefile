@@ -1,5 +1,5 @@
-# Targets: make demo, deb, image, test, test-postgres, test-install, interop, chaos, progress, simulate, fuzz, api, bench,
-# lint, clean.
+# Targets: make demo, deb, image, packages, test, test-postgres, test-install, interop, chaos, progress, simulate, fuzz,
+# api, bench, lint, clean.
 
 CARGO ?= cargo
 # .ci/run adds --locked.
@@ -15,7 +15,7 @@ else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --examples
 endif
 
-.PHONY: demo deb image test test-postgres test-postgres-18 test-install interop chaos progress fuzz simulate api bench lint clean prerequisites peers
+.PHONY: demo deb image packages test test-postgres test-postgres-18 test-install interop chaos progress fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
 demo: prerequisites
@@ -26,6 +26,11 @@ demo: prerequisites
 deb image: prerequisites
 	$(CARGO) build $(CARGO_FLAGS) --release --bin postrider
 	@scripts/package.sh $@ target/release/postrider target/package
+
+# The wheel for Python and the tarball for Node.js, in target/package.
+packages: prerequisites peers
+	$(CARGO) build $(CARGO_FLAGS) --bin postrider
+	@scripts/build-packages.sh target/debug/postrider target/package
 
 test: prerequisites peers
 	scripts/with-postgres.sh $(RUN_TESTS)
@@ -109,6 +114,7 @@ lint: peers
 	@python3 scripts/check-queue.py
 	@python3 scripts/check-docs.py
 	@target/peers/bin/mdbook build
+	scripts/check-packages.sh
 	@# What a host compiles that embeds the library alone, and with the pages.
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features -- -D warnings
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features http -- -D warnings

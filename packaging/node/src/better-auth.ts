@@ -1,0 +1,73 @@
+/**
+ * The mail hooks of better-auth. It calls them outside its transaction, after it has stored its own change. So a crash
+ * in between loses the mail, and the user has to ask for another.
+ */
+
+import type { Mail, Recorder } from "./recorder.js";
+
+/** The kinds of mail, which are also the names of their templates. */
+export type Kind = "verify_email" | "reset_password" | "one_time_code" | "magic_link";
+
+/** A link has `url` and, if the user is known, `name`. A code has `code` and better-auth's `type`. */
+export type Fields = Record<string, string>;
+
+export interface HookOptions {
+  /** True renders each kind from the `--mail-templates` of `serve`, in the language that the browser prefers. */
+  templates?: boolean;
+  /** Returns arguments of `sendMail` that replace the defaults, such as `sender`, `language`, `maxAge` or `html`. */
+  customize?(mail: {
+    kind: Kind;
+    to: string;
+    fields: Fields;
+    headers?: Headers;
+  }): Partial<Mail> | Promise<Partial<Mail>>;
+}
+
+/** A request, or the context of an endpoint. */
+type Origin = { headers?: Headers; request?: { headers: Headers } };
+type LinkForUser = { user: { id: string; email: string; name: string }; url: string };
+
+/** Each function has the name of the option that takes it. */
+export interface MailHooks {
+  sendVerificationEmail(data: LinkForUser, request?: Origin): Promise<void>;
+  sendResetPassword(data: LinkForUser, request?: Origin): Promise<void>;
+  sendVerificationOTP(data: { email: string; otp: string; type: string }, context?: Origin): Promise<void>;
+  sendMagicLink(data: { email: string; url: string }, context?: Origin): Promise<void>;
+}
+
+// Each maximum age is better-auth's default for the life of the token.
+const KINDS: Record<Kind, { maxAge: number; subject: string; lead: string }> = {
+  verify_email: { maxAge: 3600, subject: "Verify your e-mail address", lead: "Open this link to verify your address:" },
+  reset_password: { maxAge: 3600, subject: "Reset your password", lead: "Open this link to choose a new password:" },
+  one_time_code: { maxAge: 300, subject: "Your one-time code", lead: "Enter this code to continue:" },
+  magic_link: { maxAge: 300, subject: "Your sign-in link", lead: "Open this link to sign in:" },
+};
+
+/** Returns hooks that record sealed mail. Without options, it is a short text in English. */
+export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHooks {
+  async function send(kind: Kind, to: string, fields: Fields, origin?: Origin, account?: string): Promise<void> {
+    const headers = origin?.headers ?? origin?.request?.headers;
+    const { maxAge, subject, lead } = KINDS[kind];
+    const content = options.templates
+      ? { template: kind, fields, language: preferredLanguage(headers) }
+      : {
+          subject,
+          text: `${lead}\n\n${fields.url ?? fields.code}\n\nIf you did not ask for this, ignore this mail.\n`,
+        };
+    const own = await options.customize?.({ kind, to, fields, headers });
+    await recorder.sendMail({ to, account, maxAge, ...content, ...own });
+  }
+  const link = (kind: Kind) => (data: LinkForUser, request?: Origin) =>
+    send(kind, data.user.email, { url: data.url, name: data.user.name }, request, data.user.id);
+  return {
+    sendVerificationEmail: link("verify_email"),
+    sendResetPassword: link("reset_password"),
+    sendVerificationOTP: ({ email, otp, type }, context) => send("one_time_code", email, { code: otp, type }, context),
+    sendMagicLink: ({ email, url }, context) => send("magic_link", email, { url }, context),
+  };
+}
+
+/** The first tag of Accept-Language, which browsers sort by preference. Anything else there must not fail the mail. */
+function preferredLanguage(headers?: Headers): string | undefined {
+  return headers?.get("accept-language")?.match(/^([a-z]{2,3}(?:-[a-z0-9]{2,8}){0,2})\s*(?:[,;]|$)/i)?.[1];
+}

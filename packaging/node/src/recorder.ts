@@ -1,0 +1,266 @@
+/** One method for each SQL function. The functions judge the arguments; the methods only name and cast them. */
+
+import type { Connection } from "./drivers.js";
+import { SealError, type SealKey } from "./seal.js";
+import { type Arguments, rowsFrom, toJson, valueFrom } from "./sql.js";
+
+export type Id = string | number | bigint;
+
+/** A subject with text or HTML, a template with fields, or a finished MIME message. */
+export interface Content {
+  subject?: string;
+  text?: string;
+  html?: string;
+  replyTo?: string;
+  headers?: Record<string, string>;
+  template?: string;
+  fields?: Record<string, unknown>;
+  language?: string;
+  mime?: Uint8Array | string;
+}
+
+interface Traced {
+  traceparent?: string;
+}
+
+export interface Mail extends Content, Traced {
+  to: string | readonly string[];
+  /** By default, the `--mail-from` of `serve`. */
+  sender?: string;
+  /** The seconds after which the mail fails unsent. */
+  maxAge?: number;
+  dedupKey?: string;
+  /** The account that the mail is about. */
+  account?: Id;
+  /** The seconds to wait before it is sent. */
+  delay?: number;
+  /** False stores the content in clear. */
+  seal?: boolean;
+}
+
+/** The state of a delivery. */
+export interface Result {
+  id: string;
+  channel: string;
+  status: string;
+  attempts: number;
+  lastError: string | null;
+  owner: string;
+  createdAt: Date;
+  endedAt: Date | null;
+}
+
+/** One of your accounts, as SCIM and announcements need it. */
+export interface Account {
+  id: Id;
+  userName: string;
+  address?: string;
+  givenName?: string;
+  familyName?: string;
+  active?: boolean;
+  language?: string;
+}
+
+type ResultRow = Omit<Result, "lastError" | "createdAt" | "endedAt"> & {
+  last_error: string | null;
+  created_at: string;
+  ended_at: string | null;
+};
+
+/** Records on the connection that it is given. It never commits, and its errors are the driver's. */
+export class Recorder {
+  readonly #connection: Connection;
+  readonly #sealKey: SealKey | undefined;
+
+  constructor(connection: Connection, options: { sealKey?: SealKey } = {}) {
+    this.#connection = connection;
+    this.#sealKey = options.sealKey;
+  }
+
+  /** A recorder with the same key whose deliveries commit with this transaction. */
+  on(transaction: Connection): Recorder {
+    return new Recorder(transaction, { sealKey: this.#sealKey });
+  }
+
+  /**
+   * Records one delivery for each recipient and returns their ids. The database cannot check sealed content, so a
+   * mistake in it fails the delivery.
+   */
+  async sendMail(mail: Mail): Promise<string[]> {
+    const { to, sender, maxAge, dedupKey, account, delay, traceparent, seal, ...rest } = mail;
+    const recipients = [to ?? []].flat();
+    let content = contentArguments(rest);
+    if (seal !== false) {
+      if (this.#sealKey === undefined) {
+        throw new SealError(
+          "The mail was not recorded, because the recorder has no key to seal it. " +
+            "Give it a sealKey, or pass seal: false for a mail without secrets.",
+        );
+      }
+      content = { sealed: ["bytea", this.#sealKey.seal(plaintext(content), sender, recipients)] };
+    }
+    return valueFrom(this.#connection, "send_mail", {
+      recipients: ["text[]", recipients],
+      sender: ["text", sender],
+      max_age: ["interval", maxAge],
+      dedup_key: ["text", dedupKey],
+      account: ["text", account],
+      delay: ["interval", delay],
+      traceparent: ["text", traceparent],
+      ...content,
+    });
+  }
+
+  /** Records an event for each endpoint of the owner that wants its type, and returns how many there are. */
+  async sendWebhook(event: { owner: Id; type: string; data: unknown; delay?: number } & Traced): Promise<number> {
+    return valueFrom(this.#connection, "send_webhook", {
+      owner: ["text", event.owner ?? null],
+      type: ["text", event.type ?? null],
+      data: ["jsonb", event.data ?? null],
+      delay: ["interval", event.delay],
+      traceparent: ["text", event.traceparent],
+    });
+  }
+
+  /** Tells the clients that are registered with Postrider, or one of them, and returns how many are told. */
+  async logOut(logout: { subject?: Id; session?: Id; client?: string } & Traced): Promise<number> {
+    return valueFrom(this.#connection, "log_out", {
+      subject: ["text", logout.subject ?? null],
+      session: ["text", logout.session],
+      client: ["text", logout.client],
+      traceparent: ["text", logout.traceparent],
+    });
+  }
+
+  /** Tells a client from your own registry, with the `sub` and `sid` that it knows. Returns the delivery's id. */
+  async logOutClient(
+    logout: { client: string; uri: string; subject?: Id; session?: Id; algorithm?: string } & Traced,
+  ): Promise<string> {
+    return valueFrom(this.#connection, "log_out_client", {
+      client: ["text", logout.client ?? null],
+      uri: ["text", logout.uri ?? null],
+      subject: ["text", logout.subject ?? null],
+      session: ["text", logout.session],
+      algorithm: ["text", logout.algorithm],
+      traceparent: ["text", logout.traceparent],
+    });
+  }
+
+  /** Records a security event for each stream that asked for it, and returns how many there are. */
+  async tellStreams(
+    news: { event: string; subject: Id; details?: Record<string, string>; session?: Id; email?: string } & Traced,
+  ): Promise<number> {
+    return valueFrom(this.#connection, "tell_streams", {
+      event: ["text", news.event ?? null],
+      subject: ["text", news.subject ?? null],
+      details: ["jsonb", news.details],
+      session: ["text", news.session],
+      email: ["text", news.email],
+      traceparent: ["text", news.traceparent],
+    });
+  }
+
+  /** Returns the state of these deliveries. Those that cleanup has deleted are left out. */
+  async results(ids: readonly string[]): Promise<Result[]> {
+    const rows = await rowsFrom<ResultRow>(this.#connection, "results", { ids: ["uuid[]", ids] });
+    return rows.map(({ last_error, created_at, ended_at, ...same }) => ({
+      ...same,
+      lastError: last_error,
+      createdAt: new Date(created_at),
+      endedAt: ended_at === null ? null : new Date(ended_at),
+    }));
+  }
+
+  /** Returns the deliveries of this transaction's last `logOut`, `sendWebhook` or `tellStreams`. */
+  async lastDeliveryIds(): Promise<string[]> {
+    return valueFrom(this.#connection, "last_delivery_ids", {});
+  }
+
+  /** Erases a person. Returns how many deliveries it erased, and how many remain because they must still be sent. */
+  async erase(person: {
+    account?: Id;
+    address?: string;
+    channels?: readonly string[];
+  }): Promise<{ erased: number; remaining: number }> {
+    return valueFrom(this.#connection, "erase", {
+      account: ["text", person.account],
+      address: ["text", person.address],
+      channels: ["text[]", person.channels],
+    });
+  }
+
+  /** Creates or replaces the copy of an account, and returns whether anything changed. */
+  async putAccount(account: Account): Promise<boolean> {
+    return valueFrom(this.#connection, "put_account", {
+      id: ["text", account.id ?? null],
+      user_name: ["text", account.userName ?? null],
+      address: ["text", account.address],
+      given_name: ["text", account.givenName],
+      family_name: ["text", account.familyName],
+      active: ["boolean", account.active],
+      language: ["text", account.language],
+    });
+  }
+
+  /** Removes the copy of an account, and returns whether it existed. */
+  async removeAccount(id: Id): Promise<boolean> {
+    return valueFrom(this.#connection, "remove_account", { id: ["text", id] });
+  }
+
+  /** Creates or renames the copy of a group, and returns whether anything changed. */
+  async putGroup(id: Id, name: string): Promise<boolean> {
+    return valueFrom(this.#connection, "put_group", { id: ["text", id], name: ["text", name] });
+  }
+
+  /** Removes the copy of a group, and returns whether it existed. */
+  async removeGroup(id: Id): Promise<boolean> {
+    return valueFrom(this.#connection, "remove_group", { id: ["text", id] });
+  }
+
+  /** Adds an account to a group, and returns whether it was no member before. */
+  async putMember(groupId: Id, accountId: Id): Promise<boolean> {
+    return valueFrom(this.#connection, "put_member", { group_id: ["text", groupId], account_id: ["text", accountId] });
+  }
+
+  /** Removes an account from a group, and returns whether it was a member. */
+  async removeMember(groupId: Id, accountId: Id): Promise<boolean> {
+    return valueFrom(this.#connection, "remove_member", {
+      group_id: ["text", groupId],
+      account_id: ["text", accountId],
+    });
+  }
+}
+
+function contentArguments(content: Content): Arguments {
+  const { subject, text, html, replyTo, headers, template, fields, language, mime, ...unknown } = content;
+  // Otherwise a mail would go out without a misspelt part, or with the default sender instead of `from`.
+  if (Object.keys(unknown).length > 0) {
+    throw new TypeError(`A mail has no ${Object.keys(unknown).join(", ")}. The type Mail lists what it may have.`);
+  }
+  return {
+    subject: ["text", subject],
+    text: ["text", text],
+    html: ["text", html],
+    reply_to: ["text", replyTo],
+    headers: ["jsonb", headers],
+    template: ["text", template],
+    fields: ["jsonb", fields],
+    language: ["text", language],
+    mime: ["bytea", typeof mime === "string" ? Buffer.from(mime) : mime],
+  };
+}
+
+function plaintext(content: Arguments): Uint8Array {
+  const given = Object.entries(content).flatMap(([name, [, value]]) =>
+    (value ?? null) === null ? [] : [[name, value]],
+  );
+  const { mime, ...parts } = Object.fromEntries(given);
+  if (mime === undefined) {
+    return Buffer.from(`J${toJson(parts)}`);
+  }
+  if (given.length > 1) {
+    const others = Object.keys(parts).join(", ");
+    throw new TypeError(`A finished MIME message cannot be combined with ${others}. Put that into the message.`);
+  }
+  return Buffer.concat([Buffer.from("M"), mime]);
+}

@@ -1,0 +1,7 @@
+"""Records mail, webhooks and logouts for Postrider on your own connection, so that they commit with your change."""
+
+from ._calls import Erasure, Result
+from ._recorder import AsyncRecorder, Recorder
+from ._seal import SealError, SealKey
+
+__all__ = ["AsyncRecorder", "Erasure", "Recorder", "Result", "SealError", "SealKey"]

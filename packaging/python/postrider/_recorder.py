@@ -1,0 +1,67 @@
+"""Runs the calls on a blocking or an asynchronous connection."""
+
+from collections.abc import Callable, Coroutine
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from ._calls import Calls
+from ._sql import Call
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _blocking(build: Callable[Concatenate[Calls, P], Call[T]]) -> Callable[Concatenate[Calls, P], T]:
+    @wraps(build)
+    def method(self: Calls, /, *arguments: P.args, **named: P.kwargs) -> T:
+        return build(self, *arguments, **named).run(self._connection)
+
+    return method
+
+
+def _awaited(
+    build: Callable[Concatenate[Calls, P], Call[T]],
+) -> Callable[Concatenate[Calls, P], Coroutine[Any, Any, T]]:
+    @wraps(build)
+    async def method(self: Calls, /, *arguments: P.args, **named: P.kwargs) -> T:
+        return await build(self, *arguments, **named).run_async(self._connection)
+
+    return method
+
+
+class Recorder(Calls):
+    """Records on a connection of psycopg 3, psycopg2 or Django. It never commits, and its errors are the driver's."""
+
+    send_mail = _blocking(Calls._send_mail)
+    send_webhook = _blocking(Calls._send_webhook)
+    log_out = _blocking(Calls._log_out)
+    log_out_client = _blocking(Calls._log_out_client)
+    tell_streams = _blocking(Calls._tell_streams)
+    results = _blocking(Calls._results)
+    last_delivery_ids = _blocking(Calls._last_delivery_ids)
+    erase = _blocking(Calls._erase)
+    put_account = _blocking(Calls._put_account)
+    remove_account = _blocking(Calls._remove_account)
+    put_group = _blocking(Calls._put_group)
+    remove_group = _blocking(Calls._remove_group)
+    put_member = _blocking(Calls._put_member)
+    remove_member = _blocking(Calls._remove_member)
+
+
+class AsyncRecorder(Calls):
+    """Like `Recorder`, on an `AsyncConnection` of psycopg 3."""
+
+    send_mail = _awaited(Calls._send_mail)
+    send_webhook = _awaited(Calls._send_webhook)
+    log_out = _awaited(Calls._log_out)
+    log_out_client = _awaited(Calls._log_out_client)
+    tell_streams = _awaited(Calls._tell_streams)
+    results = _awaited(Calls._results)
+    last_delivery_ids = _awaited(Calls._last_delivery_ids)
+    erase = _awaited(Calls._erase)
+    put_account = _awaited(Calls._put_account)
+    remove_account = _awaited(Calls._remove_account)
+    put_group = _awaited(Calls._put_group)
+    remove_group = _awaited(Calls._remove_group)
+    put_member = _awaited(Calls._put_member)
+    remove_member = _awaited(Calls._remove_member)

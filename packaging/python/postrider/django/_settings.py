@@ -1,0 +1,41 @@
+"""Reads the settings POSTRIDER_SEAL_KEY and POSTRIDER_DATABASE."""
+
+from typing import Any
+
+from django.conf import settings
+from django.core import checks
+from django.db import DEFAULT_DB_ALIAS, connections
+
+from .. import Recorder, SealError, SealKey
+
+
+def database() -> str:
+    """The alias of the database that has Postrider's schema."""
+    return str(getattr(settings, "POSTRIDER_DATABASE", DEFAULT_DB_ALIAS))
+
+
+def seal_key() -> SealKey | None:
+    """The key of POSTRIDER_SEAL_KEY, a path or a `SealKey`. A file is read each time, so it can be replaced."""
+    key = getattr(settings, "POSTRIDER_SEAL_KEY", None)
+    return key if key is None or isinstance(key, SealKey) else SealKey.from_file(key)
+
+
+def recorder() -> Recorder:
+    """A recorder on Django's connection. Its deliveries commit with the surrounding `atomic` block."""
+    return Recorder(connections[database()], seal_key=seal_key())
+
+
+def check_settings(**_: Any) -> list[checks.CheckMessage]:
+    """Finds at the start what would otherwise fail the first mail."""
+    found: list[checks.CheckMessage] = []
+    if database() not in connections or connections[database()].vendor != "postgresql":
+        hint = "Change DATABASES, or name another alias in POSTRIDER_DATABASE."
+        found.append(checks.Error(f"The database {database()!r} is not PostgreSQL.", hint, id="postrider.E001"))
+    # Only warnings, because commands such as collectstatic run where there are no secrets.
+    try:
+        if seal_key() is None and getattr(settings, "EMAIL_BACKEND", None) == "postrider.django.EmailBackend":
+            hint = "Set it to the file that `postrider serve` gets as --seal-key."
+            found.append(checks.Warning("Mail needs POSTRIDER_SEAL_KEY.", hint, id="postrider.W001"))
+    except SealError as error:
+        found.append(checks.Warning(str(error), "Correct POSTRIDER_SEAL_KEY.", id="postrider.W002"))
+    return found
