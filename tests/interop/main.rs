@@ -10,6 +10,7 @@ mod harness;
 mod host;
 mod mailing;
 mod own_relay;
+mod packages;
 mod postfix;
 mod provider;
 mod relay;

@@ -41,7 +41,7 @@ pub fn smtp_trusting(ca: &Ca, relay: &str) -> Smtp {
     Smtp::new(SmtpConfig { extra_roots: Some(ca.path().to_owned()), ..SmtpConfig::new(relays, "client.test") }).unwrap()
 }
 
-fn relay(scheme: &str, password: &str, port: u16) -> String {
+pub fn relay(scheme: &str, password: &str, port: u16) -> String {
     let password: String = password.bytes().map(|byte| format!("%{byte:02X}")).collect();
     format!("{scheme}://{USER}:{password}@127.0.0.1:{port}")
 }

@@ -1,0 +1,203 @@
+// The recorder on pg, postgres.js and a connection in the shape of Prisma's, and the seal.
+
+import assert from "node:assert/strict";
+import crypto from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { after, mock, test } from "node:test";
+import { Client, Pool, type PoolClient } from "pg";
+import postgres from "postgres";
+import { type Connection, type Mail, Recorder, SealKey } from "postrider";
+import { mailHooks } from "postrider/better-auth";
+import { Logouts, type Provider } from "postrider/oidc-provider";
+import { recordedMail } from "postrider/testing";
+
+const connectionString = process.env.DATABASE_URL;
+const pool = new Pool({ connectionString });
+const { host, port, user, password, database } = new Client({ connectionString });
+const sql = postgres({ host, port, user, password, database });
+after(() => Promise.all([pool.end(), sql.end()]));
+
+const sealKey = SealKey.fromFile(".postrider/seal.key");
+const recorder = new Recorder(pool, { sealKey });
+const MIME = Buffer.from("From: post@shop.example\r\nSubject: Hi\r\n\r\n$1 \\x00\r\n");
+
+async function rolledBack(work: (client: PoolClient) => Promise<void>): Promise<void> {
+  const client = await pool.connect();
+  await client.query("begin");
+  try {
+    await work(client);
+  } finally {
+    await client.query("rollback");
+    client.release();
+  }
+}
+
+async function recordEverything(
+  connection: Connection,
+  rows: (query: string) => PromiseLike<unknown[]>,
+): Promise<void> {
+  const has = async (condition: string): Promise<void> =>
+    assert.equal((await rows(`select id from postrider.deliveries where ${condition}`)).length, 1, condition);
+  const last = async () => (await recordedMail(connection, { sealKey })).at(-1);
+  const own = recorder.on(connection);
+
+  const to = ['"Zoë, \\"Z\\" {1}" <zoe@club.test>', "bob@club.test"];
+  const parts = {
+    subject: "Grüße",
+    text: "https://a.test/$1",
+    html: "<b>",
+    replyTo: "a@b.test",
+    headers: { "X-A": "b" },
+  };
+  for (const seal of [undefined, false]) {
+    const ids = await own.sendMail({ to, sender: "Bücher <post@shop.example>", seal, ...parts });
+    const mail = (await recordedMail(connection, { sealKey, to: "zoe@club.test" })).at(-1);
+    assert.deepEqual(mail, { ...mail, ...parts, id: ids[0], links: [parts.text] });
+    await has(`id = '${ids[1]}' and payload -> 'message' ? 'sealed' = ${seal !== false}`);
+    await own.sendMail({ to, mime: MIME, seal });
+    assert.deepEqual((await last())?.mime, MIME);
+    await own.sendMail({ to, template: "invite", fields: { by: 7n }, language: "de", seal });
+    const invitation = await last();
+    assert.deepEqual(invitation, { ...invitation, template: "invite", fields: { by: "7" }, language: "de" });
+  }
+
+  const once = {
+    to: "ada@club.test",
+    subject: "a",
+    text: "b",
+    account: 9n,
+    maxAge: 300,
+    delay: 90.5,
+    dedupKey: "once",
+  };
+  const [id] = await own.sendMail(once);
+  assert.deepEqual(await own.sendMail(once), [id]);
+  await has("subject = '9' and round(extract(epoch from expires_at - due_at) - 0.4) = 209");
+  const [result, ...others] = await own.results([id, crypto.randomUUID()]);
+  const pending = { id, channel: "email", status: "pending", attempts: 0, lastError: null, endedAt: null };
+  assert.deepEqual([result, others], [{ ...pending, owner: result.owner, createdAt: new Date(+result.createdAt) }, []]);
+  assert.deepEqual(await own.erase({ account: 9, channels: ["own"] }), { erased: 1, remaining: 0 });
+  assert.deepEqual(await own.results([]), []);
+
+  assert.equal(await own.sendWebhook({ owner: 42, type: "a.b", data: [{ at: new Date(0) }] }), 1);
+  const [hook] = await own.lastDeliveryIds();
+  await has(`id = '${hook}' and payload -> 'data' = '[{"at": "1970-01-01T00:00:00.000Z"}]'`);
+  assert.equal(await own.logOut({ subject: 7, session: "s1" }), 1);
+  await has(`payload @> '{"sub": "7", "sid": "s1"}'`);
+  const told = await own.logOutClient({ client: "own", uri: "https://127.0.0.1:9/", session: 8, algorithm: "ES256" });
+  await has(`id = '${told}' and owner = 'own' and payload @> '{"sid": "8", "algorithm": "ES256"}'`);
+  assert.equal(await own.tellStreams({ event: "session-revoked", subject: 7, details: { by: "admin" } }), 1);
+  await has("payload #>> '{event,session_revoked,by}' = 'admin'");
+
+  const ada = { id: 7, userName: "ada", address: "ada@club.test", givenName: "Ada", familyName: "L", language: "de" };
+  assert.deepEqual([await own.putAccount(ada), await own.putAccount({ ...ada, active: true })], [true, false]);
+  assert.ok((await own.putGroup(3, "staff")) && (await own.putMember(3, 7)) && (await own.removeMember(3, 7)));
+  assert.ok((await own.removeGroup(3)) && (await own.removeAccount(7)));
+  assert.deepEqual(await recordedMail(pool), [], "nothing has committed");
+}
+
+test("every call takes the values of JavaScript on pg", () =>
+  rolledBack((client) => recordEverything(client, async (query) => (await client.query(query)).rows)));
+
+test("every call takes the values of JavaScript on postgres.js", () => {
+  const recording = sql.begin(async (transaction) => {
+    await recordEverything(transaction, (query) => transaction.unsafe(query));
+    throw new Error("roll back");
+  });
+  return assert.rejects(recording, /roll back/);
+});
+
+test("every call takes the values of JavaScript on raw queries like Prisma's", () =>
+  rolledBack((client) => {
+    const $queryRawUnsafe = async (query: string, ...values: unknown[]) => (await client.query(query, values)).rows;
+    return recordEverything({ $queryRawUnsafe }, $queryRawUnsafe);
+  }));
+
+test("a mistake records nothing and says what to do", async () => {
+  const mail = { to: "ada@club.test", subject: "a", text: "b" };
+  await assert.rejects(new Recorder(pool).sendMail(mail), /sealKey/);
+  await assert.rejects(new Recorder({} as Connection, { sealKey }).sendMail(mail), /not a connection/);
+  await assert.rejects(recorder.sendMail({ ...mail, from: "a@b.test" } as Mail), /has no from/);
+  await assert.rejects(recorder.sendMail({ ...mail, mime: MIME }), /combined with subject, text/);
+  await assert.rejects(recorder.sendMail({ ...mail, to: "ada" }), { hint: /ada@example.com/ });
+  assert.deepEqual(await recordedMail(pool), []);
+});
+
+test("the option customize replaces arguments of a hook's mail", () =>
+  rolledBack(async (client) => {
+    const hooks = mailHooks(recorder.on(client), {
+      customize: ({ kind, fields }) => ({ subject: kind + fields.code }),
+    });
+    await hooks.sendVerificationOTP({ email: "ada@club.test", otp: "123", type: "sign-in" });
+    assert.equal((await recordedMail(client, { sealKey }))[0].subject, "one_time_code123");
+  }));
+
+test("on postgres.js too, logouts share a transaction with the adapter, and a refused one does not spoil it", async () => {
+  const sentDirectly: string[] = [];
+  class Application {
+    readonly backchannelLogoutUri = "https://127.0.0.1:9/";
+    constructor(readonly clientId: string) {}
+    async backchannelLogout(sub: string): Promise<void> {
+      sentDirectly.push(sub);
+    }
+  }
+  class Claims {
+    constructor(readonly available: { sub: string }) {}
+    mask(): void {}
+    result = async () => this.available;
+  }
+  const use = mock.fn<Provider["use"]>();
+  const logouts = new Logouts(sql);
+  logouts.attach({ Client: Application, Claims, use });
+  const [middleware] = use.mock.calls[0].arguments;
+  const recorded = "select subject from postrider.deliveries where owner = 'shared'";
+  for (const [status, committed] of [
+    [500, 0],
+    [303, 1],
+  ]) {
+    await middleware({ status }, async () => {
+      await Promise.all([new Application("").backchannelLogout("a"), new Application("shared").backchannelLogout("b")]);
+      assert.deepEqual(
+        [(await logouts.connection.unsafe(recorded)).length, (await sql.unsafe(recorded)).length],
+        [1, 0],
+      );
+    });
+    assert.equal((await sql`delete from postrider.deliveries where owner = 'shared'`).count, committed);
+  }
+  assert.deepEqual(sentDirectly, ["a", "a"]);
+});
+
+test("the vectors are sealed, and opened only with their recipients", () => {
+  for (const vector of JSON.parse(readFileSync(process.env.TEST_VECTORS as string, "utf8")).vectors) {
+    const { sender, recipients } = vector;
+    const key = new SealKey(vector.secret);
+    const [plaintext, sealed] = [Buffer.from(vector.plaintext), Buffer.from(vector.sealed, "hex")];
+    const random = mock.method(crypto, "randomBytes", () => Buffer.from(vector.nonce, "hex"));
+    syncBuiltinESMExports();
+    assert.deepEqual(key.seal(plaintext, sender, recipients), sealed);
+    random.mock.restore();
+    syncBuiltinESMExports();
+    assert.deepEqual([key.id, key.open(sealed, sender, recipients)], [vector.key_id, plaintext]);
+    assert.notDeepEqual(key.seal(plaintext, sender, recipients), key.seal(plaintext, sender, recipients));
+    assert.throws(() => key.open(sealed, sender, ["eve@club.test"]), /changed/);
+    assert.throws(() => sealKey.open(sealed, sender, recipients), new RegExp(sealKey.id));
+  }
+});
+
+test("a key is read however it was saved, and a damaged one is refused", () => {
+  const secret = Buffer.from(Array.from({ length: 32 }, (_, index) => 224 + index));
+  const [hex, base64] = [secret.toString("hex"), secret.toString("base64")];
+  for (const text of [hex.toUpperCase(), base64, secret.toString("base64url")]) {
+    const line = `\ufeff${text}\r\n`;
+    for (const content of [Buffer.from(line), Buffer.from(line, "utf16le"), Buffer.from(line, "utf16le").swap16()]) {
+      writeFileSync("saved.key", content);
+      assert.equal(SealKey.fromFile("saved.key").id, new SealKey(hex).id);
+    }
+  }
+  for (const text of ["", hex.slice(1), hex.slice(2), `${hex}\n${hex}`, `é${base64}`]) {
+    writeFileSync("saved.key", text);
+    assert.throws(() => SealKey.fromFile("saved.key"), /saved.key.*generate-secret/);
+  }
+  assert.throws(() => SealKey.fromFile("missing.key"), /missing.key/);
+});

@@ -1,0 +1,132 @@
+"""The e-mail backend and the migration, and django-allauth through `serve` and a relay."""
+
+import os
+from urllib.parse import urlsplit
+
+from django.contrib.auth import get_user
+from django.contrib.auth.models import Group, User
+from django.core import checks
+from django.core.mail import EmailMultiAlternatives, send_mail
+from django.core.mail.utils import DNS_NAME
+from django.core.management import call_command
+from django.db import DataError, connection, transaction
+from django.test import Client, TestCase, TransactionTestCase, override_settings
+from postrider.django import recorder, seal_key
+from postrider.testing import recorded_mail
+from shop.settings import EMAIL_BACKEND
+from stage import ROOT, Postrider, reveals, text_of
+
+# Otherwise Django asks a name server for the domain of a Message-ID.
+DNS_NAME._fqdn = "shop.test"
+
+
+def django_database() -> Postrider:
+    """The database that Django's test runner has created and migrated."""
+    given = urlsplit(os.environ["DATABASE_URL"])
+    return Postrider(f"{given.scheme}://{given.netloc}/{connection.settings_dict['NAME']}?{given.query}")
+
+
+@override_settings(EMAIL_BACKEND=EMAIL_BACKEND)
+class Backend(TestCase):
+    def test_a_message_keeps_its_parts_and_hides_its_blind_copies(self) -> None:
+        message = EmailMultiAlternatives("Grüße", "From here", to=["Zoë <zoe@club.test>"], bcc=["bob@club.test"])
+        message.attach_alternative("<p>ü</p>", "text/html")
+        message.attach("a.bin", bytes(range(256)))
+        message.postrider = {"account": 7}
+        self.assertEqual(message.send(), 1)
+        zoe, bob = recorded_mail(connection, seal_key())
+        self.assertEqual((zoe.to, bob.to, message.postrider_ids), ("zoe@club.test", "bob@club.test", [zoe.id, bob.id]))
+        self.assertEqual((bob.subject, bob.text, bob.html), ("Grüße", "From here", "<p>ü</p>"))
+        self.assertEqual([part.get_content() for part in bob.mime.iter_attachments()], [bytes(range(256))])
+        self.assertNotIn("bob@", zoe.mime.as_string())
+        with connection.cursor() as cursor:
+            cursor.execute("select from postrider.deliveries where subject = '7'")
+            self.assertEqual(cursor.rowcount, 2)
+
+    def test_mail_is_rolled_back_with_its_transaction(self) -> None:
+        with transaction.atomic():
+            send_mail("a", "b", None, ["ada@club.test"])
+            self.assertEqual(len(recorded_mail(connection, seal_key())), 1)
+            transaction.set_rollback(True)
+        self.assertEqual(recorded_mail(connection), [])
+
+    def test_a_refused_message_leaves_the_transaction_usable(self) -> None:
+        self.assertRaises(DataError, send_mail, "a", "b", None, ["ada"])
+        self.assertEqual(send_mail("a", "b", None, ["ada"], fail_silently=True), 0)
+        self.assertEqual(send_mail("a", "b", None, ["ada@club.test"]), 1)
+
+    def test_the_triggers_of_the_example_copy_djangos_users_groups_and_members(self) -> None:
+        def copied(query: str) -> list[tuple[object, ...]]:
+            with connection.cursor() as cursor:
+                cursor.execute(query)
+                return cursor.fetchall()
+
+        ada = User.objects.create_user("ada", "ada@club.test")
+        with connection.cursor() as cursor:
+            cursor.execute((ROOT / "examples/django_users.sql").read_text())
+        User.objects.create_user("bob").groups.add(Group.objects.create(name="staff"))
+        self.assertEqual(copied("select address from postrider_identity.email_addresses"), [("ada@club.test",)])
+        self.assertEqual(copied("select count(*) from postrider_identity.group_members"), [(1,)])
+        ada.delete()
+        self.assertEqual(copied("select handle from postrider_identity.accounts"), [("bob",)])
+
+    def test_wrong_settings_are_named_at_the_start(self) -> None:
+        for wrong, expected in (
+            ({}, []),
+            ({"POSTRIDER_DATABASE": "other"}, ["postrider.E001"]),
+            ({"POSTRIDER_SEAL_KEY": None}, ["postrider.W001"]),
+            ({"POSTRIDER_SEAL_KEY": "missing.key"}, ["postrider.W002"]),
+        ):
+            with override_settings(**wrong):
+                self.assertEqual([message.id for message in checks.run_checks()], expected)
+
+
+@override_settings(EMAIL_BACKEND=EMAIL_BACKEND)
+class Committed(TransactionTestCase):
+    def tearDown(self) -> None:
+        with connection.cursor() as cursor:
+            cursor.execute("delete from postrider.deliveries")
+
+    def test_the_migration_runs_again_as_the_next_release_would_and_keeps_waiting_mail(self) -> None:
+        send_mail("a", "b", None, ["ada@club.test"])
+        call_command("migrate", "postrider", "zero", verbosity=0)
+        call_command("migrate", "postrider", verbosity=0)
+        self.assertEqual([mail.text for mail in recorded_mail(connection, seal_key())], ["b"])
+
+    def test_the_search_for_secrets_finds_one_that_was_not_sealed(self) -> None:
+        recorder().send_mail("ada@club.test", subject="a", text="Code:\n493817", seal=False)
+        recorder().send_mail("ada@club.test", mime=b"Subject: a\r\n\r\nThe token is xyzzy, no less.\r\n", seal=False)
+        dump = django_database().dump()
+        self.assertTrue(reveals(dump, "493817") and reveals(dump, "xyzzy"))
+
+    def test_allauth_signs_up_verifies_resets_and_signs_in_by_code_in_german(self) -> None:
+        address, password = "ada@club.test", "a new password, 17"
+
+        def browser() -> Client:
+            return Client(headers={"accept-language": "de"})
+
+        def mailed(pattern: str, subject: str) -> str:
+            mail, secret = django_database().deliver({address: pattern})[address]
+            self.assertIn(subject, mail["subject"])
+            self.assertEqual(mail["from"], "Shop <no-reply@example.com>")
+            self.assertIn("Hallo", text_of(mail))
+            return secret
+
+        first = browser()
+        first.post("/accounts/signup/", {"email": address, "password1": "the first password, 16"})
+        self.assertFalse(User.objects.get().emailaddress_set.get().verified)
+        first.post(mailed(r"http://\S+/confirm-email/(?P<secret>[^/]+)/", "bestätige"))
+        self.assertTrue(User.objects.get().emailaddress_set.get().verified)
+
+        second = browser()
+        second.post("/accounts/password/reset/", {"email": address})
+        form = second.get(mailed(r"http://\S+/reset/key/\w+-(?P<secret>[^/]+)/", "Passwort")).url
+        second.post(form, {"password1": password, "password2": password})
+        second.post("/accounts/login/", {"login": address, "password": password})
+        self.assertEqual(get_user(second).email, address)
+
+        third = browser()
+        form = third.post("/accounts/login/code/", {"email": address}).url
+        self.assertFalse(get_user(third).is_authenticated)
+        third.post(form, {"code": mailed(r"^(?P<secret>[A-Z0-9-]{6,})$", "code")})
+        self.assertEqual(get_user(third).email, address)

@@ -1,0 +1,145 @@
+"""The recorder on psycopg 3, psycopg2 and Django's connection, and the seal."""
+
+import base64
+import json
+from datetime import date, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+from unittest import mock
+from uuid import UUID, uuid4
+
+import psycopg
+import psycopg2
+import psycopg2.extras
+from django.db import connection as django_connection
+from django.test import SimpleTestCase, TestCase
+from postrider import AsyncRecorder, Erasure, Recorder, Result, SealError, SealKey
+from postrider.testing import recorded_mail, recorded_mail_async
+from psycopg.rows import dict_row
+from python_django import django_database
+from stage import SEAL_KEY, VECTORS, printed
+
+KEY = SealKey.from_file(SEAL_KEY)
+MIME = b"From: post@shop.example\r\nSubject: Hi\r\n\r\n100% \\x00\r\n"
+
+
+class Drivers(TestCase):
+    @classmethod
+    def setUpTestData(cls) -> None:
+        django_database().add_receivers()
+
+    def connected(self, connection: Any) -> Any:
+        self.addCleanup(connection.close)
+        return connection
+
+    def test_every_call_takes_the_values_of_python_on_every_driver_and_commits_nothing(self) -> None:
+        url = django_database().url
+        for connection in (
+            self.connected(psycopg.connect(url)),
+            self.connected(psycopg.connect(url, row_factory=dict_row)),
+            self.connected(psycopg2.connect(url)),
+            self.connected(psycopg2.connect(url, cursor_factory=psycopg2.extras.RealDictCursor)),
+            django_connection,
+        ):
+            with self.subTest(connection=connection):
+                self.record_everything(connection)
+                self.assertEqual(django_database().count("postrider.deliveries where status = 'pending'"), 0)
+            if connection is not django_connection:
+                connection.rollback()
+
+    def record_everything(self, connection: Any) -> None:
+        def has(condition: str, *parameters: Any) -> None:
+            with connection.cursor() as cursor:
+                cursor.execute(f"select id from postrider.deliveries where {condition}", parameters)
+                self.assertEqual(cursor.rowcount, 1, condition)
+
+        recorder, account = Recorder(connection, seal_key=KEY), uuid4()
+        to = ['"Zoë, \\"Z\\" {1}" <zoe@club.test>', "bob@club.test"]
+        content = {"subject": "Grüße", "text": "100%s", "html": "<b>", "reply_to": "a@b.test", "headers": {"X-A": "b"}}
+        for seal in (True, False):
+            ids = recorder.send_mail(to, sender="Bücher <post@shop.example>", seal=seal, **content)
+            mails = recorded_mail(connection, KEY)[-2:]
+            self.assertEqual([(mail.id, mail.to) for mail in mails], [(ids[0], "zoe@club.test"), (ids[1], to[1])])
+            self.assertEqual({name: getattr(mails[0], name) for name in content}, content)
+            has("id = %s and payload -> 'message' ? 'sealed' = %s", str(ids[0]), seal)
+            recorder.send_mail("mime@club.test", mime=MIME, seal=seal)
+            recorder.send_mail("own@club.test", template="invite", fields={"by": account}, language="de", seal=seal)
+            finished, own = recorded_mail(connection, KEY)[-2:]
+            self.assertEqual((finished.subject, finished.text), ("Hi", "100% \\x00\n"))
+            self.assertEqual((own.template, own.fields, own.language), ("invite", {"by": str(account)}, "de"))
+
+        once = {"account": account, "max_age": timedelta(minutes=5), "delay": 90.5, "dedup_key": "once"}
+        [first] = recorder.send_mail("ada@club.test", subject="a", text="b", **once)
+        self.assertEqual(recorder.send_mail("ada@club.test", subject="a", text="b", **once), [first])
+        has("subject = %s and round(extract(epoch from expires_at - due_at) - 0.4) = 209", str(account))
+        [result] = recorder.results([first, uuid4()])
+        self.assertEqual(result, Result(first, "email", "pending", 0, None, result.owner, result.created_at, None))
+        self.assertEqual(recorder.erase(account=account, channels=["own"]), Erasure(erased=1, remaining=0))
+        self.assertEqual(recorder.results([]), [])
+
+        self.assertEqual(recorder.send_webhook(42, "a.b", {"day": date(2030, 1, 2), "sum": Decimal("1.10")}), 1)
+        [hook] = recorder.last_delivery_ids()
+        has("""id = %s and payload -> 'data' = '{"day": "2030-01-02", "sum": "1.10"}'""", str(hook))
+        self.assertEqual(recorder.log_out(7, session=account), 1)
+        has("payload ->> 'sub' = '7' and payload ->> 'sid' = %s", str(account))
+        told = recorder.log_out_client("own", "https://127.0.0.1:9/own", None, session=8, algorithm="ES256")
+        has("""id = %s and owner = 'own' and payload @> '{"sid": "8", "algorithm": "ES256"}'""", str(told))
+        self.assertEqual(recorder.tell_streams("session-revoked", 7, {"by": "admin"}, session=8), 1)
+        has("payload #>> '{event,session_revoked,by}' = 'admin'")
+
+        names = {"address": "ada@club.test", "given_name": "Ada", "family_name": "L", "language": "de"}
+        changes = [recorder.put_account(7, "ada", active=active, **names) for active in (True, None, False)]
+        changes += [recorder.put_group(3, "staff"), recorder.put_member(3, 7), recorder.remove_member(3, 7)]
+        changes += [recorder.remove_group(3), recorder.remove_account(7), recorder.remove_account(7)]
+        self.assertEqual(changes, [True, False, True, True, True, True, True, True, False])
+
+    async def test_an_asynchronous_connection_records_too(self) -> None:
+        async with await psycopg.AsyncConnection.connect(django_database().url) as connection:
+            recorder = AsyncRecorder(connection, seal_key=KEY)
+            ids = await recorder.send_mail("ada@club.test", subject="a", text="b")
+            self.assertEqual([result.id for result in await recorder.results(ids)], ids)
+            self.assertEqual([mail.text for mail in await recorded_mail_async(connection, KEY)], ["b"])
+            self.assertEqual(await recorder.send_webhook(42, "a.b", []), 1)
+            await connection.rollback()
+
+    def test_the_example_of_the_readme_records_a_mail(self) -> None:
+        [example] = printed("packaging/python/README.md", "python")
+        uncommitted, shown = mock.Mock(cursor=django_connection.cursor), mock.Mock()
+        exec(example, {"connection": uncommitted, "print": shown})
+        self.assertIsInstance(shown.call_args.args[0][0].id, UUID)
+
+    def test_a_mistake_records_nothing_and_says_what_to_do(self) -> None:
+        connection = self.connected(psycopg.connect(django_database().url))
+        with self.assertRaisesRegex(SealError, "seal_key"):
+            Recorder(connection).send_mail("ada@club.test", subject="a", text="b")
+        with self.assertRaisesRegex(TypeError, "combined with subject"):
+            Recorder(connection, seal_key=KEY).send_mail("ada@club.test", subject="a", mime=MIME)
+        self.assertEqual(recorded_mail(connection), [])
+        with self.assertRaisesRegex(psycopg.DataError, "HINT"):
+            Recorder(connection, seal_key=KEY).send_mail("ada", subject="a", text="b")
+
+
+class Seal(SimpleTestCase):
+    def test_the_vectors_are_sealed_and_opened_only_with_their_recipients(self) -> None:
+        for vector in json.loads(VECTORS.read_text())["vectors"]:
+            key, bound = SealKey(vector["secret"]), (vector["sender"], vector["recipients"])
+            plaintext, sealed = vector["plaintext"].encode(), bytes.fromhex(vector["sealed"])
+            with mock.patch("os.urandom", return_value=bytes.fromhex(vector["nonce"])):
+                self.assertEqual(key.seal(plaintext, *bound), sealed)
+            self.assertEqual((key.id, key.open(sealed, *bound)), (vector["key_id"], plaintext))
+            self.assertNotEqual(key.seal(plaintext, *bound), key.seal(plaintext, *bound))
+            self.assertRaisesRegex(SealError, "changed", key.open, sealed, vector["sender"], ["eve@club.test"])
+            self.assertRaisesRegex(SealError, KEY.id, KEY.open, sealed, *bound)
+
+    def test_a_key_is_read_however_it_was_saved_and_a_damaged_one_is_refused(self) -> None:
+        secret, file = bytes(range(224, 256)), Path("saved.key")
+        forms = secret.hex().upper(), base64.b64encode(secret).decode(), base64.urlsafe_b64encode(secret).decode()[:-1]
+        for text in forms:
+            for encoding in ("utf-8", "utf-16-le", "utf-16-be"):
+                file.write_bytes(f"\ufeff{text}\r\n".encode(encoding))
+                self.assertEqual(SealKey.from_file(file).id, SealKey(secret.hex()).id)
+        for text in ("", forms[0][:-1], forms[0][:-2], f"{forms[0]}\n{forms[0]}", f"é{forms[1]}"):
+            file.write_text(text)
+            self.assertRaisesRegex(SealError, "saved.key.*generate-secret", SealKey.from_file, file)
+        self.assertRaisesRegex(SealError, "missing.key", SealKey.from_file, "missing.key")

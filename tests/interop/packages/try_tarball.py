@@ -1,0 +1,237 @@
+"""Installs the tarball, compiles the applications and the manual's code against its types, and uses them."""
+
+import http.server
+import json
+import os
+import re
+import shutil
+import ssl
+import sys
+import threading
+import unittest
+import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qsl, urlencode, urljoin, urlsplit
+
+import psycopg
+from joserfc import jwk, jwt
+
+sys.dont_write_bytecode = True
+from stage import (  # noqa: E402
+    HERE,
+    LOOPBACK,
+    PROGRAM,
+    ROOTS,
+    SEAL_KEY,
+    VECTORS,
+    Postrider,
+    build,
+    make_seal_key,
+    printed,
+    run,
+    running,
+)
+
+postrider = Postrider(os.environ["DATABASE_URL"])
+
+
+def setUpModule() -> None:
+    # Node looks for packages in the parent folders too. So it finds the frameworks there, and npm installs only one.
+    modules = Path(os.environ["TEST_PEERS"], "node_modules")
+    Path("node_modules").symlink_to(modules)
+    tarball = build("node")
+    shutil.copytree(HERE / "node", "shop")
+    shutil.copy("server.pem", "shop")
+    os.chdir("shop")
+    run("npm", "install", "--offline", "--no-audit", "--no-fund", "--cache", "cache", tarball)
+
+    settings, logouts = printed("docs/node.md", "ts")
+    assert len(settings.splitlines()) <= 15
+    Path("auth.ts").write_text(settings)
+    plain = f'SealKey.fromFile("{SEAL_KEY}") }})'
+    Path("auth-with-templates.ts").write_text(settings.replace(plain, plain + ", { templates: true }"))
+    provider = Path("provider.ts")
+    provider.write_text(provider.read_text().replace("// The manual's lines follow.\n", logouts))
+    run(modules / ".bin/tsc")
+
+    make_seal_key()
+    postrider.command("migrate")
+
+
+class Browser:
+    """Keeps cookies and follows no redirect."""
+
+    def __init__(self, site: str, language: str = "en") -> None:
+        self.site, self.language = site, language
+        self.opener = urllib.request.OpenerDirector()
+        self.opener.add_handler(urllib.request.HTTPHandler())
+        self.opener.add_handler(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=ROOTS)))
+        self.opener.add_handler(urllib.request.HTTPCookieProcessor())
+
+    def open(self, url: str, *, form: Any = None, body: Any = None) -> tuple[int, str]:
+        """Returns the status, and the target of a redirect or else the text."""
+        headers, data = {"Origin": self.site, "Accept-Language": self.language}, form and urlencode(form).encode()
+        if body is not None:
+            headers["Content-Type"], data = "application/json", json.dumps(body).encode()
+        with self.opener.open(urllib.request.Request(urljoin(self.site, url), data, headers), timeout=30) as answer:
+            return answer.status, answer.headers["location"] or answer.read().decode()
+
+    def post(self, path: str, **body: str) -> int:
+        return self.open(f"/api/auth/{path}", body=body)[0]
+
+    def user(self) -> str | None:
+        session = json.loads(self.open("/api/auth/get-session")[1])
+        return session and session["user"]["email"]
+
+
+@contextmanager
+def application(*arguments: str) -> Iterator[str]:
+    """Runs a server in Node.js, which prints its URL."""
+    with running("node", *arguments, log="node.log") as node:
+        url = node.stdout.readline().decode().strip()
+        assert url, "the application has ended"
+        yield url
+
+
+class Drivers(unittest.TestCase):
+    def test_the_recorder_and_the_seal_pass_their_tests(self) -> None:
+        postrider.add_receivers()
+        run("node", "recorder.test.js", TEST_VECTORS=str(VECTORS))
+
+
+class BetterAuth(unittest.TestCase):
+    def complete_all_flows(self, settings: str, people: dict[str, str], *flags: str) -> dict[str, list[str]]:
+        """Each person has an address and a browser's language. Returns the subjects that each one got."""
+        subjects: dict[str, list[str]] = {address: [] for address in people}
+
+        def mailed(pattern: str) -> Iterator[tuple[str, Browser, str]]:
+            for address, (mail, secret) in postrider.deliver(dict.fromkeys(people, pattern), *flags).items():
+                subjects[address].append(mail["subject"])
+                yield address, Browser(site, people[address]), secret
+
+        with application("auth-server.js", settings) as site:
+            for address, language in people.items():
+                Browser(site, language).post("sign-up/email", email=address, name="A", password="first password")
+                self.assertEqual(Browser(site).post("sign-in/email", email=address, password="first password"), 403)
+            for address, browser, link in mailed(r"http://\S+/verify-email\?token=(?P<secret>[^&]+)\S*"):
+                self.assertEqual(browser.open(link), (302, "/"))
+                browser.post("request-password-reset", email=address, redirectTo="/reset")
+            for address, browser, link in mailed(r"http://\S+/reset-password/(?P<secret>\w+)\S*"):
+                token = dict(parse_qsl(urlsplit(browser.open(link)[1]).query))["token"]
+                browser.post("reset-password", token=token, newPassword="second password")
+                browser.post("sign-in/email", email=address, password="second password")
+                self.assertEqual(browser.user(), address)
+                browser.post("email-otp/send-verification-otp", email=address, type="sign-in")
+            self.assertEqual(postrider.count(SHORT_LIVED), len(people))
+            for address, browser, code in mailed(r"^(?P<secret>\d{6})$"):
+                browser.post("sign-in/email-otp", email=address, otp=code)
+                self.assertEqual(browser.user(), address)
+                browser.post("sign-in/magic-link", email=address)
+            for address, browser, link in mailed(r"http://\S+/magic-link/verify\?token=(?P<secret>\w+)\S*"):
+                browser.open(link)
+                self.assertEqual(browser.user(), address)
+        return subjects
+
+    def test_sign_up_reset_code_and_magic_link_work_with_the_settings_of_the_manual(self) -> None:
+        subjects = self.complete_all_flows("./auth.js", {"ada@club.test": "de"})
+        english = ["Verify your e-mail address", "Reset your password", "Your one-time code", "Your sign-in link"]
+        self.assertEqual(subjects, {"ada@club.test": english})
+
+    def test_own_templates_follow_the_language_of_the_browser(self) -> None:
+        kinds = {"verify_email": "url", "reset_password": "url", "one_time_code": "code", "magic_link": "url"}
+        for folder, greeting in ((Path("templates"), "Hello"), (Path("templates/de"), "Grüezi")):
+            folder.mkdir()
+            for kind, field in kinds.items():
+                (folder / f"{kind}.txt.hbs").write_text(f"Subject: {greeting} {kind}\n\n{{{{{field}}}}}\n")
+        for kind, field in kinds.items():
+            Path(f"templates/{kind}.json").write_text(json.dumps({field: "a sample"}))
+        people = {"urs@club.test": "de-CH,en;q=0.5", "any@club.test": "*"}
+        subjects = self.complete_all_flows("./auth-with-templates.js", people, "--mail-templates", "templates")
+        self.assertEqual(subjects["urs@club.test"], [f"Grüezi {kind}" for kind in kinds])
+        self.assertEqual(subjects["any@club.test"], [f"Hello {kind}" for kind in kinds])
+
+
+SHORT_LIVED = "postrider.deliveries where status = 'pending' and expires_at < now() + interval '5 minutes'"
+
+
+@contextmanager
+def logout_endpoints(tokens: dict[str, str]) -> Iterator[str]:
+    """Serves the clients' logout URIs over TLS. Each token is kept under the path that got it."""
+
+    class Endpoint(http.server.BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            form = dict(parse_qsl(self.rfile.read(int(self.headers["content-length"])).decode()))
+            tokens[self.path.strip("/")] = form["logout_token"]
+            self.send_response(200)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain("server.pem")
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Endpoint) as server:
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, args=[0.05]).start()
+        try:
+            yield f"https://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+class OidcProvider(unittest.TestCase):
+    def sign_in(self, browser: Browser, client: str) -> str:
+        """Goes through the provider's pages for development, and returns the ID token."""
+        back = f"https://{client}.example/back"
+        request = {"client_id": client, "redirect_uri": back, "response_type": "id_token", "scope": "openid"}
+        url = "/auth?" + urlencode(request | {"nonce": "n"})
+        while not url.startswith(back):
+            status, answer = browser.open(url)
+            if status == 200:
+                prompt = "login" if 'value="login"' in answer else "consent"
+                status, answer = browser.open(url, form={"prompt": prompt, "login": "ada"})
+            self.assertEqual(status, 303, answer)
+            url = answer
+        return dict(parse_qsl(urlsplit(url).fragment))["id_token"]
+
+    def sign_out(self, browser: Browser) -> int:
+        xsrf = browser.open("/session/end")[1].split('name="xsrf" value="')[1].split('"')[0]
+        return browser.open("/session/end/confirm", form={"xsrf": xsrf, "logout": "yes"})[0]
+
+    def test_pairwise_clients_are_logged_out_in_the_transaction_that_ends_the_session(self) -> None:
+        run(PROGRAM, "keys", "generate", "signing.pem")
+        tokens: dict[str, str] = {}
+        sessions, logouts = "oidc where kind = 'Session'", "postrider.deliveries where channel = 'backchannel_logout'"
+        with logout_endpoints(tokens) as endpoints, application("provider.js", endpoints) as issuer:
+            browser = Browser(issuer)
+            keys = jwk.KeySet.import_key_set(json.loads(browser.open("/jwks")[1]))
+            known = {client: jwt.decode(self.sign_in(browser, client), keys).claims for client in ("shop", "wiki")}
+            self.sign_in(browser, "legacy")
+            self.assertEqual(len({"ada", known["shop"]["sub"], known["wiki"]["sub"]}), 3)
+
+            with psycopg.connect(postrider.url, autocommit=True) as database:
+                # A reference to the session makes its deletion fail, after the logouts were recorded.
+                database.execute("create table pin (kind text, id text, foreign key (kind, id) references oidc)")
+                database.execute(f"insert into pin select kind, id from {sessions}")
+                self.assertEqual(self.sign_out(browser), 500)
+                self.assertEqual((postrider.count(sessions), postrider.count(logouts)), (1, 0))
+                database.execute("drop table pin")
+            self.assertEqual(self.sign_out(browser), 303)
+            self.assertEqual((postrider.count(sessions), postrider.count(logouts), tokens), (0, 2, {}))
+            postrider.send("--issuer", issuer, "--signing-key", "signing.pem", *LOOPBACK)
+
+        log = Path("node.log").read_text()
+        self.assertIn("The logout of the client legacy is sent without Postrider", log)
+        self.assertEqual(set(re.findall(r"The provider calls \S+/(\w+)", log)), {"legacy"})
+        self.assertEqual(tokens.keys(), known.keys())
+        for client, token in tokens.items():
+            claims = jwt.decode(token, keys).claims
+            for name in ("iss", "sub", "sid"):
+                self.assertEqual(claims.get(name), known[client].get(name), name)
+            self.assertIn(claims["aud"], (client, [client]))
+            self.assertNotIn(token, postrider.dump() + Path("serve.log").read_text())
+        self.assertIn("sid", known["shop"])
+
+
+unittest.main()
