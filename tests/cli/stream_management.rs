@@ -88,6 +88,7 @@ impl Transmitter {
             ["--name-server", "127.0.0.1:9"],
             ["--allow-network-for-tests-and-demos", "127.0.0.1/32"],
             ["--poll-interval", "100ms"],
+            ["--backoff-first", "50m"],
         ];
         let serve = Serve::start(&scratch, &[flags.as_flattened(), &["--ssf"], further].concat()).await;
         Self { serve, issuer, database, _scratch: scratch }

@@ -77,6 +77,14 @@ impl Tenancy {
     }
 }
 
+/// Tries for two seconds, because the session of a `dev` that has just ended may still hold the lock.
 async fn lock(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar("select pg_try_advisory_lock($1)").bind(LOCK).fetch_one(connection).await
+    for _ in 0..20 {
+        let lock = sqlx::query_scalar::<_, bool>("select pg_try_advisory_lock($1)").bind(LOCK);
+        if lock.fetch_one(&mut *connection).await? {
+            return Ok(true);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(false)
 }
