@@ -31,9 +31,8 @@ mod webhooks;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::middleware::from_fn_with_state;
-use axum::routing::get;
-use axum::{Json, Router};
 use sqlx::PgPool;
 use sqlx::postgres::PgConnectOptions;
 use utoipa_axum::router::OpenApiRouter;
@@ -104,7 +103,7 @@ pub fn router(api: Api) -> Router {
     let routes = routes.into_iter().flatten().fold(OpenApiRouter::with_openapi(openapi::head()), OpenApiRouter::routes);
     let (router, document) = routes.split_for_parts();
     router
-        .route(DOCUMENT, get(move || std::future::ready(Json(document.clone()))))
+        .route(DOCUMENT, openapi::serve(document))
         .fallback(problem::no_such_path)
         .layer(from_fn_with_state(Arc::new(api), guard::guard))
 }

@@ -3,8 +3,13 @@
 //! The attribute `utoipa::path` cannot describe a handler that is generic over the kind of receiver, so routes use the
 //! builders.
 
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::NestedPath;
+use axum::extract::rejection::NestedPathRejection;
 use axum::handler::Handler;
-use axum::routing::on;
+use axum::routing::{MethodRouter, get, on};
 use utoipa::openapi::info::InfoBuilder;
 use utoipa::openapi::path::{OperationBuilder, ParameterBuilder, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
@@ -58,11 +63,19 @@ pub(super) fn head() -> OpenApi {
     });
     OpenApiBuilder::new()
         .info(info.build())
-        // Relative to the document, so it is right wherever the host mounts the router.
-        .servers(Some([Server::new(".")]))
         .components(Some(components.build()))
         .security(Some([SecurityRequirement::new("token", Vec::<String>::new())]))
         .build()
+}
+
+/// Serves the document with the path that the host has mounted the router at.
+pub(super) fn serve(document: OpenApi) -> MethodRouter {
+    let document = Arc::new(document);
+    get(move |mounted: Result<NestedPath, NestedPathRejection>| {
+        let mut document = OpenApi::clone(&document);
+        document.servers = mounted.ok().map(|path| vec![Server::new(path.as_str())]);
+        std::future::ready(Json(document))
+    })
 }
 
 pub(super) struct Route {

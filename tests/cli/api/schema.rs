@@ -10,7 +10,7 @@ use crate::program::Done;
 const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance,\
                       response_schema_conformance";
 
-/// `POSTRIDER_TEST_EXAMPLES=100` makes a long run, which also tries the bounds of each parameter and sequences of requests.
+/// `POSTRIDER_TEST_EXAMPLES=50` makes a long run, which also tries the bounds of each parameter and sequences of requests.
 #[tokio::test]
 async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
     let site = Site::new().await;
@@ -31,6 +31,18 @@ async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
     ];
     site.sql("update postrider.deliveries set attempt = 1, history = '{1 1800000000000 12 retried ab12cd34 503 503}'")
         .await;
+    // Schemathesis takes ids from answers, and would soon remove these receivers.
+    site.sql(
+        "create table kept (endpoint uuid, client text, stream uuid, destination uuid);
+         alter table kept add foreign key (endpoint) references postrider.webhook_endpoints,
+                          add foreign key (client) references postrider_identity.oidc_clients,
+                          add foreign key (stream) references postrider_identity.event_streams,
+                          add foreign key (destination) references postrider_identity.scim_destinations;
+         insert into kept select e.id, c.id, s.id, d.id
+           from postrider.webhook_endpoints e, postrider_identity.oidc_clients c, postrider_identity.event_streams s,
+                postrider_identity.scim_destinations d",
+    )
+    .await;
     let for_kind = |(kind, id): (&str, String)| {
         format!(
             "[[operations]]\ninclude-path-regex = '^/{kind}/'\nexclude-method = 'DELETE'\nparameters = {{ 'path.id' = '{id}' }}\n"
@@ -38,6 +50,7 @@ async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
     };
     std::fs::write(site.scratch.path("schemathesis.toml"), known.map(for_kind).concat()).unwrap();
 
+    assert_eq!(api.ask("GET /openapi.json").await.is(200)["servers"], json!([{ "url": "/api/v1" }]));
     let long = std::env::var("POSTRIDER_TEST_EXAMPLES").ok();
     let phases = if long.is_some() { "examples,coverage,fuzzing,stateful" } else { "examples,fuzzing" };
     let base = format!("http://{}/api/v1", serve.address());
