@@ -110,6 +110,9 @@ class Postrider:
 
             eventually("serve sends", has_sent)
             assert self.count("postrider.deliveries where status <> 'succeeded'") == 0
+        # A replica that did not sign off counts for 15 s more, and `send_mail` would judge later mail by its settings.
+        with psycopg.connect(self.url) as connection:
+            connection.execute("delete from postrider.replicas")
 
     def deliver(self, secrets: dict[str, str], *flags: str) -> dict[str, tuple[EmailMessage, str]]:
         """Sends the waiting mail: one to each address of `secrets`, with a secret that matches its pattern.
