@@ -7,9 +7,9 @@ comment on column postrider.deliveries.erased_at is 'When the secret part of its
 
 create table postrider.erasures (
     due_at   timestamptz not null,
-    delivery uuid not null,
-    primary key (due_at, delivery)
+    delivery uuid primary key
 );
+create index erasures_due on postrider.erasures (due_at);
 comment on table postrider.erasures is 'Failed deliveries that keep a sealed body for a retry, and when cleanup erases it.';
 
 -- migrations/functions has the text. The trigger runs after the update, because one that runs before it would lock each
