@@ -29,8 +29,9 @@ pub async fn account_changed(
 
 /// Returns the groups that an account is a member of.
 pub(super) async fn groups_of(connection: &mut PgConnection, account: AccountId) -> Result<Vec<GroupId>, sqlx::Error> {
-    let select =
-        "select m.group_id from postrider_identity.group_members m where m.account_id = $1 order by m.group_id";
+    // Memberships are locked before the groups' keys, as when an account leaves a group.
+    let select = "select m.group_id from postrider_identity.group_members m where m.account_id = $1
+                   order by m.group_id for update";
     statement::query_scalar(select).bind(account).fetch_all(connection).await
 }
 

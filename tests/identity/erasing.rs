@@ -150,10 +150,22 @@ async fn a_key_goes_on_after_an_erasure_but_not_before_the_lease_of_an_erased_at
 }
 
 #[tokio::test]
+async fn who_has_signed_up_with_the_address_of_another_person_cannot_erase_her() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    let both = "select postrider.put_account('1', 'countess', 'lovelace@rcpt.example');
+                select postrider.put_account('2', 'impostor', 'lovelace@rcpt.example');";
+    execute(connection, [both, &notice("lovelace@rcpt.example", "countess", "1")].concat()).await;
+    assert_eq!(erase(connection, "'2', 'lovelace@rcpt.example'").await, (0, 0));
+    let after = dump(&database);
+    assert!(after.contains("countess") && after.contains("lovelace") && !after.contains("impostor"));
+}
+
+#[tokio::test]
 async fn a_sealed_mail_to_several_people_still_goes_to_the_others_and_then_names_nobody_else() {
     let database = support::database().await;
     let connection = &mut database.connect().await;
-    let send = "select postrider.send_mail('{Ada <Lovelace@rcpt.example>,charles@rcpt.example}',
+    let send = "select postrider.send_mail('{Ada <Lovelace@rcpt.example>,charles@rcpt.example,charles@rcpt.example}',
                                            sealed => decode(repeat('01', 60), 'hex'))";
     execute(connection, send.into()).await;
     assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (1, 1));

@@ -27,8 +27,10 @@ begin
          where d.channel = 'announcement' and d.owner = account::text and d.ordering_key is null
          order by d.id
            for update));
+    -- Memberships are locked before the groups' keys, as in remove_member.
     perform postrider_identity.provision(
-        account, array(select m.group_id from postrider_identity.group_members m where m.account_id = account), hosts_id);
+        account, array(select m.group_id from postrider_identity.group_members m where m.account_id = account
+                        order by m.group_id for update), hosts_id);
     if hosts_id is null then
         perform postrider.tell_streams('account-purged', account::text);
     end if;

@@ -13,8 +13,8 @@ declare
     named     text := nullif(account, '');
     mailbox   text := nullif(btrim(address, E' \t\r\n'), '');
     -- The subjects of the person's deliveries. Some hosts use the address as one.
-    names     text[] := array_remove(array[named, postrider.account_id(named)::text, mailbox, lower(mailbox)], null);
-    mailboxes text[] := array_remove(array[lower(mailbox)], null);
+    names     text[];
+    mailboxes text[];
     ids       uuid[];
 begin
     if coalesce(named, mailbox) is null or mailbox !~ '^[^<>]+@[^<>[:space:],]+$' then
@@ -25,6 +25,18 @@ begin
         raise exception 'postrider: the channels of erase cannot include a built-in one'
             using errcode = 'invalid_parameter_value', hint = 'Name only channels of your own whose subjects are accounts.';
     end if;
+    if named is not null and to_regnamespace('postrider_identity') is not null then
+        -- Anyone can sign up with another person's address, and then ask to be erased.
+        if exists (select from postrider_identity.email_addresses e
+                    where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null
+                      and e.account_id <> postrider.account_id(named)) then
+            raise warning 'postrider: another account has verified this address, so only the account is erased'
+                using hint = 'To erase that other account too, pass the address alone.';
+            mailbox := null;
+        end if;
+    end if;
+    names := array_remove(array[named, postrider.account_id(named)::text, mailbox, lower(mailbox)], null);
+    mailboxes := array_remove(array[lower(mailbox)], null);
     if to_regnamespace('postrider_identity') is not null then
         select names || p.ids, mailboxes || p.addresses into names, mailboxes
           from postrider_identity.erase_accounts(postrider.account_id(named), mailbox) as p (ids, addresses);

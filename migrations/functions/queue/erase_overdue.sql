@@ -8,7 +8,7 @@ declare
     done  bigint := 0;
 begin
     for entry in
-        select e.due_at, e.delivery
+        select e.delivery
           from postrider.erasures e
          where e.due_at <= pg_catalog.statement_timestamp()
          order by e.due_at
@@ -22,7 +22,7 @@ begin
         update postrider.deliveries d
            set payload = d.payload #- '{message,sealed}' #- '{message,recipients}', erased_at = pg_catalog.statement_timestamp()
          where d.id = entry.delivery and d.status = 'failed' and d.erased_at is null;
-        delete from postrider.erasures e where e.due_at = entry.due_at and e.delivery = entry.delivery;
+        delete from postrider.erasures e where e.delivery = entry.delivery;
         done := done + 1;
     end loop;
     return done;

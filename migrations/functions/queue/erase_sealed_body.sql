@@ -21,7 +21,8 @@ begin
             (select c.max_age from postrider.channels c where c.name = new.channel), postrider.built_in_max_age(new.channel)));
     end if;
     if kept_until > pg_catalog.statement_timestamp() then
-        insert into postrider.erasures (due_at, delivery) values (kept_until, new.id) on conflict do nothing;
+        insert into postrider.erasures (due_at, delivery) values (kept_until, new.id)
+            on conflict (delivery) do update set due_at = excluded.due_at;
     else
         update postrider.deliveries d
            set payload = d.payload #- '{message,sealed}' #- '{message,recipients}', erased_at = pg_catalog.statement_timestamp()

@@ -32,6 +32,7 @@ declare
     message   jsonb;
     recipient text;
     mailbox   text;
+    mailboxes text[] := '{}';
     owner     uuid;
     ids       uuid[] := '{}';
 begin
@@ -114,6 +115,12 @@ begin
             raise exception 'postrider: recipient number % is not an e-mail address', cardinality(ids) + 1
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass one address in each element, as ada@example.com or Ada <ada@example.com>.';
+        end if;
+        mailboxes := mailboxes || mailbox;
+        -- An address that stands twice, as in To and Cc, gets one mail.
+        if array_position(mailboxes, mailbox) <= cardinality(ids) then
+            ids := ids || ids[array_position(mailboxes, mailbox)];
+            continue;
         end if;
         owner := postrider.mail_owner(account, mailbox);
         ids := ids || postrider.record_delivery(

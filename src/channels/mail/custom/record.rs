@@ -157,7 +157,6 @@ impl<'a> Mail<'a> {
         .bind(self.account)
         .bind(interval(self.delay))
         .bind(self.traceparent.map(|parent| parent.to_string()))
-        .persistent(false) // a pooler in transaction mode may give the next transaction another session
         .fetch_one(connection)
         .await?;
         Ok(ids.into_iter().map(DeliveryId::from_uuid).collect())
