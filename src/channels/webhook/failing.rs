@@ -14,7 +14,7 @@ use crate::queue::{Effect, Operator, hold_softly};
 /// An endpoint is held only when a message has been tried for this long. One failure after a quiet week is not enough.
 const TRIED_FOR: Duration = Duration::from_secs(3600);
 /// The name that a hold shows, and the customer of the endpoints that are told of it.
-const POSTRIDER: &str = "postrider";
+pub(crate) const POSTRIDER: &str = "postrider";
 
 /// The endpoints that the next effect marks. An outcome with an effect takes a transaction of its own, so one effect
 /// writes for all endpoints that begin to fail together. If it is lost, later attempts note the same again.

@@ -21,6 +21,8 @@ pub use self::channel::Webhook;
 pub(crate) use self::endpoints::endpoint_page;
 pub use self::endpoints::{Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints, remove_endpoint};
 pub(crate) use self::failing::Failures;
+#[cfg(feature = "http")]
+pub(crate) use self::failing::POSTRIDER;
 pub use self::headers::HeaderChanges;
 pub use self::key::WebhookKey;
 pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};

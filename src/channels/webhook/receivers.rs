@@ -44,6 +44,8 @@ pub struct EndpointSettings {
     pub secret: Option<EndpointSecret>,
     /// The key that seals `headers` and `secret`. An endpoint with headers needs it for a URL of another origin too.
     pub key: Option<WebhookKey>,
+    /// Refuses to take stored headers to another origin, because the author of the change may not know their values.
+    pub(crate) pins_headers: bool,
 }
 
 /// An endpoint with all its settings.

@@ -8,7 +8,7 @@ use sqlx::{Connection, PgConnection};
 
 use super::credentials::{Credentials, credential_columns, headers_label, secrets_label};
 use super::headers::Headers;
-use super::{EndpointId, EndpointSecret, EndpointSettings, Endpoints, HeaderChanges, WebhookKey};
+use super::{EndpointId, EndpointSecret, EndpointSettings, Endpoints, WebhookKey};
 use crate::queue::{Operator, note_event, replicas};
 use crate::receivers::{ReceiverError, ReceiverKind};
 
@@ -120,7 +120,7 @@ pub(super) async fn store_first(
         credentials.store_secrets(key, credentials.generation, std::slice::from_ref(secret))?;
     }
     let url = credentials.url.clone();
-    change_headers(connection, &mut credentials, &url, &settings.headers, settings.key.as_ref()).await?;
+    change_headers(connection, &mut credentials, &url, settings).await?;
     Ok(write(connection, &credentials).await?)
 }
 
@@ -143,7 +143,7 @@ pub(super) async fn store_changes(
         }
     }
     let url = url.map_or_else(|| credentials.url.clone(), str::to_owned);
-    change_headers(connection, &mut credentials, &url, &settings.headers, settings.key.as_ref()).await?;
+    change_headers(connection, &mut credentials, &url, settings).await?;
     forget_unused(connection, &mut credentials, Some(&url)).await?;
     Ok(write(connection, &credentials).await?)
 }
@@ -154,16 +154,20 @@ async fn change_headers(
     connection: &mut PgConnection,
     credentials: &mut Credentials,
     url: &str,
-    changes: &HeaderChanges,
-    key: Option<&WebhookKey>,
+    settings: &EndpointSettings,
 ) -> Result<(), ReceiverError> {
-    let label = headers_label(url);
-    if changes.is_empty() && label == headers_label(&credentials.url) {
+    let (changes, key, label) = (&settings.headers, settings.key.as_ref(), headers_label(url));
+    let moves = label != headers_label(&credentials.url);
+    if changes.is_empty() && !moves {
         return Ok(());
     }
     // Headers that are all replaced need no opening, so they can outlive a lost key.
     let kept = match credentials.header_names.iter().all(|name| changes.names(name)) {
         true => Headers::new(),
+        false if moves && settings.pins_headers => {
+            let why = "the endpoint's stored headers do not follow it to another server";
+            return Err(ReceiverError::advised(why, "set or remove each of its `header_names` with the new URL"));
+        }
         false => credentials.headers(key.ok_or_else(no_key)?, &credentials.url)?,
     };
     let headers = changes.applied_to(kept)?;

@@ -38,11 +38,17 @@ pub(super) async fn check_room(call: &Call, transaction: &mut PgConnection) -> R
 }
 
 /// Notes that the customer chose the endpoint's URL. Its host name may resolve to a private network at any later time, so
-/// each attempt must know.
-pub(super) async fn note_url(call: &Call, transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+/// each attempt must know. A customer who saves the `earlier` URL again has chosen nothing.
+pub(super) async fn note_url(
+    call: &Call,
+    transaction: &mut PgConnection,
+    id: &str,
+    earlier: Option<&str>,
+) -> Result<(), sqlx::Error> {
     if call.customer().is_some() {
-        let note = "update postrider.webhook_endpoints set customer_url = url where id = $1::uuid";
-        sqlx::query(note).bind(id).execute(transaction).await?;
+        let note =
+            "update postrider.webhook_endpoints set customer_url = url where id = $1::uuid and url is distinct from $2";
+        sqlx::query(note).bind(id).bind(earlier).execute(transaction).await?;
     }
     Ok(())
 }

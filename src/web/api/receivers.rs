@@ -23,7 +23,7 @@ use super::openapi::Route;
 use super::paging::{Page, Paging};
 use super::problem::Refusal;
 use crate::queue::messages::error_in_words;
-use crate::queue::{self, note_event};
+use crate::queue::{self, AttemptOutcome, note_event};
 use crate::receivers::{self, Change, Listed, Receiver, ReceiverError, Tested};
 
 /// Longer than an attempt takes by default.
@@ -143,7 +143,7 @@ async fn add<K: Resource>(call: Call, Json(given): Json<K::Given>) -> Result<(St
             customer::check_room(&call, &mut transaction).await?;
             let (kind, policy, by) = (K::default(), call.policy(), call.by());
             let id = receivers::add(&kind, &mut transaction, url.as_deref(), &settings, &policy, &by).await?;
-            customer::note_url(&call, &mut transaction, &id).await?;
+            customer::note_url(&call, &mut transaction, &id, None).await?;
             call.once.finish(&mut transaction, &id).await?;
             id
         }
@@ -172,7 +172,7 @@ async fn change<K: Resource>(
     let change = Change { url, redirect_waiting: redirect_waiting.unwrap_or_default(), settings };
     receivers::change(&K::default(), &mut transaction, &receiver, &change, &call.policy(), &call.by()).await?;
     if change.url.is_some() {
-        customer::note_url(&call, &mut transaction, &receiver.id).await?;
+        customer::note_url(&call, &mut transaction, &receiver.id, receiver.url.as_deref()).await?;
     }
     let changed = shown::<K>(&call, &mut transaction, &receiver.id).await?;
     transaction.commit().await?;
@@ -260,9 +260,11 @@ async fn first_attempt(call: &Call, delivery: DeliveryId) -> Result<Tested, sqlx
     let until = Instant::now() + TEST_TIMEOUT;
     loop {
         sleep(RECHECK_DELAY).await;
-        let tested = receivers::first_attempt(&mut *call.connect().await?, delivery, Duration::ZERO).await?;
-        if tested != Tested::NotSent || Instant::now() >= until {
-            return Ok(tested);
+        let mut connection = call.connect().await?;
+        let attempts = queue::attempt_log(&mut connection, delivery).await?;
+        let has_result = attempts.iter().any(|one| one.ended_at.is_some() && one.outcome != AttemptOutcome::Deferred);
+        if has_result || Instant::now() >= until {
+            return receivers::first_attempt(&mut connection, delivery, Duration::ZERO).await;
         }
     }
 }

@@ -8,6 +8,7 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection, PgPool};
 use uuid::Uuid;
 
+use crate::channels::webhook::POSTRIDER;
 use crate::identity::directory::TokenDigest;
 use crate::model::delivery::MAX_KEY_BYTES;
 use crate::queue::{Operator, note_event};
@@ -55,6 +56,9 @@ pub enum TokenError {
     /// The customer is not valid.
     #[error("a customer has 1 to 500 bytes")]
     Customer,
+    /// The customer's endpoints would hear of other customers.
+    #[error("the customer `postrider` hears of the holds of all customers, so no token can be limited to it")]
+    Reserved,
     /// The name is in use.
     #[error("another token has this name")]
     Taken,
@@ -81,6 +85,9 @@ pub async fn add(
     }
     if scope.customer.as_ref().is_some_and(|customer| !(1..=MAX_KEY_BYTES).contains(&customer.len())) {
         return Err(TokenError::Customer);
+    }
+    if scope.customer.as_deref() == Some(POSTRIDER) {
+        return Err(TokenError::Reserved);
     }
     let mut random = [0; RANDOM_BYTES];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| TokenError::Random)?;

@@ -110,13 +110,18 @@ async fn a_customer_cannot_leave_its_name_reach_private_networks_or_undo_what_an
     let change = format!("PATCH /endpoints/{id}");
     acme.send(&change, json!({ "customer": "globex" })).await.refused(403, "another customer");
 
+    site.run(&["tokens", "add", "listener", "--customer", "postrider"]).await.failed(2, &["all customers"]);
+
     let private = json!({ "url": "https://10.20.0.7/in" });
     acme.send(&change, private.clone()).await.refused(422, "not public");
     acme.send("POST /endpoints", private).await.refused(422, "not public");
     // Attempts judge the addresses of a name by this column.
     let chosen = "select customer_url from postrider.webhook_endpoints";
+    acme.send(&change, json!({ "url": "https://acme.example.com/in" })).await.is(200);
     assert_eq!(site.sql(chosen).await, "");
-    acme.send(&change, json!({ "url": "https://inside.example.com/in" })).await.is(200);
+    operator.send(&change, json!({ "bearer": "of-the-operator" })).await.is(200);
+    acme.send(&change, json!({ "url": "https://inside.example.com/in" })).await.refused(422, "do not follow");
+    acme.send(&change, json!({ "url": "https://inside.example.com/in", "bearer": "own" })).await.is(200);
     assert_eq!(site.sql(chosen).await, "https://inside.example.com/in");
 
     let (hold, release) = (format!("POST /endpoints/{id}/hold"), format!("POST /endpoints/{id}/release"));

@@ -84,6 +84,7 @@ fn refused(error: TokenError) -> Failure {
     match error {
         TokenError::Database(error) => failed("adding the token")(error),
         TokenError::Taken => Failure::of(Exit::Usage, &error).advise("choose another name, or revoke that token first"),
+        TokenError::Reserved => Failure::of(Exit::Usage, &error).advise("give this customer another name"),
         TokenError::Random => Failure::of(Exit::Failed, &error),
         error => Failure::of(Exit::Usage, &error),
     }

@@ -22,7 +22,8 @@ pub(in crate::web::api) struct Given {
     /// name no other. If it changes, the endpoint's deliveries go with it.
     #[schema(examples("acme"))]
     customer: Option<String>,
-    /// An https URL. A customer's token cannot reach private networks with it.
+    /// An https URL. A customer's token cannot reach private networks with it, and must give the headers and
+    /// the login again if the host or the port changes.
     #[schema(examples("https://hooks.example.com/in"))]
     url: Option<String>,
     /// The types of events that it wants: `invoice.paid`, `invoice.*` for all that begin so, or `*`, the default.
@@ -110,6 +111,7 @@ impl Resource for Endpoints {
             per_second: given.per_second,
             secret: given.secret.map(|secret| secret.parse()).transpose()?,
             key: call.api.webhook_key.clone(),
+            pins_headers: call.customer().is_some(),
         };
         Ok((given.url, settings))
     }
