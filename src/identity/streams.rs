@@ -175,6 +175,10 @@ pub async fn set_stream_status(
     status: StreamStatus,
     reason: Option<&str>,
 ) -> Result<Acted<bool>, ActError> {
+    // Also if the receiver has chosen the same status, it is the operator's from now on.
+    let take_over = "update postrider_identity.event_streams set status_chosen_at = null
+                      where id = $1 and status_chosen_at is not null";
+    sqlx::query(take_over).bind(stream).execute(&mut *connection).await?;
     if !write_status(connection, stream, status, reason).await? {
         return Ok(Acted::new(false, Vec::new()));
     }

@@ -248,12 +248,19 @@ async fn a_receiver_manages_and_polls_its_own_stream_and_no_other() {
     set_status("enabled").await.is(403);
     it.send(&own, &delete, "").await.is(403);
     run(&["streams", "resume", id, "--database-url", &url]).await.ok();
+    run(&["streams", "hold", id, "--database-url", &url]).await.ok();
+    it.send(&own, &delete, "").await.is(403);
+    run(&["streams", "release", id, "--database-url", &url]).await.ok();
+    set_status("paused").await.is(200);
+    run(&["streams", "pause", id, "--database-url", &url]).await.ok();
+    set_status("enabled").await.is(403);
+    run(&["streams", "resume", id, "--database-url", &url]).await.ok();
     it.send(&own, &delete, "").await.is(204);
     it.send(&own, &delete, "").await.is(404);
 
     let acts = "select kind from postrider.events where payload ->> 'by' = 'receiver shop' order by id";
     let acts: Vec<String> = sqlx::query_scalar(acts).fetch_all(it.database.pool()).await.unwrap();
-    let expected = ["added", "changed", "changed", "changed", "tested", "changed", "removed"];
+    let expected = ["added", "changed", "changed", "changed", "tested", "changed", "changed", "removed"];
     assert_eq!(acts, expected.map(|act| format!("receiver_{act}")));
 }
 

@@ -8,6 +8,7 @@ use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
 
+use super::stream_key::SEALED_HEADER;
 use super::{EventType, RiscEvent, SsfPoll, SsfPush, SubjectClaim, SubjectFormat};
 use crate::host::channel::Channels;
 use crate::host::recorder::Recorder;
@@ -168,6 +169,16 @@ impl ReceiverKind for Streams {
         if if receiver.url.is_some() { settings.poll } else { url.is_some() } {
             return Err(ReceiverError::advised("a stream cannot change between push and poll", "add another stream"));
         }
+        // A receiver's own header is sealed for its URL, and would open for no other.
+        sqlx::query(
+            "update postrider_identity.event_streams set secret = null, sealed_authorization = null
+              where id = $1::uuid and endpoint <> $2 and secret = $3",
+        )
+        .bind(&receiver.id)
+        .bind(url)
+        .bind(SEALED_HEADER)
+        .execute(&mut *connection)
+        .await?;
         sqlx::query(
             "update postrider_identity.event_streams
                 set endpoint = coalesce($2, endpoint), receiver = coalesce($3, receiver), audience = coalesce($4, audience),

@@ -51,7 +51,7 @@ impl Act<'_> {
         };
         let (policy, by) = (&self.management.policy, &self.client.author);
         let id = receivers::add(&Streams, self.connection, url.as_deref(), &settings, policy, by).await?;
-        self.complete(&id, requested, description, header, None).await
+        self.complete(&id, requested, description, header).await
     }
 
     /// If `replaces`, a missing member is removed. Otherwise it stays.
@@ -78,18 +78,16 @@ impl Act<'_> {
         }
         let (receiver, policy) = (self.receiver(&stream).await?, &self.management.policy);
         receivers::change(&Streams, self.connection, &receiver, &change, policy, &self.client.author).await?;
-        self.complete(&receiver.id, requested, description, header, stream.endpoint).await
+        self.complete(&receiver.id, requested, description, header).await
     }
 
-    /// Writes the columns that only a receiver's own stream has, and returns the configuration. A header stays only while
-    /// the URL does.
+    /// Writes the columns that only a receiver's own stream has, and returns the configuration.
     async fn complete(
         &mut self,
         id: &str,
         requested: Option<Vec<String>>,
         description: Option<String>,
         header: Header,
-        earlier_url: Option<String>,
     ) -> Result<Value, Refusal> {
         sqlx::query(
             "update postrider_identity.event_streams set client_id = $2, events_requested = $3, description = $4
@@ -108,7 +106,6 @@ impl Act<'_> {
                 Some(sealed.ok_or_else(|| Refusal::failed(&"the operating system provides no randomness"))?)
             }
             (Some(_), Header::Removed) => None,
-            (Some(_), Header::NotNamed) if stream.endpoint != earlier_url => None,
             _ => return Ok(self.management.configuration(&stream)),
         };
         sqlx::query("update postrider_identity.event_streams set secret = $2, sealed_authorization = $3 where id = $1")
@@ -184,7 +181,7 @@ impl Act<'_> {
     }
 }
 
-/// An operator's pause or disable would mean nothing if the receiver could undo it, or start over with a new stream.
+/// An operator's pause, disable or hold would mean nothing if the receiver could undo it, or start over with a new stream.
 fn refuse_stopped(stream: &OwnStream) -> Result<(), Refusal> {
     if stream.is_stopped { Err(Refusal::StoppedByOperator) } else { Ok(()) }
 }

@@ -9,7 +9,7 @@ use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header, Validation};
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::access::{AccessToken, AccessTokens, TokenError};
 use super::split_issuer;
@@ -22,6 +22,8 @@ const FRESH_FOR: Duration = Duration::from_secs(300);
 const USABLE_FOR: Duration = Duration::from_secs(3600);
 /// Anyone can send a token with an unknown key id, so the issuer is asked at most once in this time.
 const BETWEEN_FETCHES: Duration = Duration::from_secs(10);
+/// Well below the time of a request, which can then go on with the last keys.
+const LONGEST_FETCH: Duration = Duration::from_secs(8);
 
 /// Accepts the JWTs of one issuer for one audience. It finds the keys through the issuer's metadata (OpenID Connect
 /// Discovery 1.0, or RFC 8414) and keeps them for five minutes. Expiry is judged by this machine's clock, with a minute of
@@ -78,11 +80,17 @@ impl IssuerTokens {
         if let Some(known) = self.known(FRESH_FOR).filter(|known| known.keys.iter().any(|key| key.fits(header))) {
             return Ok(known);
         }
-        let mut fetched = self.fetched.lock().await;
+        let usable = self.known(USABLE_FOR).filter(|known| known.keys.iter().any(|key| key.fits(header)));
+        let mut fetched = match (self.fetched.try_lock(), usable) {
+            (Ok(fetched), _) => fetched,
+            // Another request is fetching, perhaps from an issuer that hangs.
+            (Err(_), Some(usable)) => return Ok(usable),
+            (Err(_), None) => self.fetched.lock().await,
+        };
         if fetched.is_none_or(|at| at.elapsed() >= BETWEEN_FETCHES) {
             // The request may be dropped during the fetch, which must count all the same.
             *fetched = Some(Instant::now());
-            match self.fetch().await {
+            match timeout(LONGEST_FETCH, self.fetch()).await.unwrap_or_else(|_| Err("it took too long".to_owned())) {
                 Ok(keys) => {
                     let published = Arc::new(Published { at: Instant::now(), keys });
                     *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(published);

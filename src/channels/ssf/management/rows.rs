@@ -18,7 +18,7 @@ pub(super) struct OwnStream {
     pub(super) description: Option<String>,
     pub(super) status: String,
     pub(super) status_reason: Option<String>,
-    /// An operator has paused or disabled it.
+    /// An operator has paused, disabled or held it.
     pub(super) is_stopped: bool,
 }
 
@@ -26,7 +26,10 @@ pub(super) struct OwnStream {
 pub(super) async fn all(connection: &mut PgConnection, client: &Client) -> Result<Vec<OwnStream>, sqlx::Error> {
     sqlx::query_as(
         "select s.id, s.audience, s.endpoint, s.events, s.events_requested, s.description, s.status, s.status_reason,
-                s.status <> 'enabled' and s.status_chosen_at is distinct from s.status_since as is_stopped
+                s.status <> 'enabled' and s.status_chosen_at is distinct from s.status_since
+                or exists (select from postrider.delivery_holds h
+                            where h.channel in ('ssf_poll', 'ssf_push') and h.owner = s.id::text and h.held_by is not null)
+                    as is_stopped
            from postrider_identity.event_streams s
           where s.client_id = $1
           order by s.id",
