@@ -18,7 +18,7 @@ use crate::queue::rows::interval;
 
 const INTERVAL: Duration = Duration::from_secs(3);
 /// If the row cannot be deleted in this time, it runs out by itself.
-const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// This process's entry in the list.
 #[derive(Debug, Default)]
@@ -138,21 +138,25 @@ impl PgQueue {
     /// Makes heartbeats until the `end`, and then leaves the list.
     pub(crate) async fn stay_registered(&self, end: CancellationToken) {
         let beating = async {
-            loop {
-                sleep(INTERVAL).await;
+            // A heartbeat is not cut off at the end, because it could write the row again after its deletion.
+            while end.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
                 // The actors report an unreachable database.
                 if let Ok(Err(error)) = timeout(GONE_AFTER, self.heartbeat()).await {
                     tracing::debug!(%error, "cannot renew this process's entry among the replicas");
                 }
             }
-        };
-        end.run_until_cancelled(beating).await;
-        let leaving = async {
             let mut held = self.connection("leaving the replicas").await?;
             let delete = sqlx::query("delete from postrider.replicas r where r.id = $1").bind(&*self.replica);
             let answer = delete.execute(held.get()?).await;
             held.end(answer)
         };
-        let _ = timeout(LEAVE_TIMEOUT, leaving).await;
+        let is_overdue = async {
+            end.cancelled().await;
+            sleep(LEAVE_TIMEOUT).await;
+        };
+        tokio::select! {
+            _ = beating => {}
+            () = is_overdue => {}
+        }
     }
 }
