@@ -137,7 +137,7 @@ fn attempt(attempt: &Attempt, meanings: &HashMap<String, String>, now: DateTime<
         "word": attempt.outcome.as_str().replace('_', " "),
         "code": attempt.code,
         "error": error,
-        "meaning": error.map(meaning),
+        "meaning": attempt.tls_fault.map(|fault| fault.words().to_owned()).or_else(|| error.map(meaning)),
         "replica": attempt.replica,
     })
 }
