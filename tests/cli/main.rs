@@ -41,6 +41,7 @@ mod parts;
 mod peer;
 mod private_database;
 mod program;
+mod quick_starts;
 #[path = "../outbound/support/receiver.rs"]
 #[allow(dead_code)]
 mod receiver;

@@ -1,27 +1,26 @@
-//! Tests that the program accepts every command in the documentation.
+//! Tests that the program accepts every command in the documentation and in its own messages.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
+use clap::error::ErrorKind;
 
 use super::Arguments;
 
-/// The README and all pages below docs/.
-fn pages() -> Vec<PathBuf> {
+/// The files at and below these paths of the repository.
+fn files(paths: &[&str]) -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (mut pages, mut folders) = (vec![root.join("README.md")], vec![root.join("docs")]);
-    while let Some(folder) = folders.pop() {
-        for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-            if path.is_dir() {
-                folders.push(path);
-            } else if path.extension().is_some_and(|end| end == "md") {
-                pages.push(path);
-            }
+    let (mut files, mut paths) = (Vec::new(), Vec::from_iter(paths.iter().map(|path| root.join(path))));
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_none_or(|end| end != "png") {
+            files.push(path);
         }
     }
-    pages
+    files
 }
 
 /// The lines of all blocks marked `sh`, with continued lines joined.
@@ -51,7 +50,7 @@ fn words(line: &str) -> Vec<String> {
 #[test]
 fn every_command_of_the_documentation_is_one_that_the_program_takes() {
     let mut commands = 0;
-    for page in pages() {
+    for page in files(&["README.md", "docs"]) {
         for line in shell_lines(&fs::read_to_string(&page).unwrap()) {
             if line.starts_with("postrider ") {
                 let parsed = Arguments::try_parse_from(words(&line));
@@ -61,4 +60,37 @@ fn every_command_of_the_documentation_is_one_that_the_program_takes() {
         }
     }
     assert!(commands > 60, "{commands}");
+}
+
+/// The commands that a text quotes between backticks or as `<code>`, with a digit for each `{placeholder}`.
+fn quoted_commands(text: &str) -> Vec<String> {
+    let text = text.replace("\\\n", " ").replace("<code>", "`").replace("</code>", "`").replace("\n///", " ");
+    let quoted = text.split("`postrider ").skip(1).filter_map(|rest| rest.split('`').next());
+    let filled = |command: &str| {
+        let parts = command
+            .split('{')
+            .map(|part| part.rsplit_once('}').map_or(part.to_owned(), |(_, rest)| format!("1{rest}")));
+        format!("postrider {}", parts.collect::<String>().replace('\n', " "))
+    };
+    quoted.map(filled).collect()
+}
+
+#[test]
+fn every_command_that_a_message_suggests_has_only_words_and_flags_that_the_program_knows() {
+    let (mut commands, mut wrong) = (0, Vec::new());
+    let sources = files(&["README.md", "docs/runbooks", "migrations/functions", "ops", "src", "templates"]);
+    for file in sources.iter().filter(|file| !file.ends_with("documented.rs")) {
+        for command in quoted_commands(&fs::read_to_string(file).unwrap()) {
+            // A text may name a command without its values, or have a placeholder for a value or for a verb.
+            let is_wrong = |error: &clap::Error| match error.kind() {
+                ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand => !error.to_string().contains("'1"),
+                ErrorKind::ArgumentConflict => true,
+                _ => false,
+            };
+            let refused = Arguments::try_parse_from(words(&command)).err().filter(is_wrong);
+            wrong.extend(refused.map(|error| format!("{}: {command}\n{error}", file.display())));
+            commands += 1;
+        }
+    }
+    assert!(commands > 60 && wrong.is_empty(), "{commands} commands\n{}", wrong.join("\n"));
 }
