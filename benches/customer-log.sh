@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Times a page of a customer's log in the HTTP API beside many deliveries, without and with the index of docs/api.md.
+# Times a page of a customer's log in the HTTP API beside many deliveries.
 # usage: scripts/with-postgres.sh benches/customer-log.sh [PROGRAM [ROWS]]
 set -euo pipefail
 program=${1:-target/release/postrider} rows=${2:-5000000} folder=$(mktemp -d)
@@ -30,17 +30,12 @@ until address=$(grep -o 'listening on http://[0-9.]*:[0-9]*' "$folder/log"); do
     sleep 0.1
 done
 
-measure() {
-    for customer in customer-0 customer-7; do
-        token=$("$program" tokens add "$customer $1" --customer "$customer" 2>/dev/null)
-        for _ in $(seq 41); do
-            curl -sSf --noproxy '*' -H "Authorization: Bearer $token" -o "$folder/page" -w '%{time_total}\n' \
-                "${address##* }/api/v1/deliveries"
-        done | sort -n >"$folder/times"
-        echo "$1, $customer: $(grep -o '"channel"' "$folder/page" | wc -l) items," \
-            "$(awk 'NR == 21 { printf "median %.0f ms, ", $1 * 1000 } END { printf "slowest %.0f ms", $1 * 1000 }' "$folder/times")"
-    done
-}
-measure "without the index"
-sed -n '/^create index/,/;$/p' docs/api.md | sed 's/ concurrently//' | sql
-measure "with the index"
+for customer in customer-0 customer-7; do
+    token=$("$program" tokens add "$customer" --customer "$customer" 2>/dev/null)
+    for _ in $(seq 41); do
+        curl -sSf --noproxy '*' -H "Authorization: Bearer $token" -o "$folder/page" -w '%{time_total}\n' \
+            "${address##* }/api/v1/deliveries"
+    done | sort -n >"$folder/times"
+    echo "$customer: $(grep -o '"channel"' "$folder/page" | wc -l) items," \
+        "$(awk 'NR == 21 { printf "median %.0f ms, ", $1 * 1000 } END { printf "slowest %.0f ms", $1 * 1000 }' "$folder/times")"
+done

@@ -1,5 +1,10 @@
 -- The HTTP API: its tokens, the requests that may be repeated, and the limits of customers' tokens. No row is rewritten.
+
+-- Building the index blocks writes to deliveries.
 set local lock_timeout = '5s';
+
+-- Customers read their own log, among those of thousands. The successes of other channels do not pay for this index.
+create index deliveries_log on postrider.deliveries (owner, status_since, id) where channel = 'webhook' and status = 'succeeded';
 
 create table postrider.api_tokens (
     id           uuid primary key,

@@ -1,8 +1,7 @@
 //! Lists the deliveries of some owners in pages. The cost of a page does not grow with the table.
 //!
-//! No index finds succeeded deliveries by owner, because it would cost every delivery another write. A page looks through a
-//! fixed number of the channel's instead, and the next page goes on from there. An operator who creates the index
-//! `deliveries_log` gets full pages.
+//! An index of succeeded deliveries by owner costs each one another write, so only one channel has it. In the others, a page
+//! looks through a fixed number of the channel's successes, and the next page goes on from there.
 
 use std::cmp::Reverse;
 
@@ -29,14 +28,14 @@ pub struct Log {
     pub owners: Vec<String>,
     /// Only deliveries with this status.
     pub status: Option<Status>,
-    /// The owners have no older deliveries, so the search can end here.
-    pub since: Option<DateTime<Utc>>,
+    /// The index `deliveries_log` covers the channel, so every page but the last is full.
+    pub is_indexed: bool,
 }
 
 impl Log {
     /// All deliveries of `owners`.
     pub fn of(channel: ChannelName, owners: Vec<String>) -> Self {
-        Self { channel, owners, status: None, since: None }
+        Self { channel, owners, status: None, is_indexed: false }
     }
 
     /// Returns up to `limit` deliveries behind `after`, and the cursor of the next page. The list ends only if there is no
@@ -57,7 +56,7 @@ impl Log {
             places = self.read(connection, NOT_SUCCEEDED, after, most).await?;
         }
         if !self.owners.is_empty() && self.status.is_none_or(|status| status == Status::Succeeded) {
-            let statement = if has_index(connection).await? { SUCCEEDED_BY_INDEX } else { SUCCEEDED_LATELY };
+            let statement = if self.is_indexed { SUCCEEDED_BY_INDEX } else { SUCCEEDED_LATELY };
             places.extend(self.read(connection, statement, after, most).await?);
             horizon = places.iter().find(|found| found.is_horizon).map(Found::place);
         }
@@ -90,7 +89,6 @@ impl Log {
             .bind(after.map(|after| after.id))
             .bind(most)
             .bind(self.status.map(Status::as_str))
-            .bind(self.since)
             .bind(LOOKED_AT)
             .persistent(false)
             .fetch_all(connection)
@@ -121,15 +119,15 @@ const NOT_SUCCEEDED: &str = "select d.status_since, d.id, true as is_own, false 
       order by d.status_since desc, d.id desc
       limit $5";
 
-const SUCCEEDED_LATELY: &str = "select l.status_since, l.id, l.owner = any ($2) as is_own, l.nth = $8 as is_horizon
+const SUCCEEDED_LATELY: &str = "select l.status_since, l.id, l.owner = any ($2) as is_own, l.nth = $7 as is_horizon
        from (select d.status_since, d.id, d.owner,
                     pg_catalog.row_number() over (order by d.status_since desc, d.id desc rows unbounded preceding) as nth
                from postrider.deliveries d
-              where d.channel = $1 and d.status = 'succeeded' and ($7::timestamptz is null or d.status_since >= $7)
+              where d.channel = $1 and d.status = 'succeeded'
                 and ($3::timestamptz is null or (d.status_since, d.id) < ($3, $4::uuid))
               order by d.status_since desc, d.id desc
-              limit $8) l
-      where l.owner = any ($2) or l.nth = $8
+              limit $7) l
+      where l.owner = any ($2) or l.nth = $7
       order by l.status_since desc, l.id desc
       limit $5";
 
@@ -145,12 +143,3 @@ const SUCCEEDED_BY_INDEX: &str = "select l.status_since, l.id, true as is_own, f
              limit $5) l
       order by l.status_since desc, l.id desc
       limit $5";
-
-async fn has_index(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar(
-        "select exists (select from pg_catalog.pg_index i
-                         where i.indexrelid = pg_catalog.to_regclass('postrider.deliveries_log') and i.indisvalid)",
-    )
-    .fetch_one(connection)
-    .await
-}

@@ -23,8 +23,8 @@ use crate::channels::{self, Webhook};
 use crate::model::names;
 use crate::queue::{self, Cursor, DeliveryRow, Filter, Log};
 
-pub(super) const ORDER: &str = "The latest change of status comes first. For one receiver or customer, a page can be short or \
-                                empty although more follow, unless the database has the index deliveries_log.";
+pub(super) const ORDER: &str = "The latest change of status comes first. For one client, stream or SCIM destination, a page \
+                                can be short or empty although more follow.";
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     vec![
@@ -201,13 +201,8 @@ pub(super) async fn log(
     with: &WithStatus,
     paging: &Paging,
 ) -> Result<Json<Page<Delivery>>, Refusal> {
-    let mut log = Log { status: with.status()?, ..Log::of(channel, owners) };
-    if log.channel.as_str() == names::WEBHOOK {
-        // No delivery is older than its endpoint, so the log of a new customer ends at once.
-        let oldest =
-            "select pg_catalog.min(e.created_at) from postrider.webhook_endpoints e where e.id = any ($1::uuid[])";
-        log.since = sqlx::query_scalar(oldest).bind(&log.owners).fetch_one(&mut *connection).await?;
-    }
+    let is_indexed = channel.as_str() == names::WEBHOOK;
+    let log = Log { status: with.status()?, is_indexed, ..Log::of(channel, owners) };
     let (rows, end) = log.page(connection, after(paging)?, paging.limit()?).await?;
     Ok(Json(Page::new(show(call, connection, rows).await?, end.map(|end| (end.status_since, end.id)))))
 }

@@ -54,7 +54,7 @@ async fn the_pages_of_a_log_miss_nothing_and_each_reads_a_bounded_part_of_the_ta
                     order by status_since desc, id desc";
         sqlx::query_scalar(all).bind(status).fetch_all(database.pool()).await.unwrap()
     };
-    let (all, log) = (expected("%").await, Log::of(Webhook::channel_name(), vec!["a".to_owned(), "b".to_owned()]));
+    let (all, mut log) = (expected("%").await, Log::of(Webhook::channel_name(), vec!["a".to_owned(), "b".to_owned()]));
     for limit in [4, 50] {
         let (ids, read) = walk(connection, &log, limit).await;
         assert_eq!(ids, all);
@@ -66,9 +66,7 @@ async fn the_pages_of_a_log_miss_nothing_and_each_reads_a_bounded_part_of_the_ta
     assert_eq!(ids, expected("failed").await);
     assert!(read < 200, "{read}");
 
-    let index = include_str!("../../../docs/api.md").split("```sql").nth(1).unwrap().split("```").next().unwrap();
-    // Waiting for the transactions of other tests would only take time.
-    sqlx::raw_sql(sqlx::AssertSqlSafe(index.replace(" concurrently", ""))).execute(database.pool()).await.unwrap();
+    log.is_indexed = true;
     for limit in [4, 50] {
         let (ids, read) = walk(connection, &log, limit).await;
         assert_eq!(ids, all);

@@ -17,9 +17,10 @@ const CONSTRAINTS: [&str; 8] = [
     "deliveries_error_is_a_kind",
     "delivery_orderings_pkey",
 ];
-const INDEXES: [&str; 10] = [
+const INDEXES: [&str; 11] = [
     "deliveries_pkey",
     "deliveries_due",
+    "deliveries_log",
     "deliveries_ready",
     "deliveries_order",
     "deliveries_by_status",
