@@ -58,7 +58,10 @@ async fn follow(page: &str) {
             continue;
         }
         let done = run_command(shell(&line)).await;
-        assert_eq!(done.code, Some(0), "{page}: {line}\n{done:?}");
+        // The tests' PostgreSQL does not write through to the disk, and `doctor` says so.
+        let failed: Vec<&str> = done.stdout.lines().filter(|check| check.starts_with("fail ")).collect();
+        let is_expected = matches!(failed[..], [only] if only.contains("durability"));
+        assert!(done.code == Some(0) || is_expected, "{page}: {line}\n{done:?}");
         let mut words = done.stdout.split(|c: char| !c.is_ascii_hexdigit() && c != '-');
         id = words.find(|word| word.len() == EXAMPLE_ID.len()).map_or(id, str::to_owned);
     }
