@@ -5,9 +5,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$PWD/target/peers tests=$PWD/tests/interop/packages
 
-ruff=(--quiet --no-cache --config packaging/python/pyproject.toml packaging/python "$tests")
+ruff=(--quiet --no-cache --config packaging/python/pyproject.toml packaging/python "$tests" tests/install)
 "$tools/bin/ruff" format --check "${ruff[@]}"
-"$tools/bin/ruff" check "${ruff[@]}"
+"$tools/bin/ruff" check --per-file-ignores '**/tests/install/*:ANN' "${ruff[@]}"
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy packaging/python/postrider
 
 cd packaging/node
