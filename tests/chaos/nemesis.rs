@@ -197,7 +197,11 @@ async fn cut_a_connection(world: &World, dice: &mut Dice) {
             world.fault(FaultKind::ConnectionsCut, scope, from);
         }
         25..75 => {
-            let cut = if dice.percent(50) { CommitCut::Before } else { CommitCut::After };
+            // A cut needs a COMMIT to come by, so a short run has few. The rarer kind comes next, so that both occur.
+            let done =
+                |cut| world.fleet.proxies.iter().chain([&world.hosts]).map(|one| one.commits_cut(cut)).sum::<u64>();
+            let cut =
+                if done(CommitCut::Before) <= done(CommitCut::After) { CommitCut::Before } else { CommitCut::After };
             let before = proxy.commits_cut(cut);
             proxy.arm(cut);
             let deadline = from + Duration::from_secs(1);
