@@ -200,9 +200,9 @@ async fn the_announcements_of_an_account_are_found_without_walking_those_of_othe
     world.execute("analyze postrider.deliveries".to_owned()).await;
     let mut connection = world.connect().await;
     let announcement = channel_named("announcement").name;
-    assert_eq!(queue::delete_of_owner(&mut connection, &announcement, "owner-7").await.unwrap(), 20);
-    sqlx::query("select pg_stat_force_next_flush()").execute(&mut connection).await.unwrap();
-    let read = "select idx_tup_read from pg_stat_user_indexes where indexrelname = 'deliveries_of_announcements'";
-    let read: i64 = sqlx::query_scalar(read).fetch_one(&mut connection).await.unwrap();
+    let mut transaction = sqlx::Connection::begin(&mut connection).await.unwrap();
+    assert_eq!(queue::delete_of_owner(&mut transaction, &announcement, "owner-7").await.unwrap(), 20);
+    let read = "select pg_stat_get_xact_tuples_returned('postrider.deliveries_of_announcements'::regclass)";
+    let read: i64 = sqlx::query_scalar(read).fetch_one(&mut *transaction).await.unwrap();
     assert_eq!(read, 20);
 }
