@@ -131,6 +131,7 @@ impl Attempt {
 
 #[derive(sqlx::FromRow)]
 struct Stored {
+    id: Uuid,
     history: Option<Vec<String>>,
     attempt: i32,
     succeeded_at: Option<DateTime<Utc>>,
@@ -163,7 +164,7 @@ pub async fn attempt_logs(
     connection: &mut PgConnection,
     ids: &[Uuid],
 ) -> Result<HashMap<Uuid, Vec<Attempt>>, sqlx::Error> {
-    let stored: Vec<StoredWithId> = sqlx::query_as(
+    let stored: Vec<Stored> = sqlx::query_as(
         "select d.id, d.history, d.attempt, case when d.status = 'succeeded' then d.status_since end as succeeded_at,
                 d.success_millis, d.success_code,
                 coalesce(d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp(), false) as under_way
@@ -173,14 +174,7 @@ pub async fn attempt_logs(
     .bind(ids)
     .fetch_all(connection)
     .await?;
-    Ok(stored.into_iter().map(|one| (one.id, one.stored.attempts())).collect())
-}
-
-#[derive(sqlx::FromRow)]
-struct StoredWithId {
-    id: Uuid,
-    #[sqlx(flatten)]
-    stored: Stored,
+    Ok(stored.into_iter().map(|one| (one.id, one.attempts())).collect())
 }
 
 impl Stored {
@@ -226,8 +220,16 @@ mod tests {
     fn outcomes(history: &[&str], attempt: i32, succeeded: bool, under_way: bool) -> Vec<(u32, AttemptOutcome)> {
         let history = (!history.is_empty()).then(|| history.iter().copied().map(str::to_owned).collect());
         let succeeded_at = succeeded.then(|| DateTime::from_timestamp(1_800_000_000, 0).unwrap());
-        let attempts =
-            Stored { history, attempt, succeeded_at, success_millis: None, success_code: None, under_way }.attempts();
+        let attempts = Stored {
+            id: Uuid::nil(),
+            history,
+            attempt,
+            succeeded_at,
+            success_millis: None,
+            success_code: None,
+            under_way,
+        }
+        .attempts();
         attempts.iter().map(|attempt| (attempt.number, attempt.outcome)).collect()
     }
 
