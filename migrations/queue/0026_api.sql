@@ -1,4 +1,4 @@
--- The HTTP API: its tokens, the requests that may be repeated, and the limits of customers' tokens. No row is rewritten.
+-- For the HTTP API: tokens, the requests that may be repeated, and the limits of customers' tokens. No row is rewritten.
 
 -- Building the index blocks writes to deliveries.
 set local lock_timeout = '5s';

@@ -59,7 +59,7 @@ impl SealKey {
         Self::new(&LinkKey::from_file(path)?).map_err(unusable)
     }
 
-    /// The id by which sealed messages and the log name this key, in hex digits. It is no secret.
+    /// The key's id in sealed messages and in the log, in hex digits. The id is no secret.
     pub fn id(&self) -> String {
         hex(&self.id)
     }

@@ -14,7 +14,7 @@ use url::{Host, Url};
 use super::address::AddressPolicy;
 use super::spelling::{self, MAX_URL_BYTES};
 
-/// A URL to send requests to, in normal form (WHATWG URL). Store this form: it is the one that is dialled. Its scheme is
+/// A URL to send requests to, in normal form (WHATWG URL). Store this form: it is the one that is dialled. The scheme is
 /// https, unless the policy is [confined to this machine](AddressPolicy::confined_to_this_machine).
 ///
 /// One trailing dot of the host is removed, so that name server, SNI, certificate and Host header agree. A name that

@@ -54,8 +54,8 @@ pub async fn names(
     Ok(find(receivers, connection, ids, None).await?.into_iter().map(|found| (found.id, found.name)).collect())
 }
 
-/// Lists up to `limit` receivers of several kinds, sorted by name and beginning behind `after`. Their name or their URL
-/// before its query contains `text` in any case, or it is their id. Kinds that the role may not read are left out.
+/// Lists up to `limit` receivers of several kinds, sorted by name and beginning behind `after`. `text` is an id, or a part
+/// of a name or of a URL before the query, in any case. Kinds that the role may not read are left out.
 ///
 /// # Errors
 /// The database failed.

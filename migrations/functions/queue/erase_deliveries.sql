@@ -1,6 +1,6 @@
 -- Deletes deliveries that the caller has locked. An attempt under way may still arrive, and its outcome is discarded.
 --
--- Ordered ones are cancelled as in src/queue/ordering/cancel.rs. Their ends are postponed, so the next claim unblocks each key,
+-- Ordered ones are cancelled as in src/queue/ordering/cancel.rs. The next claim counts these ends and unblocks each key,
 -- and the key waits for the lease of an attempt under way. Cleanup forgets a key together with its latest delivery. So while
 -- a key is in use, its deliveries stay, without their content.
 create or replace function postrider.erase_deliveries(ids uuid[]) returns void

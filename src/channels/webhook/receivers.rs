@@ -37,7 +37,7 @@ pub struct EndpointSettings {
     pub is_ordered: Option<bool>,
     /// The most messages that it gets in a second. 0 leaves that to the channel's limits.
     pub per_second: Option<u32>,
-    /// Its own headers, such as its login. They are stored sealed, and sent only to the origin of its URL.
+    /// The endpoint's own headers, such as a login. They are stored sealed, and sent only to the origin of its URL.
     pub headers: HeaderChanges,
     /// A secret that its receiver already has from another sender. It is stored sealed. In a change, it counts as a
     /// rotation.
@@ -55,7 +55,7 @@ pub struct EndpointDetails {
     /// The state and most settings.
     #[serde(flatten)]
     pub endpoint: Endpoint,
-    /// The names of its own headers, in lower case. A login is `authorization`. Their values are never shown.
+    /// The names of the endpoint's own headers, in lower case. A login is `authorization`. Values are never shown.
     pub header_names: Vec<String>,
 }
 

@@ -16,7 +16,7 @@ const BATCH: i64 = 1_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Replay {
-    /// The period in which they were recorded.
+    /// Only messages that were recorded in this period.
     pub period: Period,
     /// Also the accepted ones, as [`replay_accepted`] describes.
     pub accepted: bool,

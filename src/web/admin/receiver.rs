@@ -1,4 +1,4 @@
-//! The page of one receiver: its state, backlog, problems, attempts, settings and latest deliveries.
+//! The page of one receiver, with state, backlog, problems, attempts, settings and latest deliveries.
 
 use chrono::{DateTime, Utc};
 use postrider_actors::ChannelName;

@@ -71,7 +71,7 @@ impl Call {
         }
     }
 
-    /// A URL as the token may see it. Its query can be a secret.
+    /// A URL as the token may see it. The query can be a secret.
     pub(super) fn shown_url(&self, mut url: String) -> String {
         if let Some(query) = url.find('?').filter(|_| self.token.is_read_only) {
             url.truncate(query);

@@ -37,7 +37,7 @@ pub(super) async fn check_room(call: &Call, transaction: &mut PgConnection) -> R
     Ok(())
 }
 
-/// Notes that the customer chose the endpoint's URL. Its host name may resolve to a private network at any later time, so
+/// Notes that the customer chose the endpoint's URL. The host name may resolve to a private network at any later time, so
 /// each attempt must know. A customer who saves the `earlier` URL again has chosen nothing.
 pub(super) async fn note_url(
     call: &Call,

@@ -1,5 +1,5 @@
 //! The HTTP API: receivers of all kinds, their secrets, and their deliveries. It calls the same functions as the command
-//! line and the admin page. Its reference is the OpenAPI document that it serves at `/openapi.json`.
+//! line and the admin page. The reference is the OpenAPI document at `/openapi.json`.
 //!
 //! Every request needs one of the [`tokens`], and the API answers 404 until one exists.
 //!
@@ -73,7 +73,7 @@ impl Api {
         }
     }
 
-    /// Judges the addresses in URLs with the policy of your channels. Its private networks stay closed to customers' tokens.
+    /// Judges the addresses in URLs with the policy of your channels. Private networks stay closed to customers' tokens.
     pub fn with_address_policy(self, policy: AddressPolicy) -> Self {
         Self { policy, ..self }
     }

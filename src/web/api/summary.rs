@@ -1,4 +1,4 @@
-//! The state of each channel, and what is wrong now.
+//! The state of each channel, and the current problems.
 
 use axum::Json;
 use chrono::{DateTime, Utc};

@@ -24,7 +24,7 @@ const LONGEST_NAME: usize = 100;
 pub struct Token {
     #[serde(skip)]
     pub(super) id: Uuid,
-    /// Its unique name. Its acts are recorded as those of `token NAME`.
+    /// A unique name. Acts are recorded with the author `token NAME`.
     pub name: String,
     /// The customer that it is limited to.
     pub customer: Option<String>,

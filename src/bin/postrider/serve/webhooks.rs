@@ -17,7 +17,7 @@ use crate::failure::Failure;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Webhooks")]
 pub(super) struct WebhookArguments {
-    /// Send webhooks to the endpoints of `postrider webhooks` (channel webhook). Their secrets are derived from the key in
+    /// Send webhooks to the endpoints of `postrider webhooks` (channel webhook). The endpoints' secrets are derived from the key in
     /// this file, which `postrider keys generate-secret` creates.
     ///
     /// Repeat it while one key replaces another. In the environment, separate files by commas.

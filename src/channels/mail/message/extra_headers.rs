@@ -9,7 +9,7 @@ const MOST: usize = 30;
 /// With the longest name, the line stays below 998 octets.
 const MOST_BYTES: usize = 900;
 
-/// The allowed names that do not begin with `X-`. Their values have a syntax, so they cannot be encoded.
+/// The allowed names that do not begin with `X-`. These headers have a fixed syntax, so a value cannot be encoded.
 const STANDARD: [&str; 9] = [
     "content-language",
     "feedback-id",

@@ -67,7 +67,7 @@ impl Scope {
 /// The receiver that made a request.
 pub(super) struct Client {
     pub(super) id: String,
-    /// Its name in the record of acts.
+    /// The receiver's name in the record of acts.
     pub(super) author: Operator,
 }
 

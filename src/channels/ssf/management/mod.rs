@@ -1,7 +1,7 @@
 //! Lets receivers set up their own streams: the transmitter's metadata, and the endpoints for configuration, status and
 //! verification (OpenID SSF 1.0, 7 and 8; CAEP Interoperability Profile 1.0).
 //!
-//! A receiver is an OAuth client of the host's issuer. Its streams are those of the reference domain.
+//! A receiver is an OAuth client of the host's issuer. The streams are stored in the reference domain.
 //!
 //! ```no_run
 //! use std::sync::Arc;

@@ -41,7 +41,7 @@ pub(super) struct Wanted<'a> {
     pub(super) limit: u32,
 }
 
-/// A kind of receiver in the API. Its path is the plural of its noun.
+/// A kind of receiver in the API. The route is the plural of the kind's noun.
 #[async_trait]
 pub(super) trait Resource: ReceiverKind<Settings: Send> + Default + 'static {
     /// The fields that a new receiver needs.

@@ -29,7 +29,7 @@ const DATABASE_URL: &str = "database-url";
 const GITIGNORE: &str = ".gitignore";
 const IGNORE_ALL: &str = "# Made by `postrider dev`. The keys in this folder are for development only.\n*\n";
 
-/// A folder that has all keys. Its path is absolute.
+/// The absolute path of a folder that has all keys.
 pub(super) struct Folder(PathBuf);
 
 impl Folder {
