@@ -108,6 +108,40 @@ async fn c39_under_a_snapshot_that_somebody_holds_the_last_claims_cost_what_the_
     holder.rollback().await.unwrap();
 }
 
+/// One statement records the backlog, so all its deliveries are ready at the same instant.
+#[tokio::test]
+async fn a_claim_does_not_read_the_finished_deliveries_of_a_backlog_again() {
+    let explained = explained(postgres().await);
+    let pool = explained.postgres.database.pool();
+    // The hold makes the other owners take turns.
+    let fill = "alter table postrider.deliveries set (autovacuum_enabled = false);
+                insert into postrider.delivery_holds (channel, owner, held_by) values ('laws', 'held', 'kim');
+                insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status)
+                select gen_random_uuid(), gen_random_uuid(), 'laws', 'owner-' || n % 40, 'destination', '{}', 'pending'
+                  from generate_series(1, 12000) n";
+    sqlx::raw_sql(fill).execute(pool).await.unwrap();
+    let pages_of_a_round = async |slots| {
+        let leases = claim(&explained, slots).await;
+        let mut plans = explained.plans.take();
+        plans.retain(|plan| plan["Query Text"].as_str().unwrap().contains("as s (owner, most"));
+        assert_eq!((leases.len(), plans.len()), (slots, 1));
+        record(&explained, &leases, Verdict::Succeeded).await;
+        pages_of(&plans)
+    };
+    let first = pages_of_a_round(40).await;
+    pages_of_a_round(3000).await;
+    // A claim marks index entries as dead, but only after the older transactions of other tests have ended.
+    let last: String = sqlx::query_scalar("select pg_current_xact_id()::text").fetch_one(pool).await.unwrap();
+    eventually(12 * SOON, "no older transaction runs", async || {
+        let is_past = sqlx::query_scalar("select pg_snapshot_xmin(pg_current_snapshot()) > $1::xid8").bind(&last);
+        is_past.fetch_one(pool).await.unwrap()
+    })
+    .await;
+    pages_of_a_round(40).await;
+    let later = pages_of_a_round(40).await;
+    assert!(later <= 2 * first, "pages of a claim: {first} at first, {later} later");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn c39_while_a_send_is_under_way_no_session_of_ours_is_in_a_transaction() {
     let postgres = postgres().await;
