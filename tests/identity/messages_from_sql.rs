@@ -289,12 +289,14 @@ async fn an_empty_argument_counts_as_absent_and_one_that_a_receiver_needs_is_ask
     let receivers = "insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri, backchannel_logout_session_required)
                      values ('shop', 'shop', 'https://127.0.0.1', true);
                      insert into postrider_identity.event_streams (id, receiver, audience, method, endpoint, events, subject_format)
-                     values (gen_random_uuid(), 'mailer', 'a', 'push', 'https://127.0.0.1', '{session-revoked}', 'email')";
+                     values (gen_random_uuid(), 'mailer', 'a', 'push', 'https://127.0.0.1', '{session-revoked}', 'email');
+                     select postrider.put_account('user-7', 'grace', 'grace@rcpt.example')";
     sqlx::raw_sql(receivers).execute(&mut *connection).await.unwrap();
     let reason = "/event/session_revoked/reason";
     for (called, pointer, stored, warning) in [
         ("log_out('ada', session => '')", "/sid", None, Some("the client shop requires a session")),
         ("log_out('', session => 's1')", "/sub", None, None),
+        ("tell_streams('session-revoked', 'user-7')", "/subject/user/email", Some("grace@rcpt.example"), None),
         (
             "tell_streams('session-revoked', 'ada', email => '')",
             "/subject/user/iss_sub",

@@ -36,7 +36,6 @@ declare
     wrong    text;
     said     jsonb;
     about    jsonb;
-    account  uuid;
     event_id uuid := postrider.new_id();
     told     record;
     ids      uuid[] := '{}';
@@ -89,10 +88,9 @@ begin
          order by s.id
     loop
         if told.subject_format = 'email' and mailbox is null then
-            if tell_streams.subject ~* '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then
-                account := tell_streams.subject;
-                select e.address into mailbox from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
-            end if;
+            select e.address into mailbox
+              from postrider_identity.email_addresses e
+             where e.account_id = postrider.account_id(tell_streams.subject) and e.is_primary;
             if mailbox is null then
                 raise warning 'postrider: the stream of % knows accounts by address, but this event names only a subject', told.receiver
                     using hint = 'The receiver may ignore the event. Pass the address as email => ''ada@example.com''.';
