@@ -46,6 +46,12 @@ pub(super) struct Login {
     looking: Semaphore,
 }
 
+#[derive(Debug, PartialEq, Eq)]
+enum Refusal {
+    Wrong,
+    TooMany,
+}
+
 /// The page, and the login that its forms need.
 #[derive(Clone)]
 struct Door {
@@ -96,18 +102,20 @@ impl Login {
         wrong.len() < SESSIONS && wrong.get(name).is_none_or(|(count, _)| *count < WRONG)
     }
 
-    async fn verify(&self, name: &str, password: String) -> Option<Visitor> {
-        let _turn = self.looking.acquire().await.ok()?;
+    async fn verify(&self, name: &str, password: String) -> Result<Visitor, Refusal> {
+        // The count is read in turn too, or all guesses that arrive together would pass it.
+        let _turn = self.looking.acquire().await.map_err(|_| Refusal::Wrong)?;
+        let counted: String = name.chars().take(200).collect();
+        if !self.may_try(&counted) {
+            return Err(Refusal::TooMany);
+        }
+        // The guess counts before it is verified, because its sender may hang up meanwhile.
+        locked(&self.wrong).entry(counted.clone()).or_insert((0, Instant::now())).0 += 1;
         let (verify, asked) = (Arc::clone(&self.verify), name.to_owned());
         let verified = tokio::task::spawn_blocking(move || verify(&asked, &password)).await;
-        let visitor = verified.ok().flatten();
-        let mut wrong = locked(&self.wrong);
-        if visitor.is_some() {
-            wrong.remove(name);
-        } else {
-            wrong.entry(name.chars().take(200).collect()).or_insert((0, Instant::now())).0 += 1;
-        }
-        visitor
+        let visitor = verified.ok().flatten().ok_or(Refusal::Wrong)?;
+        locked(&self.wrong).remove(&counted);
+        Ok(visitor)
     }
 }
 
@@ -151,12 +159,15 @@ async fn log_in(State(door): State<Door>, base: NestedPath, headers: HeaderMap, 
     if !is_from_here(&headers) {
         return refused(StatusCode::FORBIDDEN, "The form did not come from this page. Sign in here.");
     }
-    if !door.login.may_try(&name) {
-        return refused(StatusCode::TOO_MANY_REQUESTS, "Too many wrong passwords. Try again in a minute.");
-    }
-    let Some(visitor) = door.login.verify(&name, password).await else {
-        tracing::warn!("failed login to the admin page");
-        return refused(StatusCode::FORBIDDEN, "The name or the password is wrong.");
+    let visitor = match door.login.verify(&name, password).await {
+        Ok(visitor) => visitor,
+        Err(Refusal::TooMany) => {
+            return refused(StatusCode::TOO_MANY_REQUESTS, "Too many wrong passwords. Try again in a minute.");
+        }
+        Err(Refusal::Wrong) => {
+            tracing::warn!("failed login to the admin page");
+            return refused(StatusCode::FORBIDDEN, "The name or the password is wrong.");
+        }
     };
     let token = door.login.begin(visitor);
     let secure = if headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https") { "; Secure" } else { "" };
@@ -212,12 +223,23 @@ mod tests {
         let login = admin.0.login.clone().unwrap();
 
         assert_eq!(admin.0.visitor(&request(colleague, "ada")), Some(visitor("ada")));
-        assert_eq!(login.verify("bob", "wrong".to_owned()).await, None);
+        assert_eq!(login.verify("bob", "wrong".to_owned()).await, Err(Refusal::Wrong));
         let session = login.begin(login.verify("bob", "right".to_owned()).await.unwrap());
         let with_session = |session: &str| request(COOKIE_HEADER, &format!("{COOKIE}={session}"));
         assert_eq!(admin.0.visitor(&with_session(&session)), Some(visitor("bob")));
         assert_eq!(admin.0.visitor(&with_session("another")), None);
         let removed = login.begin(visitor("removed"));
         assert_eq!(admin.0.visitor(&with_session(&removed)), None);
+    }
+
+    #[tokio::test]
+    async fn of_many_guesses_at_once_only_five_are_verified() {
+        let (login, mut guesses) =
+            (Arc::new(Login::new(Arc::new(|_: &str, _: &str| None))), tokio::task::JoinSet::new());
+        for guess in 0..50 {
+            let login = Arc::clone(&login);
+            guesses.spawn(async move { login.verify("bob", guess.to_string()).await });
+        }
+        assert_eq!(guesses.join_all().await.iter().filter(|ended| **ended == Err(Refusal::Wrong)).count(), 5);
     }
 }
