@@ -58,7 +58,7 @@ groups:
           severity: critical
         annotations:
           summary: A {{ $labels.actor }} of Postrider on {{ $labels.instance }} is down.
-          description: Its channel sends nothing on this replica. Postrider tries to restart it every ten seconds.
+          description: Its work is not done on this replica. Postrider tries to restart it every ten seconds.
           runbook_url: docs/runbooks/restarts.md
 
       - alert: PostriderRestarts
@@ -164,12 +164,16 @@ groups:
           description: "{{ $value }} found. Run `postrider audit` to see the deliveries and what to do."
           runbook_url: docs/runbooks/audit-findings.md
 
+      # A process has no timestamp before its first audit, so the second part covers audits that fail from the start.
       - alert: PostriderAuditStale
-        expr: time() - max(postrider_audit_last_success_timestamp_seconds) > 1800
+        expr: >-
+          time() - max(postrider_audit_last_success_timestamp_seconds) > 1800
+          or (count(postrider_build_info) and count(postrider_build_info offset 30m)
+              unless max(postrider_audit_last_success_timestamp_seconds))
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: The queue has not been audited for {{ $value | humanizeDuration }}.
+          summary: The queue has not been audited for half an hour or more.
           description: Audits fail or take too long. Deliveries are still sent, but problems in the queue go unnoticed.
           runbook_url: docs/runbooks/audit-stale.md

@@ -134,7 +134,7 @@ tests:
           - exp_labels: { severity: critical, instance: a, actor: sender }
             exp_annotations:
               summary: A sender of Postrider on a is down.
-              description: Its channel sends nothing on this replica. Postrider tries to restart it every ten seconds.
+              description: Its work is not done on this replica. Postrider tries to restart it every ten seconds.
               runbook_url: docs/runbooks/restarts.md
 
   - name: three of four attempts do not succeed, and half wait for minutes
@@ -202,7 +202,22 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: The queue has not been audited for 45m 0s.
+              summary: The queue has not been audited for half an hour or more.
+              description: Audits fail or take too long. Deliveries are still sent, but problems in the queue go unnoticed.
+              runbook_url: docs/runbooks/audit-stale.md
+
+  - name: no audit has succeeded since the start
+    interval: 1m
+    input_series:
+      - { series: 'postrider_build_info{instance="a", version="1"}', values: 1x60 }
+    alert_rule_test:
+      - { eval_time: 25m, alertname: PostriderAuditStale }
+      - eval_time: 40m
+        alertname: PostriderAuditStale
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: The queue has not been audited for half an hour or more.
               description: Audits fail or take too long. Deliveries are still sent, but problems in the queue go unnoticed.
               runbook_url: docs/runbooks/audit-stale.md
 
