@@ -25,6 +25,9 @@ async fn a_test_message_tells_whether_mail_and_logouts_work_and_an_announcement_
     assert!(sent.contains("the client accepted the message"), "{sent}");
     assert!(receiving.claims().iter().any(|claims| claims["sub"] == "postrider-test"));
     test(&["logout", "--client", "nobody"]).await.failed(2, &["there is no client nobody", "postrider clients list"]);
+    run(&["clients", "hold", &client, "--database-url", &url]).await.ok();
+    test(&["logout", "--client", &client]).await.failed(2, &["is held", "release it first"]);
+    run(&["clients", "release", &client, "--database-url", &url]).await.ok();
     test(&["email", "--to", "ada@rcpt.example"]).await.ok();
     assert!(mailbox.received()[0].text().contains("Test message"));
     test(&["email", "--to", "ada"]).await.failed(2, &["not an e-mail address"]);

@@ -50,7 +50,12 @@ pub(crate) async fn run(global: &Global, command: &TestCommand) -> Result<String
         let (sent, receiver) = match command {
             TestCommand::Email { to, page } => (mail::send_test(connection, to, page).await, "the relay"),
             TestCommand::Logout { client } => {
-                let sent = receivers::Receivers::record_test(&logout::Clients, connection, client).await?;
+                let known = receivers::get(&logout::Clients, connection, client).await;
+                // Unlike `clients test`, this command exits with 2 for an unknown client, as it always has.
+                let sent = match known.map_err(failed("reading the client"))? {
+                    Some(known) => receivers::test(&logout::Clients, connection, &known).await?,
+                    None => receivers::Receivers::record_test(&logout::Clients, connection, client).await?,
+                };
                 return first_attempt(connection, sent, "the client").await;
             }
             TestCommand::Webhook { id } => {
