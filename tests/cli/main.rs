@@ -54,6 +54,7 @@ mod serve_ends;
 mod settings_file;
 mod stream_management;
 mod streams;
+mod suggestions;
 #[path = "../support/mod.rs"]
 mod support;
 mod test_messages;

@@ -52,6 +52,9 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
         assert!(checked.stdout.contains(line), "{checked:?}");
     }
     assert!(["signing keys", "mail relay", "secrets"].iter().all(|name| !checked.stdout.contains(name)), "{checked:?}");
+    let signing = ["--issuer", "https://127.0.0.1:1", "--signing-key", &crate::program::key(&scratch).await];
+    let checked = postrider(&[&["doctor", "--name-server", &names.address().to_string()][..], &signing].concat()).await;
+    assert!(checked.stdout.contains("pass  signing keys") && !checked.stdout.contains("algorithms"), "{checked:?}");
 
     let with_scim = [&["serve", "--listen", "127.0.0.1:0", "--scim"][..], &ON_THIS_MACHINE].concat();
     for command in [

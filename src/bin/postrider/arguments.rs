@@ -51,7 +51,7 @@ Exit codes:
   0  done
   1  failed
   2  wrong arguments or settings
-  3  no such delivery, stream or destination
+  3  no such delivery, receiver, hold or token
   5  the delivery's status does not allow it
   7  the database or `serve` is unreachable
   8  audit, doctor or health found a problem

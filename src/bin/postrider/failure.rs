@@ -14,7 +14,7 @@ pub(super) enum Exit {
     /// The arguments, a setting or the database's schema do not allow the command. clap uses the same code for
     /// arguments that it refuses.
     Usage = 2,
-    /// There is no such delivery, stream or destination.
+    /// There is no such delivery, receiver, hold or token.
     NotFound = 3,
     /// The delivery's status does not allow the change.
     NotAllowed = 5,

@@ -26,6 +26,7 @@ mod served;
 mod settings;
 mod shell;
 mod signals;
+mod suggestions;
 mod systemd;
 mod tell;
 mod top;
@@ -54,6 +55,7 @@ fn main() -> ExitCode {
         Ok(read) => read,
         Err(failure) => return failure.report(),
     };
+    suggestions::remember(&matches);
     let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let has_usual_log =
         matches.value_source("log") == Some(ValueSource::DefaultValue) && arguments.global.log == "info";

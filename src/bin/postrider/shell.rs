@@ -1,6 +1,10 @@
-//! Quotes arguments in commands that are printed for people to copy.
+//! Prepares foreign text for a terminal, and for commands that people copy from it.
 
-use super::commands::deliveries::table::visible;
+/// Escapes control characters, because a terminal could act on them.
+pub(super) fn visible(text: &str) -> String {
+    let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
+    text.chars().map(escape).collect()
+}
 
 /// Returns `text` as one argument of a POSIX shell.
 pub(super) fn quoted(text: &str) -> String {

@@ -133,7 +133,7 @@ async fn hold_failing(connection: &mut PgConnection, id: EndpointId) -> Result<(
     if !hold_softly(connection, &names::named(names::WEBHOOK), &id.to_string(), &Operator::named(POSTRIDER)).await? {
         return Ok(());
     }
-    tracing::warn!(endpoint = %id, "the endpoint is gone or keeps failing, and is held; `postrider webhooks release` sends again");
+    tracing::warn!(endpoint = %id, "the endpoint is gone or keeps failing, and is held; `postrider webhooks release {id}` sends again");
     sqlx::query(
         "select postrider.send_webhook($2, 'endpoint.held', pg_catalog.jsonb_build_object(
                     'endpoint', e.id, 'owner', e.owner, 'url', pg_catalog.split_part(e.url, '?', 1),

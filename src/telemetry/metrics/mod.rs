@@ -116,7 +116,7 @@ pub(crate) fn count_relay_connection(relay: usize) {
     counter!(RELAY_CONNECTIONS, "relay" => relay.to_string()).increment(1);
 }
 
-/// The reason that a mail delivery succeeded without a message.
+/// The reason that a mail delivery ended without a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unsent {
     /// There was nothing left to send when the delivery was due.

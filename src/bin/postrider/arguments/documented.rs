@@ -1,4 +1,4 @@
-//! Tests that the program accepts every command in the documentation and in its own messages.
+//! Tests that the program accepts every command in the documentation. tests/cli/suggestions.rs runs those in its messages.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::fs;
@@ -62,35 +62,23 @@ fn every_command_of_the_documentation_is_one_that_the_program_takes() {
     assert!(commands > 60, "{commands}");
 }
 
-/// The commands that a text quotes between backticks or as `<code>`, with a digit for each `{placeholder}`.
-fn quoted_commands(text: &str) -> Vec<String> {
-    let text = text.replace("\\\n", " ").replace("<code>", "`").replace("</code>", "`").replace("\n///", " ");
-    let quoted = text.split("`postrider ").skip(1).filter_map(|rest| rest.split('`').next());
-    let filled = |command: &str| {
-        let parts = command
-            .split('{')
-            .map(|part| part.rsplit_once('}').map_or(part.to_owned(), |(_, rest)| format!("1{rest}")));
-        format!("postrider {}", parts.collect::<String>().replace('\n', " "))
-    };
-    quoted.map(filled).collect()
-}
-
 #[test]
-fn every_command_that_a_message_suggests_has_only_words_and_flags_that_the_program_knows() {
+fn every_command_that_the_documentation_names_in_a_sentence_has_only_words_and_flags_that_the_program_knows() {
     let (mut commands, mut wrong) = (0, Vec::new());
-    let sources = files(&["README.md", "docs/runbooks", "migrations/functions", "ops", "src", "templates"]);
-    for file in sources.iter().filter(|file| !file.ends_with("documented.rs")) {
-        for command in quoted_commands(&fs::read_to_string(file).unwrap()) {
-            // A text may name a command without its values, or have a placeholder for a value or for a verb.
-            let is_wrong = |error: &clap::Error| match error.kind() {
-                ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand => !error.to_string().contains("'1"),
-                ErrorKind::ArgumentConflict => true,
-                _ => false,
+    for page in files(&["README.md", "docs"]) {
+        let text = fs::read_to_string(&page).unwrap().replace('\n', " ");
+        for command in text.split(" `postrider ").skip(1).filter_map(|rest| rest.split('`').next()) {
+            // A sentence may name a command without its values.
+            let is_wrong = |error: &clap::Error| {
+                matches!(
+                    error.kind(),
+                    ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand | ErrorKind::ArgumentConflict
+                )
             };
-            let refused = Arguments::try_parse_from(words(&command)).err().filter(is_wrong);
-            wrong.extend(refused.map(|error| format!("{}: {command}\n{error}", file.display())));
+            let refused = Arguments::try_parse_from(words(&format!("postrider {command}"))).err().filter(is_wrong);
+            wrong.extend(refused.map(|error| format!("{}: {command}\n{error}", page.display())));
             commands += 1;
         }
     }
-    assert!(commands > 60 && wrong.is_empty(), "{commands} commands\n{}", wrong.join("\n"));
+    assert!(commands > 30 && wrong.is_empty(), "{commands} commands\n{}", wrong.join("\n"));
 }

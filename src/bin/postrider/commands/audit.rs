@@ -16,6 +16,7 @@ use crate::arguments::Global;
 use crate::connection::{ask, failed};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
+use crate::suggestions::completed;
 use crate::tell::tell;
 use crate::{Output, duration};
 
@@ -70,7 +71,8 @@ fn paragraph(finding: &Finding) -> String {
     let mut text = format!("{kind}: {found}{more}{of}\n  means: {}\n", meaning(*kind));
     let names = examples.iter().map(Uuid::to_string).chain(rules.iter().cloned());
     names.for_each(|name| text.push_str(&format!("  such as: {name}\n")));
-    text.push_str(&format!("  next: {}\n", next_step(*kind)));
+    let step = next_step(*kind).replace("CHANNEL", channel.unwrap_or("CHANNEL"));
+    text.push_str(&format!("  next: {}\n", completed(&step)));
     text
 }
 

@@ -180,9 +180,13 @@ pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb
         Verb::Release(Act { id, by }) => {
             let receiver = known::<F>(connection, id).await?;
             let released = receivers::release(kind, connection, &receiver, &by.or_user()?).await;
-            let retry = format!("postrider deliveries retry --channel {} --owner {}", receiver.channel, quoted(id));
+            let retry = format!(
+                "`postrider deliveries retry --channel {} --owner {} --status failed`",
+                receiver.channel,
+                quoted(id)
+            );
             tell(match released.map_err(failed("releasing"))? {
-                true => format!("released {noun} {id}; `{retry} --status failed` also sends the failed deliveries"),
+                true => format!("released {noun} {id}; {retry} also sends the failed deliveries"),
                 false => format!("{noun} {id} is not held"),
             });
         }
@@ -218,15 +222,15 @@ async fn set<F: Flags>(
     if redirect {
         tell(format!("deliveries redirected: {redirected}"));
     } else if left > 0 {
-        let redirect = format!("postrider {} set {} --redirect-waiting", F::COMMAND, quoted(id));
-        tell(format!("deliveries that keep the old URL: {left}; `{redirect}` sends them to the new one"));
+        let redirect = format!("`postrider {} set {} --redirect-waiting`", F::COMMAND, quoted(id));
+        tell(format!("deliveries that keep the old URL: {left}; {redirect} sends them to the new one"));
     }
     Ok(())
 }
 
 fn table<F: Flags>(listed: Vec<Listed<<F::Kind as ReceiverKind>::Details>>) -> String {
     if listed.is_empty() {
-        tell(format!("no {}s; add one with `postrider {} add`", F::Kind::NOUN, F::COMMAND));
+        tell(format!("no {}s; `postrider {} add --help` says how to add one", F::Kind::NOUN, F::COMMAND));
         return String::new();
     }
     let mut table = Table::new(COLUMNS);

@@ -18,11 +18,11 @@ use crate::tell::tell;
 pub(crate) enum StreamsCommand {
     #[command(flatten)]
     Shared(Verb<StreamFlags>),
-    /// Pause a stream and tell the receiver. Events wait until you resume it, up to their maximum age.
+    /// Pause a stream and tell the receiver. Deliveries wait until you resume it, up to their maximum age.
     Pause(StatusChange),
     /// Resume a paused or disabled stream and tell the receiver.
     Resume(StatusChange),
-    /// Disable a stream and tell the receiver. Waiting events are cancelled, and no more are sent.
+    /// Disable a stream and tell the receiver. Waiting deliveries are cancelled, and no more are sent.
     Disable(StatusChange),
     /// Send a verification event that the receiver asked for.
     Verify {

@@ -10,6 +10,7 @@ mod server;
 
 use clap::Args;
 use postrider::keys::secrets::Secrets;
+use postrider::queue::has_identity_schema;
 use serde::Serialize;
 use sqlx::PgConnection;
 
@@ -21,6 +22,7 @@ use super::connection::{ask, failed};
 use super::failure::{Exit, Failure};
 use super::json::to_json;
 use super::serve::{ServeArguments, examine};
+use super::suggestions::completed;
 use super::tell::tell;
 
 #[derive(Debug, Args)]
@@ -51,9 +53,16 @@ pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<
     let is_migrated = checks.iter().any(|check| check.name == "migrations" && check.is_well());
     if let Some((keys, with_streams)) = arguments.serve.signing().filter(|_| is_migrated) {
         let checked = ask(global, "run the command again", async |connection| {
-            receivers::algorithms(connection, &keys, with_streams).await.map_err(failed("reading the receivers"))
+            // Clients and streams are in the identity schema. Logouts that name their own URI need neither.
+            if !has_identity_schema(&mut *connection).await.map_err(failed("looking for the identity schema"))? {
+                return Ok(None);
+            }
+            receivers::algorithms(connection, &keys, with_streams)
+                .await
+                .map(Some)
+                .map_err(failed("reading the receivers"))
         });
-        checks.push(checked.await.unwrap_or_else(|failure| Check::failed("algorithms", &failure)));
+        checks.extend(checked.await.unwrap_or_else(|failure| Some(Check::failed("algorithms", &failure))));
     }
     let count = |verdict| checks.iter().filter(|check| check.verdict == verdict).count();
     let (warned, failed) = (count(Verdict::Warn), count(Verdict::Fail));
@@ -80,6 +89,6 @@ pub(super) async fn before_start(connection: &mut PgConnection, secrets: &dyn Se
 
 fn line(check: &Check) -> String {
     let Check { name, verdict, found, mend, .. } = check;
-    let mend = mend.as_ref().map(|mend| format!("{:22}next: {mend}\n", "")).unwrap_or_default();
+    let mend = mend.as_ref().map(|mend| format!("{:22}next: {}\n", "", completed(mend))).unwrap_or_default();
     format!("{:6}{name:16}{found}\n{mend}", verdict.as_str())
 }

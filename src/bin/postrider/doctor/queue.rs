@@ -97,7 +97,8 @@ fn judge_owners(owners: &[HeldOwner]) -> Check {
         false => Check::warn(
             NAME,
             format!("some owners get no deliveries: {}", told.join(", ")),
-            "list them with `postrider deliveries held`; start one again with `postrider deliveries release`",
+            "list them with `postrider deliveries held`; start one again with \
+             `postrider deliveries release --channel CHANNEL --owner OWNER`",
         ),
     }
 }

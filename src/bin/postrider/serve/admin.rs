@@ -32,9 +32,9 @@ pub(super) struct AdminArguments {
         ignore_case = true
     )]
     admin_page: Switch,
-    /// The file with the logins of the admin page. `postrider keys hash-password` prints its lines. Required if
-    /// --listen is reachable from other machines. Without it, everyone on this machine can use the page, as this
-    /// process's user.
+    /// The file with the logins of the admin page. `postrider keys hash-password --name NAME` prints its lines.
+    /// Required if --listen is reachable from other machines. Without it, everyone on this machine can use the page, as
+    /// this process's user.
     #[arg(long, env = "POSTRIDER_ADMIN_CREDENTIALS", value_name = "FILE")]
     admin_credentials: Option<PathBuf>,
 }

@@ -15,7 +15,7 @@ use crate::failure::Failure;
 #[command(next_help_heading = "HTTP API")]
 pub(super) struct ApiArguments {
     /// The most requests that this process takes from one token in a second. The API is at /api/v1, and off until
-    /// `postrider tokens add` has made a token.
+    /// `postrider tokens add NAME` has made a token.
     #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = Api::PER_SECOND)]
     api_per_second: NonZeroU32,
 }

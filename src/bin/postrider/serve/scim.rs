@@ -17,7 +17,7 @@ use crate::failure::Failure;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Provisioning")]
 pub(super) struct ScimArguments {
-    /// Keep accounts and groups up to date in the destinations of `postrider scim` (channel scim).
+    /// Keep accounts and groups up to date in the destinations of `postrider scim list` (channel scim).
     #[arg(long, env = "POSTRIDER_SCIM", value_parser = BoolishValueParser::new())]
     pub(super) scim: bool,
 

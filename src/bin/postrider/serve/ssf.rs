@@ -21,7 +21,7 @@ use crate::failure::Failure;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Security events")]
 pub(super) struct SsfArguments {
-    /// Send security events to the receivers of `postrider streams` (channels ssf_push and ssf_poll).
+    /// Send security events to the receivers of `postrider streams list` (channels ssf_push and ssf_poll).
     #[arg(long, env = "POSTRIDER_SSF", value_parser = BoolishValueParser::new())]
     pub(super) ssf: bool,
 

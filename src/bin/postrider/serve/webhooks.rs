@@ -17,8 +17,8 @@ use crate::failure::Failure;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Webhooks")]
 pub(super) struct WebhookArguments {
-    /// Send webhooks to the endpoints of `postrider webhooks` (channel webhook). The endpoints' secrets are derived from the key in
-    /// this file, which `postrider keys generate-secret` creates.
+    /// Send webhooks to the endpoints of `postrider webhooks list` (channel webhook). The endpoints' secrets are derived
+    /// from the key in this file, which `postrider keys generate-secret FILE` creates.
     ///
     /// Repeat it while one key replaces another. In the environment, separate files by commas.
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]

@@ -5,7 +5,8 @@ use std::time::Duration;
 use postrider::queue::messages;
 
 use super::seen::{Actor, Channel, Look, Trouble};
-use crate::commands::deliveries::table::{cut, visible};
+use crate::commands::deliveries::table::cut;
+use crate::shell::visible;
 
 /// The positions at which the second and the third column begin.
 const STATE: usize = 28;

@@ -31,16 +31,16 @@ pub const fn next_step(kind: FindingKind) -> &'static str {
              but postrider_deliveries_pending grows, add replicas or raise --slots-per-sender."
         }
         FindingKind::OverduePastMaxAge => {
-            "Start a replica, as for overdue. Then send the deliveries that failed with `postrider deliveries retry`, if \
-             they are still of use."
+            "Start a replica, as for overdue. If the deliveries that then fail are still of use, send them with \
+             `postrider deliveries retry --channel CHANNEL --error expired`."
         }
         FindingKind::ChannelNotRegistered => {
-            "Start the program that serves the channel. If there is none any more, use `postrider deliveries move` or \
-             `postrider deliveries cancel`."
+            "Start the program that serves the channel. If there is none any more, use \
+             `postrider deliveries move CHANNEL OTHER` or `postrider deliveries cancel --channel CHANNEL`."
         }
         FindingKind::OutOfOrder | FindingKind::DuplicateOrdinal => {
-            "Another program wrote to Postrider's tables: stop it. Then use `postrider deliveries cancel` for deliveries \
-             that must not be sent."
+            "Another program wrote to Postrider's tables: stop it. Then use `postrider deliveries cancel ID` for each \
+             delivery that must not be sent."
         }
         FindingKind::KeyWithoutHead => {
             "Another program wrote to Postrider's tables: stop it. Nothing sends the key's deliveries until you set \

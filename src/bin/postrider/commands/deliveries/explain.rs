@@ -5,10 +5,10 @@ use postrider::queue::{self, OperateError, Why};
 use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::PgConnection;
 
-use super::table::visible;
 use super::{failed, operate};
 use crate::failure::{Exit, Failure};
-use crate::shell::quoted;
+use crate::shell::{quoted, visible};
+use crate::suggestions::completed;
 
 /// Returns one sentence a line, and the next step below it if there is one. Lines about another delivery, which this
 /// one waits for, are indented.
@@ -25,7 +25,7 @@ pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Re
         let indent = if about == id { "" } else { "  " };
         text.push_str(&format!("{indent}{}\n", visible(&why.sentence(now))));
         if let Some(step) = next_step(&mut *connection, why, about).await? {
-            text.push_str(&format!("{indent}  next: {step}\n"));
+            text.push_str(&format!("{indent}  next: {}\n", completed(&step)));
         }
         about = why.other().unwrap_or(about);
     }

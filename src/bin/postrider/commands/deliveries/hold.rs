@@ -32,7 +32,7 @@ pub(crate) struct Whose {
 
 fn owner(text: &str) -> Result<String, String> {
     match text.len() {
-        0 => Err("name an owner, as `postrider deliveries owners` lists them".to_owned()),
+        0 => Err("name an owner, as `postrider deliveries owners --channel CHANNEL` lists them".to_owned()),
         length if length > MAX_KEY_BYTES => Err(format!("it has {length} bytes; an owner has at most {MAX_KEY_BYTES}")),
         _ => Ok(text.to_owned()),
     }

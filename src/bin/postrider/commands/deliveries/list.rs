@@ -5,11 +5,12 @@ use postrider::channels::receivers_named;
 use postrider::queue::{self, DeliveryRow, Filter, messages};
 use sqlx::PgConnection;
 
-use super::table::{Column, Table, cut, terminal_width, visible};
+use super::table::{Column, Table, cut, terminal_width};
 use super::which::PeriodArguments;
 use super::{failed, known};
 use crate::failure::Failure;
 use crate::json::to_json;
+use crate::shell::visible;
 use crate::tell::tell;
 
 /// The least widths leave ids, numbers and times whole.

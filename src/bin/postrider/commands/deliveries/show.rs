@@ -10,10 +10,11 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::list::database_now;
-use super::table::{Column, Table, visible};
+use super::table::{Column, Table};
 use super::{failed, operate};
 use crate::failure::Failure;
 use crate::json::to_json;
+use crate::shell::visible;
 
 const COLUMNS: [Column; 7] = [
     Column { heading: "ATTEMPT", least: 7 },

@@ -11,10 +11,10 @@ use sqlx::PgConnection;
 
 use super::failed;
 use super::list::database_now;
-use super::table::visible;
 use crate::failure::Failure;
 use crate::json::to_json;
-use crate::shell::quoted;
+use crate::shell::{quoted, visible};
+use crate::suggestions::database_flags;
 use crate::tell::tell;
 
 /// The output of `--json`. docs/cli.md documents its fields.
@@ -82,7 +82,7 @@ fn lines(problem: &Problem, now: DateTime<Utc>) -> String {
     }
     let _ = match next_step(problem) {
         Some(step) => writeln!(text, "  next: {step}"),
-        None => writeln!(text, "  then: {}", command(problem)),
+        None => writeln!(text, "  then: {}{}", command(problem), database_flags()),
     };
     text
 }

@@ -2,6 +2,8 @@
 
 use std::io::{self, IsTerminal};
 
+use crate::shell::visible;
+
 /// A column's heading, and its least width.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Column {
@@ -24,12 +26,6 @@ pub(crate) fn terminal_width() -> Option<usize> {
         return None;
     }
     terminal_size::terminal_size().map(|(width, _)| usize::from(width.0))
-}
-
-/// Escapes control characters, because a terminal could act on them.
-pub(crate) fn visible(text: &str) -> String {
-    let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
-    text.chars().map(escape).collect()
 }
 
 impl<const N: usize> Table<N> {

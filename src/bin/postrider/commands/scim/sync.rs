@@ -34,7 +34,7 @@ pub(super) async fn run(global: &Global, only: Option<DestinationId>) -> Result<
             return Err(unknown::<DestinationFlags>(&only.to_string()));
         }
         if found.is_empty() {
-            tell("no destinations; add one with `postrider scim add`");
+            tell("no destinations; `postrider scim add --help` says how to add one");
         }
         let mut text = String::new();
         for destination in found {
@@ -57,7 +57,7 @@ pub(super) async fn run(global: &Global, only: Option<DestinationId>) -> Result<
                 }
                 SynchroniseError::Record(_) => Failure::of(Exit::Failed, &error),
             })?;
-            let name = crate::commands::deliveries::table::visible(&destination.name);
+            let name = crate::shell::visible(&destination.name);
             text.push_str(&format!(
                 "{name}: compared {compared} accounts and groups; changes to send: {recorded}; older deliveries cancelled: {superseded}\n"
             ));

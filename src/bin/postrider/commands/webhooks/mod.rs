@@ -89,7 +89,7 @@ pub(crate) struct EndpointFlags {
     /// A text for people.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    /// Send one message at a time, in order. One that fails for good holds back all later ones.
+    /// Send one message at a time, in order. One that fails for good blocks all later ones.
     #[arg(long)]
     ordered: bool,
     /// Send messages in any order, as a new endpoint gets them.

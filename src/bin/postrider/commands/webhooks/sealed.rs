@@ -22,7 +22,7 @@ pub(super) struct SealedFlags {
     /// Log in with the Bearer token in this file.
     #[arg(long, value_name = "FILE", conflicts_with = "basic_file")]
     bearer_file: Option<PathBuf>,
-    /// Sign with the whsec_ secret in this file, which the receiver has from another sender.
+    /// Sign with the whsec_ secret in this file, which the receiver has from another service.
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
     /// Stop sending this header. A login is the header authorization. Repeat it for several.

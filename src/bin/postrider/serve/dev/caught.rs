@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 use uuid::Uuid;
 
-use crate::commands::deliveries::table::visible;
+use crate::shell::visible;
 
 const NOT_SENT: &str = "`postrider dev` sends nothing off this machine. Give the receiver a URL on localhost, or one of \
                         the inbox that begins with /hooks/.";
