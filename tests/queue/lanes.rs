@@ -198,6 +198,29 @@ async fn what_one_receiver_asks_for_makes_all_of_its_owner_wait_and_nobody_else(
 }
 
 #[tokio::test]
+async fn an_operator_who_makes_deliveries_due_ends_the_wait_that_their_receiver_asked_for() {
+    let postgres = postgres().await;
+    let (connection, name, by) = (&mut postgres.connect().await, channel().name, operator());
+    let mut ids = Vec::new();
+    for owner in ["a", "b", "c"] {
+        record(&postgres, owner, 2).await;
+        let first = claim(&postgres.queue, 1).await;
+        end(&postgres.queue, &first, later(Some(MINUTE))).await;
+        ids.push(first[0].delivery.id);
+    }
+    let other_error = queue::Waiting::Retries(Some(Reason::Dns));
+    assert_eq!(queue::make_all_due(connection, &name, None, other_error, &by).await.unwrap(), 0);
+    assert_eq!(claim(&postgres.queue, 50).await, []);
+
+    queue::make_due(connection, &name, Some("a"), &by).await.unwrap();
+    assert_eq!(by_owner(&claim(&postgres.queue, 50).await), [("a", 2)].into());
+    assert!(queue::send_now(connection, ids[1], &by).await.unwrap());
+    assert_eq!(by_owner(&claim(&postgres.queue, 50).await), [("b", 2)].into());
+    queue::make_all_due(connection, &name, None, queue::Waiting::Retries(Some(Reason::Connection)), &by).await.unwrap();
+    assert_eq!(by_owner(&claim(&postgres.queue, 50).await), [("c", 2)].into());
+}
+
+#[tokio::test]
 async fn owners_are_served_in_turn_and_none_has_more_under_way_than_it_may() {
     let postgres = postgres().await;
     let limits = Limits { owner_in_flight: NonZeroU32::new(2), ..Limits::default() };

@@ -34,10 +34,27 @@ macro_rules! made_due {
     };
 }
 
+/// The statement that ends the wait that a receiver asked for, in the lanes `l` that match a condition. Without it, due
+/// deliveries would go on waiting. The lane of a held owner keeps the time of its next probe.
+macro_rules! wait_ended {
+    ($condition:literal) => {
+        concat! {
+            "update postrider.delivery_lanes set turn_at = pg_catalog.statement_timestamp()
+              where (channel, owner) in (
+                    select l.channel, l.owner
+                      from postrider.delivery_lanes l
+                     where ", $condition, " and l.stands and l.turn_at > pg_catalog.statement_timestamp()
+                       and not exists (select from postrider.delivery_holds h where h.channel = l.channel and h.owner = l.owner)
+                     order by l.owner
+                       for no key update)"
+        }
+    };
+}
+
 /// Makes up to 1,000 deliveries of a channel due now, for `owner` or for all owners: those that were delayed, and those
-/// that wait for a retry. If it returns 1,000, there may be more. Attempts under way continue, and deliveries behind
-/// others of their ordering key still wait for their turn. MAX_AGE does not start over. Skips deliveries that another
-/// session has locked. Records a `deliveries_made_due` event with the operator's name.
+/// that wait for a retry. If it returns 1,000, there may be more. It also ends the wait after a Retry-After. Attempts under
+/// way continue, and deliveries behind others of their ordering key still wait for their turn. MAX_AGE does not start over.
+/// Skips deliveries that another session has locked. Records a `deliveries_made_due` event with the operator's name.
 ///
 /// # Errors
 /// The database failed; nothing was done.
@@ -61,12 +78,18 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
     if status != Status::Pending {
         return Err(OperateError::NotAllowed { id, status, ordered, wish: "sent now" });
     }
-    let made_due = sqlx::query(made_due!("d.id = $1", "")).bind(id.as_uuid()).execute(&mut *transaction).await?;
-    if made_due.rows_affected() > 0 {
+    let mut changed = 0;
+    for change in [
+        wait_ended!("(l.channel, l.owner) = (select d.channel, d.owner from postrider.deliveries d where d.id = $1)"),
+        made_due!("d.id = $1", ""),
+    ] {
+        changed += sqlx::query(change).bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
+    }
+    if changed > 0 {
         note(&mut transaction, "delivery_made_due", id, by).await?;
     }
     transaction.commit().await?;
-    Ok(made_due.rows_affected() > 0)
+    Ok(changed > 0)
 }
 
 /// The waiting deliveries that are to be sent now.
@@ -111,7 +134,22 @@ async fn make_batch_due(
         Waiting::All => (false, None),
         Waiting::Retries(error) => (true, error),
     };
+    let error = error.map(|error| error.to_string());
     let mut transaction = Connection::begin(connection).await?;
+    let waits_ended = sqlx::query(wait_ended!(
+        "l.channel = $1 and ($2::text is null or l.owner = $2)
+         and ($3::text is null or (select true from postrider.deliveries d
+                                    where d.last_error is not null and d.status in ('pending', 'failed') and d.channel = $1
+                                      and d.status = 'pending' and d.last_error = $3 and d.owner = l.owner
+                                    limit 1))"
+    ))
+    .bind(channel.as_str())
+    .bind(owner)
+    .bind(&error)
+    .persistent(false)
+    .execute(&mut *transaction)
+    .await?
+    .rows_affected();
     let made_due = sqlx::query(made_due!(
         "d.channel = $1 and ($2::text is null or d.owner = $2)
          and (not $4 or (d.last_error is not null and ($5::text is null or d.last_error = $5)))",
@@ -121,12 +159,12 @@ async fn make_batch_due(
     .bind(owner)
     .bind(ROWS)
     .bind(only_retries)
-    .bind(error.map(|error| error.to_string()))
+    .bind(&error)
     .persistent(false)
     .execute(&mut *transaction)
     .await?
     .rows_affected();
-    if made_due > 0 {
+    if made_due + waits_ended > 0 {
         let what = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due, "by": by.name() });
         note_event(&mut transaction, "deliveries_made_due", &what).await?;
     }

@@ -71,7 +71,7 @@ pub(crate) enum DeliveriesCommand {
     Retry(BulkArguments),
     /// Cancel pending or failed deliveries. Those with an ordering key cannot be retried afterwards.
     Cancel(BulkArguments),
-    /// Send deliveries now that wait for a retry. With an owner and no error, also those that were delayed.
+    /// Send deliveries now that wait for a retry, even after a Retry-After. With an owner and no error, also those that were delayed.
     MakeDue {
         /// The channel.
         #[arg(long, value_name = "NAME")]
