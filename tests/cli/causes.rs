@@ -6,6 +6,7 @@ use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 use tokio::net::{TcpListener, UnixStream};
 use tokio::task::JoinSet;
 
+use crate::dns::{Dns, Found};
 use crate::program::{PATIENCE, Scratch, Serve, run};
 use crate::support::{self, TestDatabase, eventually};
 use crate::world::{Receiving, sign_out};
@@ -102,6 +103,22 @@ async fn role(database: &TestDatabase) -> (String, String) {
 async fn drop_role(database: &TestDatabase, role: &str) {
     let drop = format!("drop owned by {role}; drop role {role}");
     sqlx::raw_sql(AssertSqlSafe(drop)).execute(&mut database.connect().await).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_role_without_privileges_learns_what_to_grant() {
+    let (migrated, empty) = (support::database().await, support::empty_database().await);
+    let (role, url) = role(&migrated).await;
+    let revoke = format!("revoke usage on schema postrider from {role}");
+    sqlx::raw_sql(AssertSqlSafe(revoke)).execute(migrated.pool()).await.unwrap();
+    let names = Dns::saying(Found::at(&["127.0.0.1"])).await;
+    let checks = run(&["doctor", "--name-server", &names.address().to_string(), "--database-url", &url]).await.stdout;
+    assert!(checks.contains("pass  server") && checks.contains("grant usage on schema"), "{checks}");
+    run(&["deliveries", "list", "--database-url", &url]).await.failed(2, &["grant usage on schema"]);
+
+    let refused = run(&["migrate", "--database-url", &url.replacen(migrated.name(), empty.name(), 1)]).await;
+    assert!(!refused.failed(1, &["permission denied", "needs `create` on the database"]).stderr.contains("at line"));
+    drop_role(&migrated, &role).await;
 }
 
 /// The channels keep two connections each, and all need more to read what they send.

@@ -9,7 +9,7 @@ use sqlx::{ConnectOptions, Connection, PgConnection};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::arguments::Global;
-use super::database::Database;
+use super::database::{Database, check_schema};
 use super::failure::{Exit, Failure, exit_of};
 
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(200);
@@ -80,7 +80,7 @@ pub(super) async fn ask_for<T>(
     let done = match connect(&database, global, Patience::Once).await {
         Ok(mut connection) => {
             let work = async {
-                let fits = postrider::check_schema(&mut connection).await;
+                let fits = check_schema(&mut connection).await;
                 fits.map_err(|error| schema_failure(&database, &error))?;
                 match work(&mut connection).await {
                     Err(failure)

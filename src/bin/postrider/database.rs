@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use postrider::local::postgres::{self, Binaries, Error, Found, Options, PrivatePostgres, default_data_folder};
-use postrider::queue::check_rights;
+use postrider::queue::{SchemaError, check_rights};
 use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;
 
 use super::arguments::Global;
 use super::database_url;
-use super::failure::{Exit, Failure};
+use super::failure::{Exit, Failure, is_denied};
 
 /// The name of the database in a private PostgreSQL.
 const PRIVATE_DATABASE: &str = "postrider";
@@ -103,6 +103,15 @@ impl Database {
             None => Ok(()),
         }
     }
+}
+
+/// Checks that the schema fits this release. If the role may not read it, the error says what to grant.
+pub(super) async fn check_schema(connection: &mut PgConnection) -> Result<(), SchemaError> {
+    let checked = postrider::check_schema(&mut *connection).await;
+    if matches!(&checked, Err(SchemaError::Database(error)) if is_denied(error)) {
+        check_table_privileges(connection).await?;
+    }
+    checked
 }
 
 /// Checks the role's privileges on the tables of the queue, and on those of the identity schema if the database has it.

@@ -49,7 +49,7 @@ impl Failure {
     pub(super) fn because(mut self, error: &dyn Error) -> Self {
         let mut next = Some(error);
         while let Some(error) = next {
-            let text = error.to_string();
+            let text = message(error);
             if !self.causes.last().unwrap_or(&self.what).ends_with(&text) {
                 self.causes.push(text);
             }
@@ -66,7 +66,7 @@ impl Failure {
 
     /// Creates a failure with the error's own message, and its sources as causes.
     pub(super) fn of(exit: Exit, error: &dyn Error) -> Self {
-        Self::new(exit, error.to_string()).because(error)
+        Self::new(exit, message(error)).because(error)
     }
 
     /// The failure with its causes, and the next steps if there are any: one line each.
@@ -88,6 +88,18 @@ impl Failure {
         tell(self.text().trim_end());
         ExitCode::from(self.exit as u8)
     }
+}
+
+/// sqlx ends an error of the server with a line number of PostgreSQL's source code, which readers take for one of theirs.
+fn message(error: &dyn Error) -> String {
+    let text = error.to_string();
+    let before = text.rsplit_once(" at line ").filter(|(_, line)| line.parse::<u32>().is_ok());
+    before.map_or(text.as_str(), |(before, _)| before).to_owned()
+}
+
+/// Whether the server refused because the role lacks a privilege.
+pub(super) fn is_denied(error: &sqlx::Error) -> bool {
+    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "42501")
 }
 
 /// `Unreachable` if there was no connection or the server turned it away, otherwise `Failed`.

@@ -81,16 +81,15 @@ pub(crate) async fn check_privileges(
 }
 
 fn judge(Refused { name, role, hidden }: &Refused, others: usize, schemas: &str) -> MissingRights {
+    let tables = if others == 0 { name.clone() } else { format!("{name} and {others} other tables") };
     if *hidden {
         return MissingRights {
-            problem: format!(
-                "row security hides {name} and {others} others from {role}, and no policy lets it see a row"
-            ),
+            problem: format!("row security hides {tables} from {role}, and no policy lets it see a row"),
             fix: format!("as a superuser: alter role {role} bypassrls; or disable row level security on these tables"),
         };
     }
     MissingRights {
-        problem: format!("{role} may not read and write {name}, and {others} others"),
+        problem: format!("{role} may not read and write {tables}"),
         fix: format!(
             "as the tables' owner: grant usage on schema {schemas} to {role}; \
              grant select, insert, update, delete on all tables in schema {schemas} to {role};"

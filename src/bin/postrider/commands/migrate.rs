@@ -8,7 +8,9 @@ use sqlx::{Connection, PgConnection};
 use crate::arguments::Global;
 use crate::connection::{Patience, connect, schema_failure};
 use crate::database::Database;
-use crate::failure::{Exit, Failure, exit_of};
+use crate::failure::{Exit, Failure, exit_of, is_denied};
+
+const AS_OWNER: &str = "migrate as the role that owns Postrider's tables; the first time, it needs `create` on the database (docs/install.md)";
 
 #[derive(Debug, Args)]
 pub(crate) struct MigrateArguments {
@@ -57,12 +59,17 @@ pub(crate) async fn migrate(
     migrated.map_err(|error| match &error {
         MigrateError::Schema(error) => schema_failure(database, error),
         MigrateError::Migration(source) => {
+            use sqlx::migrate::MigrateError::{Execute, ExecuteMigration};
             let exit = match source {
-                sqlx::migrate::MigrateError::Execute(sqlx::Error::Configuration(_)) => Exit::Usage,
-                sqlx::migrate::MigrateError::Execute(error) => exit_of(error),
+                Execute(sqlx::Error::Configuration(_)) => Exit::Usage,
+                Execute(error) => exit_of(error),
                 _ => Exit::Failed,
             };
-            Failure::new(exit, format!("cannot migrate {}", database.shown())).because(&error)
+            let failure = Failure::new(exit, format!("cannot migrate {}", database.shown())).because(&error);
+            match source {
+                Execute(error) | ExecuteMigration(error, _) if is_denied(error) => failure.advise(AS_OWNER),
+                _ => failure,
+            }
         }
     })?;
     let versions = versions(&mut connection).await;

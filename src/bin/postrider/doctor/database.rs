@@ -15,6 +15,7 @@ use super::{activity, queue, receivers, replicas, server};
 use crate::arguments::Global;
 use crate::connection::{Patience, connect};
 use crate::database::Database;
+use crate::failure::{Exit, Failure};
 use crate::serve::ServeArguments;
 
 /// The time limit for each group of checks.
@@ -72,7 +73,10 @@ pub(super) async fn examine_start(connection: &mut PgConnection, secrets: &dyn S
 async fn asked(name: &'static str, asking: impl Future<Output = Result<Vec<Check>, sqlx::Error>>) -> Vec<Check> {
     match timeout(CHECK_TIMEOUT, asking).await {
         Ok(Ok(checks)) => checks,
-        Ok(Err(error)) => vec![Check::fail(name, format!("the check failed: {error}"), "look into the server's log")],
+        Ok(Err(error)) => {
+            let failure = Failure::new(Exit::Failed, "the check failed").because(&error);
+            vec![Check::failed(name, &failure.advise("look into the server's log"))]
+        }
         Err(_) => vec![Check::fail(
             name,
             format!("no answer within {CHECK_TIMEOUT:?}"),

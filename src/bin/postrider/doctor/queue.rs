@@ -13,7 +13,7 @@ use sqlx::PgConnection;
 
 use super::check::{Check, Verdict};
 use crate::connection::{no_identity_schema, schema_failure};
-use crate::database::{Database, check_table_privileges};
+use crate::database::{Database, check_schema, check_table_privileges};
 
 const MOST_OWNERS: u32 = 1000;
 const AUDITED_ROWS: NonZeroU32 = NonZeroU32::new(10_000).unwrap();
@@ -28,7 +28,7 @@ impl Check {
 pub(super) async fn schema(connection: &mut PgConnection, database: &Database, needs_identity: Option<&str>) -> Check {
     const NAME: &str = "migrations";
     let checked = async {
-        postrider::check_schema(connection).await?;
+        check_schema(connection).await?;
         Ok::<_, SchemaError>(has_identity_schema(connection).await?)
     };
     match (checked.await, needs_identity) {
@@ -97,8 +97,7 @@ fn judge_owners(owners: &[HeldOwner]) -> Check {
         false => Check::warn(
             NAME,
             format!("some owners get no deliveries: {}", told.join(", ")),
-            "list them with `postrider deliveries held`; start one again with \
-             `postrider deliveries release --channel CHANNEL --owner OWNER`",
+            "list them with `postrider deliveries held`; `postrider deliveries summary` has the command that helps",
         ),
     }
 }

@@ -33,7 +33,8 @@ pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>,
     .await?;
     let without_vacuum: bool = sqlx::query_scalar(
         "select exists (select from pg_class c
-                         where c.oid = to_regclass('postrider.deliveries')
+                           join pg_namespace n on n.oid = c.relnamespace -- to_regclass would need a privilege
+                         where n.nspname = 'postrider' and c.relname = 'deliveries'
                            and 'autovacuum_enabled=false' = any (c.reloptions))",
     )
     .fetch_one(connection)
