@@ -15,7 +15,7 @@ use std::time::Duration;
 use postrider_actors::{ChannelPolicy, Outcome, Reason};
 
 pub use self::about::{About, Topic, Withheld, about, topics};
-pub use self::advice::{how_to_serve, next_step};
+pub use self::advice::{how_to_send, how_to_serve, next_step};
 pub use self::again::{can_send_again, send_again};
 pub use self::logout::{BackchannelLogout, LogoutPayload};
 pub use self::mail::{Announcement, AnnouncementPayload, Email, EmailMessage, EmailPayload};

@@ -104,6 +104,7 @@ pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
 pub(crate) use self::owners::holds::lock_hold;
 pub use self::owners::holds::{HeldOwner, held_owners, hold, release};
 pub(crate) use self::owners::holds::{forget_owner, hold_softly, set_owner_rate};
+pub(crate) use self::replicas::SEND_OFF;
 use self::replicas::heartbeat::Membership;
 pub(crate) use self::replicas::heartbeat::was_served;
 pub use self::replicas::{Replica, Replicas, replicas};

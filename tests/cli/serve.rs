@@ -215,6 +215,11 @@ async fn with_sending_off_deliveries_wait_and_all_else_works() {
     let before = progress().await;
     eventually(PATIENCE, "the process goes on", async || progress().await != before).await;
     assert_eq!((status(&database, delivery).await.as_str(), receiving.receiver.seen().len()), ("pending", 0));
+    let make_late =
+        "update postrider.deliveries set due_at = due_at - interval '1 min', ready_at = ready_at - interval '1 min'";
+    sqlx::query(make_late).execute(database.pool()).await.unwrap();
+    let summary = run(&["deliveries", "summary", "--database-url", &url]).await.ok();
+    assert!(summary.contains("restart without --send off") && !summary.contains("--signing-key"), "{summary}");
     let said = serve.terminate().await;
     assert!(said.contains("nothing is sent, because --send is off"), "{said}");
 

@@ -17,6 +17,9 @@ use crate::queue::rows::interval;
 /// A process without a heartbeat for this long has ended.
 const GONE_AFTER: Duration = Duration::from_secs(15);
 
+/// The setting of a replica that sends nothing on purpose.
+pub(crate) const SEND_OFF: &str = "--send off";
+
 /// A process that delivers, or one set of actors in it.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct Replica {
@@ -74,7 +77,7 @@ impl Replicas {
     pub fn why_idle(&self, replica: &Replica, channel: &str) -> Option<String> {
         let service = replica.channels.get(channel)?;
         match &service.lacks {
-            _ if service.is_off => Some(format!("replica {} runs with --send off", replica.id)),
+            _ if service.is_off => Some(format!("replica {} runs with {SEND_OFF}", replica.id)),
             Some(lacks) => Some(format!("replica {} lacks {lacks}", replica.id)),
             None => self.disagreement(replica, channel).filter(|one| one.waits).map(|one| one.words),
         }

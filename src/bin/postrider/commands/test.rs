@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use postrider::channels::how_to_serve;
+use postrider::channels::{how_to_send, how_to_serve};
 use postrider::channels::{logout, mail};
 use postrider::queue::messages::error_in_words;
 use postrider::queue::{self, Operator, declared};
@@ -117,7 +117,7 @@ async fn not_sent(connection: &mut PgConnection, delivery: DeliveryId) -> Result
     let what = format!("nothing was sent within {ATTEMPT_TIMEOUT:?}");
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
     Ok(match queue::replicas(connection).await?.why_unserved(&channel) {
-        Some(why) => Failure::new(Exit::Unreachable, format!("{what}: {why}")).advise(how_to_serve(&channel)),
+        Some(why) => Failure::new(Exit::Unreachable, format!("{what}: {why}")).advise(how_to_send(&channel, &why)),
         None => Failure::new(Exit::Unreachable, what).advise("`postrider deliveries summary` lists what is wrong now"),
     })
 }
