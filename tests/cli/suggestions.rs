@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use tokio::process::Command;
+use uuid::Uuid;
 
 use crate::dns::{Dns, Found};
 use crate::program::{Done, PATIENCE, Scratch, Serve, command, run, run_command};
@@ -112,12 +113,16 @@ impl Operator {
     /// Signs a user out, and waits until the first attempt has ended.
     async fn logout_to(&self, uri: &str) -> String {
         let id = sign_out(&mut self.database.connect().await, uri).await;
+        self.await_error(id).await;
+        id.to_string()
+    }
+
+    async fn await_error(&self, id: Uuid) {
         eventually(PATIENCE, "the attempt has ended", async || {
             let has_error = sqlx::query_scalar("select last_error is not null from postrider.deliveries where id = $1");
             has_error.bind(id).fetch_one(self.database.pool()).await.unwrap()
         })
         .await;
-        id.to_string()
     }
 
     async fn sql(&self, statement: &'static str) {
@@ -140,10 +145,17 @@ async fn manage_receivers(operator: &mut Operator, receiving: &Receiving, serve:
     ] {
         operator.follow(&format!("{noun} list")).await;
         let id = operator.follow(&format!("{noun} add {settings} --url {url}")).await;
-        for line in [format!("set \"{id}\""), format!("hold \"{id}\""), format!("hold {}", uuid::Uuid::nil())] {
+        for line in [format!("set \"{id}\""), format!("hold \"{id}\""), format!("hold {}", Uuid::nil())] {
             operator.follow(&format!("{noun} {line}")).await;
         }
     }
+
+    let stream = operator.type_with_flag("streams list --json").await.json()[0]["id"].as_str().unwrap().to_owned();
+    operator.type_with_flag(&format!("streams pause {stream}")).await.ok();
+    let tell = "select postrider.tell_streams('session-revoked', 'ada'), postrider.last_delivery_ids()";
+    let (_, paused): (i64, Vec<Uuid>) = sqlx::query_as(tell).fetch_one(operator.database.pool()).await.unwrap();
+    operator.await_error(paused[0]).await;
+    assert!(operator.follow(&format!("deliveries explain {}", paused[0])).await.contains("receiver is paused"));
 
     let gone = receiving.beside(answer("410 Gone")).await;
     let add = format!("webhooks add --customer old --url https://127.0.0.1:{}/", gone.port());
@@ -178,6 +190,9 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
     operator.type_with_flag("deliveries hold --channel backchannel_logout --all").await.ok();
     operator.follow(&format!("deliveries explain {waits}")).await;
     operator.follow("deliveries hold --channel webhook --all").await;
+    operator.type_with_flag("deliveries hold --channel webhook --all").await.ok();
+    operator.follow("deliveries held").await;
+    operator.follow("deliveries release --channel webhook --owner free").await;
     operator.follow("deliveries hold --channel webhook --owner \"nobody's\"").await;
     operator.type_with_flag(&format!("clients add other --url {}", uri(refusing.port()))).await.ok();
     operator.follow("clients test other").await;
@@ -210,8 +225,7 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     for help in ["--help", "migrate --help", "serve --help", "test logout --help", "test webhook --help"] {
         suggested.extend(commands(&operator.enter(help).await.ok()));
     }
-    operator.type_with_flag("deliveries hold --channel webhook --owner other").await.ok();
-    let values = [("CHANNEL", "webhook"), ("OTHER", "email"), ("OWNER", "other"), ("ID", &failed)];
+    let values = [("CHANNEL", "webhook"), ("OTHER", "email"), ("ID", &failed)];
     for plain in suggested.iter().filter(|command| !command.contains('{')) {
         operator.adapt(plain, &values).await;
     }

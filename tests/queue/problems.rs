@@ -144,6 +144,18 @@ async fn a_deferral_is_no_problem_and_receivers_have_names() {
 }
 
 #[tokio::test]
+async fn a_retry_has_no_next_attempt_while_an_operator_holds_its_owner() {
+    let postgres = declared().await;
+    let mut connection = postgres.connect().await;
+    record(&mut connection, "shop", None).await;
+    let retry = Verdict::Retry { reason: Reason::Timeout, wait: MINUTE, owner_waits: None };
+    let _ = postgres.end(&postgres.claim("laws").await[0], retry).await;
+    assert!(problems(&postgres).await[0].next_attempt.is_some());
+    queue::hold(&mut connection, &name("laws"), "shop", &Operator::new("kim").unwrap()).await.unwrap();
+    assert_eq!(problems(&postgres).await.iter().map(|problem| problem.next_attempt).collect::<Vec<_>>(), [None; 2]);
+}
+
+#[tokio::test]
 async fn nothing_of_a_held_channel_is_sent_or_grows_older() {
     let postgres = declared().await;
     let mut connection = postgres.connect().await;

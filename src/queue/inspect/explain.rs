@@ -114,6 +114,9 @@ impl Why {
                      The key continues {until}."
                 )
             }
+            Self::Backoff(until, _, error) if *error == Reason::ReceiverPaused.to_string() => {
+                format!("Waits because its receiver is paused. It is looked at again {}.", when(until))
+            }
             Self::Backoff(until, attempts, error) => {
                 let error = error_in_words(error);
                 format!("Attempt {attempts} did not succeed: {error}. The next attempt is {}.", when(until))

@@ -124,6 +124,7 @@ pub async fn problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sql
     let mut groups = in_trouble(&mut *connection).await?;
     groups.extend(held(&mut *connection).await?);
     let mut problems: Vec<Problem> = groups.into_iter().map(Problem::from).collect();
+    drop_attempts_during_holds(&mut problems);
     let replicas = replicas(&mut *connection).await?;
     for channel in channels_with_rows(&mut *connection).await? {
         let late = late(&mut *connection, &channel).await?;
@@ -136,6 +137,20 @@ pub async fn problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sql
     );
     problems.sort_by_key(|problem| std::cmp::Reverse((problem.blocked + problem.deliveries, problem.since)));
     Ok(problems)
+}
+
+/// A retry that comes due during an operator's hold is not made.
+fn drop_attempts_during_holds(problems: &mut [Problem]) {
+    let holds = problems.iter().filter(|problem| problem.state == ProblemState::Held);
+    let holds: Vec<_> = holds.map(|hold| (hold.channel.clone(), hold.owner.clone())).collect();
+    for problem in problems {
+        if holds
+            .iter()
+            .any(|(channel, owner)| *channel == problem.channel && (owner.is_none() || *owner == problem.owner))
+        {
+            problem.next_attempt = None;
+        }
+    }
 }
 
 /// Lists only the problems of deliveries whose last attempt did not succeed.
@@ -216,7 +231,10 @@ fn waiting(channel: &str, mut late: Vec<Late>, known: &[Problem], replicas: &Rep
     let together = unserved.is_some() || late.len() > OWNERS as usize;
     let state = if unserved.is_some() { ProblemState::Unserved } else { ProblemState::Late };
     let cause = unserved.unwrap_or_else(|| {
-        format!("due for over {} s: the receiver is slow or limited, or all slots are busy", LATE_AFTER.as_secs())
+        format!(
+            "due for over {} s: the receiver is slow, limited or asked for a wait, or all slots are busy",
+            LATE_AFTER.as_secs()
+        )
     });
     let problem = |owners: &[Late]| {
         Some(Problem {

@@ -1,4 +1,4 @@
-//! Holds a whole channel: nothing of it is sent until it is released, and nothing is lost.
+//! Holds a whole channel: nothing of it is sent until it is released.
 
 use postrider_actors::ChannelName;
 use serde_json::json;
@@ -7,7 +7,7 @@ use sqlx::{Connection, PgConnection};
 use crate::queue::operate::single::{Operator, note_event};
 
 /// Holds all deliveries of `channel`, in all replicas. No attempt begins after this is committed, and attempts under way
-/// continue. MAX_AGE stands still during the hold. Records a `channel_held` event with the operator's name. Returns false if
+/// continue. MAX_AGE starts over at the release. Records a `channel_held` event with the operator's name. Returns false if
 /// the channel is already held, or if no process has served it yet.
 ///
 /// # Errors

@@ -28,7 +28,7 @@ pub struct HeldOwner {
 }
 
 /// Holds all deliveries of `owner` in `channel`, present and future. No attempt begins after this is committed, and
-/// attempts under way continue. MAX_AGE stands still during the hold. Records an `owner_held` event with the operator's
+/// attempts under way continue. MAX_AGE starts over at the release. Records an `owner_held` event with the operator's
 /// name. Returns false if an operator already holds the owner.
 ///
 /// # Errors

@@ -1,8 +1,8 @@
 //! `postrider deliveries explain`: says why a delivery is in its present state, and which command changes that.
 
-use postrider::channels::built_in;
+use postrider::channels::{SsfPush, built_in};
 use postrider::queue::{self, OperateError, Why};
-use postrider_actors::{ChannelName, DeliveryId};
+use postrider_actors::{ChannelName, DeliveryId, Reason};
 use sqlx::PgConnection;
 
 use super::{failed, operate};
@@ -41,10 +41,15 @@ async fn next_step(connection: &mut PgConnection, why: &Why, id: DeliveryId) -> 
         }
         Why::Held(..) => ("", "release", "starts sending again"),
         Why::ReceiverDead(..) => ("once the receiver works, ", "release", "starts sending at once"),
+        Why::AskedToWait(_) => ("if the receiver is ready sooner, ", "make-due", "ends the wait"),
         Why::Backoff(..) => ("once the cause is fixed, ", "make-due", "sends it now"),
         _ => return Ok(None),
     };
     let Some(row) = queue::get(connection, id).await.map_err(failed("reading the delivery"))? else { return Ok(None) };
+    if matches!(why, Why::Backoff(.., error) if *error == Reason::ReceiverPaused.to_string()) {
+        let resume = format!("`postrider streams resume {}` sends it", quoted(&row.owner));
+        return Ok((row.channel == SsfPush::channel_name().as_str()).then_some(resume));
+    }
     let channel: ChannelName = row.channel.parse().map_err(|error| Failure::of(Exit::Failed, &error))?;
     let of_owner = !matches!(why, Why::Held(..))
         || queue::is_held(connection, &channel, Some(&row.owner)).await.map_err(failed("reading the hold"))?;

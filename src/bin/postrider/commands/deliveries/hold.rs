@@ -4,7 +4,7 @@
 use clap::Args;
 use postrider::channels::owners_meant;
 use postrider::model::delivery::MAX_KEY_BYTES;
-use postrider::queue::{self, Filter, HeldOwner, Operator, messages};
+use postrider::queue::{self, Filter, HeldOwner, Operator, declared, messages};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
@@ -32,7 +32,7 @@ pub(crate) struct Whose {
 
 fn owner(text: &str) -> Result<String, String> {
     match text.len() {
-        0 => Err("name an owner, as `postrider deliveries owners --channel CHANNEL` lists them".to_owned()),
+        0 => Err("name an owner, as `postrider deliveries list` shows it".to_owned()),
         length if length > MAX_KEY_BYTES => Err(format!("it has {length} bytes; an owner has at most {MAX_KEY_BYTES}")),
         _ => Ok(text.to_owned()),
     }
@@ -67,7 +67,7 @@ async fn hold_owner(
         let known = queue::search(connection, &theirs, 1).await.map_err(failed("looking for the owner"))?;
         if known.rows.is_empty() {
             tell(format!(
-                "{owner} has no deliveries in {channel} yet; `postrider deliveries owners --channel {channel}` lists the names"
+                "{owner} has no deliveries in {channel} yet; `postrider deliveries list --channel {channel}` shows the owners"
             ));
         }
         tell(format!("held {owner} in {channel}, by {}; deliveries that are being sent may still arrive", by.name()));
@@ -111,8 +111,10 @@ pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &O
     if is_released {
         return Ok(String::new());
     }
+    let make_due = format!("`postrider deliveries make-due --channel {channel} --owner {}`", quoted(owner));
     Err(Failure::new(Exit::NotFound, format!("{owner} is not held in {channel}"))
-        .advise("see `postrider deliveries held`"))
+        .advise("see `postrider deliveries held`")
+        .advise(format!("if its receiver asked for a wait, {make_due} ends that")))
 }
 
 pub(super) async fn held(
@@ -126,6 +128,7 @@ pub(super) async fn held(
     if json {
         return to_json(&owners);
     }
+    tell_of_held_channels(connection, channel).await.map_err(failed("listing held channels"))?;
     if owners.is_empty() {
         tell("no owner is held");
         return Ok(String::new());
@@ -137,6 +140,18 @@ pub(super) async fn held(
         table.push([held.channel, held.owner, why, failures, next]);
     }
     Ok(table.fitted())
+}
+
+/// The list of owners would let an operator think that nothing else is held.
+async fn tell_of_held_channels(connection: &mut PgConnection, only: Option<&ChannelName>) -> Result<(), sqlx::Error> {
+    for channel in declared::policies(&mut *connection, &[]).await?.into_iter().map(|policy| policy.name) {
+        if only.is_none_or(|only| *only == channel) && queue::is_held(connection, &channel, None).await? {
+            tell(format!(
+                "the whole channel {channel} is held; `postrider deliveries release --channel {channel} --all` ends that"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn why(held: &HeldOwner, now: chrono::DateTime<chrono::Utc>) -> String {
