@@ -67,7 +67,7 @@ else
 	SIMULATION_SEEDS=$(or $(SEEDS),10000) $(SIMULATE) every_promise -- --nocapture --test-threads=1
 endif
 
-# Breaks everything that can break, and checks the results. It takes about a minute, and some ten with LONG=1. SEED=...
+# Breaks everything that can break, and checks the results. It takes about a minute, and some seven with LONG=1. SEED=...
 # repeats a script with the same faults at the same times, but not the same interleaving. ONLY=locks,standby runs only
 # these faults; the names are those of `Nemesis` in tests/chaos/fault.rs.
 chaos: prerequisites
