@@ -351,7 +351,7 @@ impl<Q: Queue> Supervisor<Q> {
             shutdown.answers.push(answer);
             return;
         }
-        tracing::info!(deadline = ?self.config.shutdown_deadline, "shutting down: finishing the attempts in progress, claiming no more");
+        tracing::info!(deadline = ?self.config.shutdown_deadline, "stopping these actors: finishing the attempts in progress, claiming no more");
         self.board.set_all(ActorState::Draining);
         for claimer in state.claimers.values() {
             // A claimer that is being restarted is told when it starts.

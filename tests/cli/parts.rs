@@ -45,6 +45,7 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
         let (status, _, body) = serve.get(&format!("/admin{page}")).await;
         assert_eq!(status, 200, "{page}: {body}");
     }
+    assert_eq!(serve.get("/admin/").await.0, 303);
     let names = Dns::saying(Found::at(&["127.0.0.1"])).await;
     let checked =
         postrider(&[&["doctor", "--name-server", &names.address().to_string()][..], &settings].concat()).await;

@@ -67,7 +67,10 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
                 _ => Failure::of(Exit::Failed, &error),
             })?;
             tell(format!("wrote an {algorithm} key to {}", file.display()));
-            tell(format!("before it signs tokens, add it to the key set that your issuer publishes: {}", key.jwk()));
+            tell(format!(
+                "if it is to sign tokens, first add it to the key set that your issuer publishes: {}",
+                key.jwk()
+            ));
             Ok(format!("{}\n", key.kid()))
         }
         KeysCommand::GenerateSecret { file } => {

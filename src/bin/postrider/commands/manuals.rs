@@ -29,7 +29,8 @@ pub(crate) fn completions(arguments: &CompletionsArguments) -> Result<String, Fa
 
 /// Writes a page for the program and one for each command.
 pub(crate) fn man(arguments: &ManArguments) -> Result<String, Failure> {
-    clap_mangen::generate_to(Arguments::command(), &arguments.out).map_err(|error| {
+    let folder = std::fs::create_dir_all(&arguments.out);
+    folder.and_then(|()| clap_mangen::generate_to(Arguments::command(), &arguments.out)).map_err(|error| {
         Failure::new(Exit::Failed, format!("cannot write to {}", arguments.out.display())).because(&error)
     })?;
     Ok(format!("{}\n", arguments.out.join("postrider.1").display()))

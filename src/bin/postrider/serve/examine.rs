@@ -9,7 +9,7 @@ use super::mail::{MailPlan, host_of};
 use super::{engine, plan, published_keys};
 use crate::doctor::Check;
 
-const SETTINGS_OF_SERVE: &str = "pass `postrider doctor` the same flags or environment as `postrider serve`";
+const SETTINGS_OF_SERVE: &str = "run this command with the same flags or environment as `postrider serve`";
 
 /// `jwks_uri` is where the issuer publishes its keys, if its metadata does not say so.
 pub(crate) async fn examine(arguments: &ServeArguments, jwks_uri: Option<&str>) -> Vec<Check> {

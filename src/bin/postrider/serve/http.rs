@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
@@ -81,7 +81,7 @@ impl Server {
             None => router,
         };
         let router = match admin {
-            Some(admin) => router.nest("/admin", admin),
+            Some(admin) => router.nest("/admin", admin).route("/admin/", get(async || Redirect::to("/admin"))),
             None => router,
         };
         let router = [ssf, inbox].into_iter().flatten().fold(router, Router::merge);
