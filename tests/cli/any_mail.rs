@@ -205,6 +205,9 @@ async fn sealed_mail_opens_only_as_it_was_sealed_and_waits_for_its_key() {
     let all = "select string_agg(concat(d, encode(decode(d.payload #>> '{message,sealed}', 'base64'), 'escape')), '')
                  from postrider.deliveries d";
     assert!(!text(&post.database, all).await.contains("token-4f9a"));
+    // The statement that writes the success erases the body by itself.
+    let no_trigger = "alter table postrider.deliveries disable trigger deliveries_erase_sealed_body";
+    sqlx::query(no_trigger).execute(post.database.pool()).await.unwrap();
     secret.write_file(&post.scratch.path("new.key")).unwrap();
     std::fs::write(post.scratch.path("settings"), format!("{settings},{}", post.scratch.arg("new.key"))).unwrap();
     post.serve.signal("HUP");
@@ -212,7 +215,8 @@ async fn sealed_mail_opens_only_as_it_was_sealed_and_waits_for_its_key() {
     post.becomes(id, "succeeded").await;
     let attempts = format!("select attempt::text from postrider.deliveries where id = '{id}'");
     assert_eq!(text(&post.database, &attempts).await, "1", "waiting has used none");
-    let kept = "select count(*)::text from postrider.deliveries where status = 'succeeded' and payload -> 'message' ? 'sealed'";
+    let kept = "select count(*)::text from postrider.deliveries
+                 where status = 'succeeded' and (payload -> 'message' ?| '{sealed,recipients}' or erased_at is null)";
     assert_eq!(text(&post.database, kept).await, "0");
     let log = post.serve.terminate().await;
     assert!(["token-4f9a", "493 817", "/abc", "rcpt.example"].iter().all(|secret| !log.contains(secret)), "{log}");

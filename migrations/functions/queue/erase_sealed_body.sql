@@ -1,21 +1,12 @@
 -- Trigger after a sealed mail has ended. Erases its body, unless it has failed before its maximum age: an operator can still
--- retry that one, so erase_overdue erases it later.
+-- retry that one, so erase_overdue erases it later. Most successes never get here, because they are written without the
+-- body: see without_seal in src/channels/mail/custom.
 create or replace function postrider.erase_sealed_body() returns trigger
     language plpgsql set enable_seqscan = off
 as $$
 declare
     kept_until timestamptz;
 begin
-    -- Successes are written many at once. The first call erases all of them, because one update for each costs much more.
-    if new.status = 'succeeded' then
-        if exists (select from postrider.deliveries d where d.id = new.id and d.erased_at is null) then
-            update postrider.deliveries d
-               set payload = d.payload #- '{message,sealed}' #- '{message,recipients}', erased_at = pg_catalog.statement_timestamp()
-             where d.channel = new.channel and d.status = 'succeeded' and d.status_since = new.status_since
-               and d.payload -> 'message' ? 'sealed';
-        end if;
-        return null;
-    end if;
     if new.status = 'failed' and new.last_error is distinct from 'expired' then
         kept_until := least(new.expires_at, old.status_since + coalesce(
             (select c.max_age from postrider.channels c where c.name = new.channel), postrider.built_in_max_age(new.channel)));

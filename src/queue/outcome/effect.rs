@@ -76,17 +76,26 @@ type Closure = dyn for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync
 /// ```
 #[derive(Clone)]
 pub struct Effect {
-    /// `None` if the effect only carries a code. Such an outcome is recorded like one without an effect.
+    /// `None` if the effect only carries values for the row. Such an outcome is recorded like one without an effect.
     closure: Option<Arc<Closure>>,
     /// The code of the receiver's answer. It travels here because hosts build the engine's types, which can gain no field.
     code: Option<ReplyCode>,
     tls_fault: Option<TlsFault>,
+    payload_left: Option<String>,
 }
 
 impl Effect {
+    const NONE: Self = Self { closure: None, code: None, tls_fault: None, payload_left: None };
+
     /// Creates an effect that runs `apply` on the recording connection.
     pub fn new(apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static) -> Self {
-        Self { closure: Some(Arc::new(apply)), code: None, tls_fault: None }
+        Self { closure: Some(Arc::new(apply)), ..Self::NONE }
+    }
+
+    /// Offers the payload without its secret, for a success. The usual batch of successes stores it at once, which saves
+    /// a second update of each row. On all other paths, the channel's trigger has to erase the secret.
+    pub(crate) fn leaving(payload: String) -> Self {
+        Self { payload_left: Some(payload), ..Self::NONE }
     }
 
     /// Adds the code of the receiver's answer, or the cause of a TLS error, to an attempt's effect.
@@ -95,8 +104,8 @@ impl Effect {
         code: Option<ReplyCode>,
         tls_fault: Option<TlsFault>,
     ) -> Option<Self> {
-        let closure = effect.and_then(|effect| effect.closure);
-        (closure.is_some() || code.is_some() || tls_fault.is_some()).then_some(Self { closure, code, tls_fault })
+        let is_needed = effect.is_some() || code.is_some() || tls_fault.is_some();
+        is_needed.then(|| Self { code, tls_fault, ..effect.unwrap_or(Self::NONE) })
     }
 
     pub(in crate::queue) const fn has_closure(&self) -> bool {
@@ -123,6 +132,11 @@ pub(super) fn code_of(ended: &Ended<Effect>) -> Option<i16> {
         _ => None,
     };
     in_reason.or_else(|| ended.effect.as_ref()?.code)?.get().try_into().ok()
+}
+
+/// The payload that a success leaves, if it differs.
+pub(super) fn payload_left_by(ended: &Ended<Effect>) -> Option<&str> {
+    ended.effect.as_ref()?.payload_left.as_deref()
 }
 
 /// The cause of the error, if that is `tls`.

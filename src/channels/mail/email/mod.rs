@@ -107,18 +107,20 @@ struct EmailTransport {
 #[async_trait]
 impl Transport<Effect> for EmailTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await.into()
+        self.send(lease, None).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await.into()
+        self.send(lease, Some(running)).await
     }
 }
 
 impl EmailTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Outcome {
+    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer };
-        post(attempt, self.prepare(lease)).await
+        let outcome = post(attempt, self.prepare(lease)).await;
+        let left = matches!(outcome, Outcome::Succeeded).then(|| custom::without_seal(&lease.delivery.payload));
+        Attempted { outcome, effect: left.flatten().map(Effect::leaving) }
     }
 
     /// Reads and composes the letter. No connection is held when this returns.
