@@ -169,7 +169,7 @@ groups:
         expr: >-
           time() - max(postrider_audit_last_success_timestamp_seconds) > 1800
           or (count(postrider_build_info) and count(postrider_build_info offset 30m)
-              unless max(postrider_audit_last_success_timestamp_seconds))
+              unless max(max_over_time(postrider_audit_last_success_timestamp_seconds[30m])))
         for: 5m
         labels:
           severity: warning

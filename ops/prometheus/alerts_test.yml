@@ -206,13 +206,14 @@ tests:
               description: Audits fail or take too long. Deliveries are still sent, but problems in the queue go unnoticed.
               runbook_url: docs/runbooks/audit-stale.md
 
-  - name: no audit has succeeded since the start
+  - name: no audit has succeeded since a restart after 40 minutes
     interval: 1m
     input_series:
-      - { series: 'postrider_build_info{instance="a", version="1"}', values: 1x60 }
+      - { series: 'postrider_build_info{instance="a", version="1"}', values: 1x90 }
+      - { series: 'postrider_audit_last_success_timestamp_seconds{instance="a"}', values: 0+60x40 stale }
     alert_rule_test:
-      - { eval_time: 25m, alertname: PostriderAuditStale }
-      - eval_time: 40m
+      - { eval_time: 65m, alertname: PostriderAuditStale }
+      - eval_time: 80m
         alertname: PostriderAuditStale
         exp_alerts:
           - exp_labels: { severity: warning }

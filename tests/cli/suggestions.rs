@@ -187,8 +187,13 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
     operator.follow(&format!("deliveries explain {failed}")).await;
     has_failed(operator).await;
     operator.follow(&format!("deliveries retry {waits}")).await;
+    // An attempt under way has no next step.
+    let explain = format!("deliveries explain {waits}");
+    let waits_again = async || operator.type_with_flag(&explain).await.stdout.contains(" --error 503 ");
+    eventually(PATIENCE, "only deliveries with this error are to be made due", waits_again).await;
+    operator.follow(&explain).await;
     operator.type_with_flag("deliveries hold --channel backchannel_logout --all").await.ok();
-    operator.follow(&format!("deliveries explain {waits}")).await;
+    operator.follow(&explain).await;
     operator.follow("deliveries hold --channel webhook --all").await;
     operator.type_with_flag("deliveries hold --channel webhook --all").await.ok();
     operator.follow("deliveries held").await;

@@ -137,6 +137,7 @@ async fn a_claim_does_not_read_the_finished_deliveries_of_a_backlog_again() {
         is_past.fetch_one(pool).await.unwrap()
     })
     .await;
+    sqlx::raw_sql("checkpoint").execute(pool).await.unwrap(); // their commits must be on the disk too
     pages_of_a_round(40).await;
     let later = pages_of_a_round(40).await;
     assert!(later <= 2 * first, "pages of a claim: {first} at first, {later} later");

@@ -67,8 +67,8 @@ pub async fn make_due(
     make_batch_due(connection, channel, owner, Waiting::All, by).await
 }
 
-/// Makes one pending delivery due now, as [`make_due`] does for many. Returns false if it does not wait for a time: it is
-/// due already or being sent. Otherwise records a `delivery_made_due` event with the operator's name.
+/// Makes one pending delivery due now, as [`make_due`] does for many. Returns false if neither it nor its owner
+/// waits for a time. Otherwise records a `delivery_made_due` event with the operator's name.
 ///
 /// # Errors
 /// There is no such delivery, it is not pending, or the database failed.

@@ -39,20 +39,24 @@ async fn next_step(connection: &mut PgConnection, why: &Why, id: DeliveryId) -> 
         Why::NobodyServes(_) => {
             return Ok(Some("start `postrider serve`, or run `postrider health` where it should run".to_owned()));
         }
+        Why::AskedToWait(_) => {
+            return Ok(Some("`postrider deliveries summary` has the command that ends the wait sooner".to_owned()));
+        }
         Why::Held(..) => ("", "release", "starts sending again"),
         Why::ReceiverDead(..) => ("once the receiver works, ", "release", "starts sending at once"),
-        Why::AskedToWait(_) => ("if the receiver is ready sooner, ", "make-due", "ends the wait"),
         Why::Backoff(..) => ("once the cause is fixed, ", "make-due", "sends it now"),
         _ => return Ok(None),
     };
     let Some(row) = queue::get(connection, id).await.map_err(failed("reading the delivery"))? else { return Ok(None) };
-    if matches!(why, Why::Backoff(.., error) if *error == Reason::ReceiverPaused.to_string()) {
-        let resume = format!("`postrider streams resume {}` sends it", quoted(&row.owner));
-        return Ok((row.channel == SsfPush::channel_name().as_str()).then_some(resume));
+    let error = row.last_error.as_ref().filter(|_| matches!(why, Why::Backoff(..)));
+    if error == Some(&Reason::ReceiverPaused.to_string()) && row.channel == SsfPush::channel_name().as_str() {
+        return Ok(Some(format!("`postrider streams resume {}` sends it", quoted(&row.owner))));
     }
     let channel: ChannelName = row.channel.parse().map_err(|error| Failure::of(Exit::Failed, &error))?;
     let of_owner = !matches!(why, Why::Held(..))
         || queue::is_held(connection, &channel, Some(&row.owner)).await.map_err(failed("reading the hold"))?;
     let whose = if of_owner { format!("--owner {}", quoted(&row.owner)) } else { "--all".to_owned() };
-    Ok(Some(format!("{when}`postrider deliveries {command} --channel {channel} {whose}` {effect}")))
+    // Without an error, `make-due` would also send the deliveries that the host delayed on purpose.
+    let error = error.map(|error| format!(" --error {error}")).unwrap_or_default();
+    Ok(Some(format!("{when}`postrider deliveries {command} --channel {channel} {whose}{error}` {effect}")))
 }

@@ -111,10 +111,9 @@ pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &O
     if is_released {
         return Ok(String::new());
     }
-    let make_due = format!("`postrider deliveries make-due --channel {channel} --owner {}`", quoted(owner));
     Err(Failure::new(Exit::NotFound, format!("{owner} is not held in {channel}"))
         .advise("see `postrider deliveries held`")
-        .advise(format!("if its receiver asked for a wait, {make_due} ends that")))
+        .advise("if its receiver asked for a wait, `postrider deliveries summary` has the command that ends it"))
 }
 
 pub(super) async fn held(
