@@ -146,7 +146,7 @@ async fn a_host_that_sends_webhooks(pool: PgPool) -> Anything<()> {
 
     let mut transaction = pool.begin().await?;
     // your own changes
-    webhooks::send(&mut transaction, "acme", "invoice.paid", &json!({ "invoice": 7 })).await?;
+    postrider::channels::webhook::send(&mut transaction, "acme", "invoice.paid", &json!({ "invoice": 7 })).await?;
     transaction.commit().await?;
 
     postrider.shut_down().await; // at the end
