@@ -1,7 +1,7 @@
 """Installs Postrider as a stranger would, outside the checkout: from its packages, and from a git URL.
 
 Each time, the installed program and a new crate with the README's example must deliver a logout token.
-`make test-install` runs this. It builds without optimization, and keeps what it compiled in target/install.
+`make test-install` runs this. It builds without optimization, and keeps the dependencies in target/install.
 """
 
 import base64
@@ -147,6 +147,8 @@ def main():
         for way in (from_packages, from_git):
             folder = Path(scratch) / way.__name__
             folder.mkdir()
+            # `cargo install --git` takes the build of an earlier commit for current. Dependencies stay.
+            run("cargo", "clean", "--quiet", "--package", "postrider", "--package", "postrider-actors", cwd=ROOT)
             way(folder, receiver)
     print(f"All four delivered, in {time.monotonic() - started:.0f} s.")
 
