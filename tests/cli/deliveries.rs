@@ -57,7 +57,9 @@ async fn an_owner_is_held_listed_and_released() {
     );
     assert!(run(&["deliveries", "held", "--database-url", &url]).await.ok().contains("held by carol"));
     let explained = run(&["deliveries", "explain", &id, "--database-url", &url]).await.ok();
-    let release = format!("  next: `postrider deliveries release --channel backchannel_logout --owner {owner} ");
+    let release = format!(
+        "  next: `postrider deliveries release --channel backchannel_logout --owner {owner} --database-url URL`"
+    );
     assert!(explained.starts_with("carol held it ") && explained.contains(&release), "{explained}");
     run(&on_owner("release")).await.ok();
     assert_eq!(run(&["deliveries", "held", "--json", "--database-url", &url]).await.json(), Value::Array(Vec::new()));

@@ -1,4 +1,4 @@
-//! What is wrong now: problems, held channels, and the attempts of the last week.
+//! Tests the list of problems, held channels, and the attempts of the last week.
 
 use std::time::Duration;
 
@@ -109,7 +109,7 @@ async fn many_receivers_with_the_same_error_are_one_problem() {
         assert!(own.iter().all(|one| one.deliveries == 1), "{own:?}");
     }
 
-    // Sent now, once the relay is fixed; what was delayed on purpose still waits.
+    // Once the relay is fixed, the retries go out. A delivery that was delayed on purpose still waits.
     sqlx::query("select postrider.enqueue('laws', 'later', 'https://a.example', '{}', delay => '30 minutes')")
         .execute(&mut connection)
         .await

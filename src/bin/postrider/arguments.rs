@@ -94,7 +94,7 @@ pub(super) struct Global {
           value_parser = duration::parse)]
     pub(super) database_timeout: Duration,
 
-    /// What to log to stderr: a level such as info, or targets with levels such as info,postrider=debug.
+    /// The filter of the log on stderr: a level such as info, or targets with levels such as info,postrider=debug.
     #[arg(long, global = true, env = "POSTRIDER_LOG", value_name = "FILTER", default_value = "info")]
     pub(super) log: String,
 

@@ -117,8 +117,8 @@ async fn retry(
 }
 
 /// Sends the messages of a period again that an endpoint accepted, for a receiver that lost its data. The copies get new
-/// ids, so that it does not ignore them, and go to its current URL. Their metadata names the original in `copy_of`, and
-/// they are never copied themselves. Returns how many messages are recorded.
+/// ids, so that it does not ignore them, and go to its current URL. A copy names the original in the metadata field
+/// `copy_of`, and is never copied again. Returns how many messages are recorded.
 ///
 /// The newest ordered message must arrive last. So all ordered messages after the period are copied too, and the
 /// unfinished ones are replaced by new ones behind the copies.

@@ -37,8 +37,8 @@ pub enum Why {
     Behind(DeliveryId, i64),
     /// An operator of this name has held its owner, or the whole channel, since this time.
     Held(DateTime<Utc>, String),
-    /// Its owner has been held automatically since the first time, because the receiver did not answer. It is tried
-    /// again at the second time.
+    /// The owner is held automatically, because the receiver did not answer. The fields are the start of the hold and
+    /// the time of the next probe.
     ReceiverDead(DateTime<Utc>, Option<DateTime<Utc>>),
     /// The receiver asked for a pause until this time.
     AskedToWait(DateTime<Utc>),

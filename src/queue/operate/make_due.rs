@@ -92,7 +92,7 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
     Ok(changed > 0)
 }
 
-/// The waiting deliveries that are to be sent now.
+/// Selects the waiting deliveries that [`make_all_due`] makes due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Waiting {
     /// All, also if they were delayed on purpose.

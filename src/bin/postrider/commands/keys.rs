@@ -68,7 +68,7 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
             })?;
             tell(format!("wrote an {algorithm} key to {}", file.display()));
             tell(format!(
-                "if it is to sign tokens, first add it to the key set that your issuer publishes: {}",
+                "before you sign tokens with it, add it to the key set that your issuer publishes: {}",
                 key.jwk()
             ));
             Ok(format!("{}\n", key.kid()))

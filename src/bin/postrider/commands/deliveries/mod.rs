@@ -62,7 +62,7 @@ pub(crate) enum DeliveriesCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Explain what a delivery waits for, until when, and what to do about it.
+    /// Explain why a delivery waits and for how long, and name the command that helps.
     Explain {
         /// The delivery's id, or its last digits.
         id: ShortId,
