@@ -135,6 +135,29 @@ async fn an_owner_that_is_held_stops_at_once_and_loses_nothing() {
 }
 
 #[tokio::test]
+async fn a_hold_that_has_ended_is_not_shown_as_a_wait_that_the_receiver_asked_for() {
+    let postgres = postgres().await;
+    let (connection, name, by) = (&mut postgres.connect().await, channel().name, operator());
+    record(&postgres, "asking", 2).await;
+    let under_way = claim(&postgres.queue, 1).await;
+    let waiting = record(&postgres, "quiet", 1).await[0];
+    for owner in ["asking", "quiet"] {
+        queue::hold(connection, &name, owner, &by).await.unwrap();
+    }
+    assert_eq!(claim(&postgres.queue, 50).await, []);
+    end(&postgres.queue, &under_way, later(Some(MINUTE))).await;
+    for owner in ["asking", "quiet"] {
+        queue::release(connection, &name, owner, &by).await.unwrap();
+    }
+
+    let listed = queue::held_owners(connection, None, 10).await.unwrap();
+    assert_eq!(Vec::from_iter(listed.iter().map(|held| held.owner.as_str())), ["asking"]);
+    let (_, reasons) = queue::explain(connection, waiting, &[]).await.unwrap().unwrap();
+    assert!(matches!(reasons[..], [queue::Why::Due(_), ..]), "{reasons:?}");
+    assert_eq!(by_owner(&claim(&postgres.queue, 50).await), [("quiet", 1)].into());
+}
+
+#[tokio::test]
 async fn an_owner_that_is_held_and_has_no_deliveries_causes_no_claims() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits::default());

@@ -126,8 +126,11 @@ impl Lanes {
         let changed = self.0.iter().filter_map(|(owner, lane)| {
             let took = taken.get(owner.as_str()).map_or(0, |(took, _)| *took);
             let turn = lane.turn.as_ref().filter(|turn| took > 0 || turn.most == 0)?;
-            let after = Turn { begun: turn.begun.saturating_add(took), tokens: turn.tokens - f64::from(took), ..*turn };
-            Some((owner.as_str(), lane.held == Some(HoldKind::ByOperator), after))
+            let by_operator = lane.held == Some(HoldKind::ByOperator);
+            // A stored wait would outlast the hold, and then look like one that the receiver asked for.
+            let wait = if by_operator { Duration::ZERO } else { turn.wait };
+            let (begun, tokens) = (turn.begun.saturating_add(took), turn.tokens - f64::from(took));
+            Some((owner.as_str(), by_operator, Turn { wait, begun, tokens, ..*turn }))
         });
         let (owners, held, turns): (Vec<&str>, Vec<bool>, Vec<Turn>) = changed.collect();
         if owners.is_empty() {
