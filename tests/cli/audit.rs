@@ -100,6 +100,19 @@ async fn its_json_has_the_documented_fields_and_kinds() {
 }
 
 #[tokio::test]
+async fn its_json_suggests_the_same_whole_command_as_its_text() {
+    let database = support::database().await;
+    waiting(&database).await;
+    execute(&database, &format!("{LATE}, channel = 'sms'")).await;
+    let text = run(&["audit", "--database-url", &database.url()]).await.stdout;
+    let json = run(&["audit", "--json", "--database-url", &database.url()]).await.stdout;
+    let json: serde_json::Value = serde_json::from_str(&json).unwrap();
+    let next = json["findings"][0]["next"].as_str().unwrap();
+    assert!(next.contains("`postrider deliveries cancel --channel sms --database-url "), "{next}");
+    assert!(text.contains(next), "{text}");
+}
+
+#[tokio::test]
 async fn exit_7_is_an_audit_without_a_database() {
     let nobody = "postgresql://someone@127.0.0.1:1/somewhere";
     run(&["audit", "--database-url", nobody]).await.failed(7, &["cannot connect"]);

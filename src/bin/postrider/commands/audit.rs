@@ -71,9 +71,13 @@ fn paragraph(finding: &Finding) -> String {
     let mut text = format!("{kind}: {found}{more}{of}\n  means: {}\n", meaning(*kind));
     let names = examples.iter().map(Uuid::to_string).chain(rules.iter().cloned());
     names.for_each(|name| text.push_str(&format!("  such as: {name}\n")));
-    let step = next_step(*kind).replace("CHANNEL", channel.unwrap_or("CHANNEL"));
-    text.push_str(&format!("  next: {}\n", completed(&step)));
+    text.push_str(&format!("  next: {}\n", next(finding)));
     text
+}
+
+/// The next step, with commands that can be run as printed.
+fn next(finding: &Finding) -> String {
+    completed(&next_step(finding.kind).replace("CHANNEL", finding.channel.as_deref().unwrap_or("CHANNEL")))
 }
 
 /// The output of `--json`. docs/cli.md documents its fields.
@@ -93,7 +97,7 @@ struct FindingJson<'a> {
     examples: &'a [Uuid],
     rules: &'a [String],
     meaning: &'static str,
-    next: &'static str,
+    next: String,
 }
 
 #[derive(Serialize)]
@@ -113,7 +117,7 @@ fn json(audit: &Audit) -> Result<String, Failure> {
         examples: &finding.examples,
         rules: &finding.rules,
         meaning: meaning(finding.kind),
-        next: next_step(finding.kind),
+        next: next(finding),
     });
     let looked = audit.looked.iter().map(|looked| CheckedJson {
         at: looked.at,
