@@ -104,6 +104,21 @@ async fn a_database_that_is_away_or_not_migrated_is_one_failed_check_and_not_the
     }
 }
 
+#[tokio::test]
+async fn only_the_channels_that_are_switched_on_must_fit_the_timing() {
+    let scratch = Scratch::new();
+    let (signing_key, webhook_key) = (key(&scratch).await, scratch.arg("webhook.key"));
+    run(&["keys", "generate-secret", &webhook_key]).await.ok();
+    let nowhere = ["doctor", "--json", "--database-url", "postgresql://someone@127.0.0.1:1/x"];
+    // Two hours are within the maximum age of a webhook, but not of a logout.
+    let webhooks = ["--name-server", "127.0.0.1:9", "--webhook-key", &webhook_key, "--backoff-cap", "2h"];
+    let logouts = ["--issuer", "https://id.example", "--signing-key", &signing_key];
+    for (further, result) in [(&[][..], "pass"), (&logouts, "fail")] {
+        let done = run(&[&nowhere[..], &webhooks, further].concat()).await;
+        assert_eq!(results(&done)["timing"], result, "{done:?}");
+    }
+}
+
 /// The checks of the issuer's key set with these arguments, each as `result: found mend`.
 async fn published(issuer: &Issuer, further: &[&str]) -> Vec<String> {
     let of_issuer = issuer.arguments();

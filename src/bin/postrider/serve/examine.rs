@@ -31,8 +31,9 @@ pub(crate) async fn examine(arguments: &ServeArguments, jwks_uri: Option<&str>) 
 
 fn timing(arguments: &ServeArguments) -> Check {
     match arguments.policies.prove(&arguments.engine.config().engine) {
-        Ok(()) => Check::pass("timing", "these settings can keep the guarantees"),
-        Err(error) => Check::failed("timing", &engine::refused(&error)),
+        // If `serve` accepts the settings, the channel that they do not fit is switched off.
+        Err(error) if plan::Plan::new(arguments).is_err() => Check::failed("timing", &engine::refused(&error)),
+        _ => Check::pass("timing", "these settings can keep the guarantees"),
     }
 }
 
