@@ -179,7 +179,7 @@ async fn the_environment_sets_the_maximum_age_of_several_channels() {
 #[tokio::test]
 async fn a_channel_waits_between_attempts_by_the_backoff_that_is_set_for_it() {
     let (scratch, database) = (Scratch::new(), support::database().await);
-    let busy = http("503 Service Unavailable", &["content-length: 0"], "");
+    let busy = http("503 Service Unavailable", &["content-length: 0", "connection: close"], "");
     let receiving = Receiving::answering(&scratch, vec![Step::Send(busy)]).await;
     let backoff = ["--database-url", &database.url(), "--backoff", "backchannel_logout=30m..45m"];
     let serve = receiving.serve(&scratch, &backoff).await;

@@ -9,7 +9,7 @@ use crate::world::{Receiving, sign_out, status};
 
 /// An answer that takes some seconds, and less than a send may take.
 fn slow_answer() -> Vec<Step> {
-    let answer = http("200 OK", &["content-length: 0"], "");
+    let answer = http("200 OK", &["content-length: 0", "connection: close"], "");
     let apart = Duration::from_secs(3) / u32::try_from(answer.len()).unwrap();
     vec![Step::Trickle(answer, apart)]
 }

@@ -93,7 +93,8 @@ impl Receiving {
 
     /// Takes every logout.
     pub async fn content(scratch: &Scratch) -> Self {
-        Self::answering(scratch, vec![Step::Send(http("200 OK", &["content-length: 0"], ""))]).await
+        Self::answering(scratch, vec![Step::Send(http("200 OK", &["content-length: 0", "connection: close"], ""))])
+            .await
     }
 
     /// Another receiver with a certificate of the same authority.
