@@ -123,7 +123,7 @@ async fn the_table_says_in_words_where_each_delivery_stands() {
         &database,
         "with numbered as (select id, row_number() over (order by id) as n from postrider.deliveries)
          update postrider.deliveries d
-            set due_at = statement_timestamp() + interval '90.5 seconds',
+            set due_at = statement_timestamp() + interval '10 min 55 s',
                 claim_token = case when n = 2 then gen_random_uuid() end,
                 attempt = n, last_error = case when n = 3 then '503' end,
                 ordering_key = case when n = 4 then 'key' end, ordinal = case when n = 4 then 7 end, claimable = n <> 4,
@@ -138,7 +138,7 @@ async fn the_table_says_in_words_where_each_delivery_stands() {
     assert_eq!(lines.len(), 7, "{table}");
     assert!(lines[0].starts_with("ID "), "{table}");
     let column = |heading| lines[0].find(heading).unwrap();
-    for words in ["due in 90s", "being sent, 90s left", "waits behind its key's head", "for 3m"] {
+    for words in ["due in 10m", "being sent, 10m left", "waits behind its key's head", "for 3m"] {
         assert!(
             lines.iter().any(|line| line.get(column("WHEN")..).is_some_and(|rest| rest.starts_with(words))),
             "{table}"

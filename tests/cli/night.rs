@@ -1,5 +1,7 @@
 //! A night with five faults at once: each is named on the first screen, and a command of that screen ends it.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use postrider::local::mailbox::Mailbox;
@@ -9,13 +11,17 @@ use crate::program::{PATIENCE, Scratch, run};
 use crate::receiver::{Step, http};
 use crate::serve::set_reachable;
 use crate::support::{self, TestDatabase, eventually};
-use crate::world::{Receiving, sign_out};
+use crate::world::{Receiving, sign_out, status};
 
 /// Within this time, an operator sees each fault.
 const SEEN_WITHIN: Duration = Duration::from_secs(30);
 
+fn response(status: &str) -> Vec<u8> {
+    http(status, &["content-length: 0", "connection: close"], "")
+}
+
 fn answer(status: &str) -> Vec<Step> {
-    vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))]
+    vec![Step::Send(response(status))]
 }
 
 async fn from_sql(database: &TestDatabase, call: &'static str) {
@@ -28,7 +34,11 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     let url = database.url();
     let deliveries = async |words: &[&str]| run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await;
     let healthy = Receiving::content(&scratch).await;
-    let broken = healthy.beside(vec![answer("500 Oops"), answer("200 OK")]).await;
+    // By chance, even a long backoff can be short, so the client stays broken until it is fixed.
+    let is_fixed = Arc::new(AtomicBool::new(false));
+    let fixed = Arc::clone(&is_fixed);
+    let client = move |_: &str| Some(response(if fixed.load(Ordering::SeqCst) { "200 OK" } else { "500 Oops" }));
+    let broken = healthy.beside(vec![vec![Step::Answer(Arc::new(client))]]).await;
     let stream = healthy.beside(vec![answer("400 Bad Request"), answer("202 Accepted")]).await;
     let mailbox = Mailbox::start(None).await.unwrap();
     mailbox.require_login("idp", "changed yesterday");
@@ -47,8 +57,11 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     let parts = ["--database-url", &url, "--smtp-url", &relay, "--link-key", &link, "--ssf", "--secrets", &secrets];
     let serve = healthy.serve(&scratch, &[&parts[..], &slow].concat()).await;
 
+    // The outage comes first. A claim whose answer it swallowed would keep its lease for longer than SEEN_WITHIN.
+    set_reachable(&database, false).await;
+    set_reachable(&database, true).await;
     let mut connection = database.connect().await;
-    sign_out(&mut connection, &format!("https://127.0.0.1:{}/logout", broken.port())).await;
+    let logout = sign_out(&mut connection, &format!("https://127.0.0.1:{}/logout", broken.port())).await;
     sign_out(&mut connection, "https://127.0.0.1:1/logout").await;
     for _ in 0..3 {
         from_sql(&database, "select postrider.tell_streams('session-revoked', 'ada')").await;
@@ -56,8 +69,6 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     let notice = r#"select postrider.send_email('ada@rcpt.example', 'alert',
         '{"handle": "ada", "title": "News", "text": "Some.", "page": "https://id.example"}')"#;
     from_sql(&database, notice).await;
-    set_reachable(&database, false).await;
-    set_reachable(&database, true).await;
 
     let began = Instant::now();
     let wrong = async || deliveries(&["summary", "--json"]).await.json();
@@ -93,13 +104,14 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
 
     // The relay, the client and the stream's receiver are fixed. The other client is gone for good.
     mailbox.require_login("idp", "hunter2");
+    is_fixed.store(true, Ordering::SeqCst);
     deliveries(&["make-due", "--channel", "email", "--error", "535"]).await.ok();
     deliveries(&["make-due", "--channel", "backchannel_logout", "--error", "500"]).await.ok();
     deliveries(&["retry", "--channel", "ssf_push", "--error", "400", "--yes"]).await.ok();
     deliveries(&["cancel", "--channel", "backchannel_logout", "--error", "connection", "--yes"]).await.ok();
     eventually(PATIENCE, "nothing is wrong", async || wrong().await == serde_json::json!([])).await;
     eventually(PATIENCE, "all arrived, in order", async || {
-        stream.seen().len() == 4 && mailbox.received().len() == 1 && broken.seen().len() == 2
+        stream.seen().len() == 4 && mailbox.received().len() == 1 && status(&database, logout).await == "succeeded"
     })
     .await;
     let quiet = deliveries(&["summary"]).await;

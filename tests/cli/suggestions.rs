@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use sqlx::AssertSqlSafe;
 use tokio::process::Command;
 use uuid::Uuid;
 
@@ -125,6 +126,15 @@ impl Operator {
         .await;
     }
 
+    /// Waits until no delivery meets the condition.
+    async fn await_none(&self, condition: &str) {
+        let none = format!("select not exists (select from postrider.deliveries where {condition})");
+        eventually(PATIENCE, &none, async || {
+            sqlx::query_scalar(AssertSqlSafe(none.as_str())).fetch_one(self.database.pool()).await.unwrap()
+        })
+        .await;
+    }
+
     async fn sql(&self, statement: &'static str) {
         sqlx::raw_sql(statement).execute(self.database.pool()).await.unwrap();
     }
@@ -152,6 +162,8 @@ async fn manage_receivers(operator: &mut Operator, receiving: &Receiving, serve:
 
     let stream = operator.type_with_flag("streams list --json").await.json()[0]["id"].as_str().unwrap().to_owned();
     operator.type_with_flag(&format!("streams pause {stream}")).await.ok();
+    // When the news of the pause has arrived, it makes the stream's deliveries due for a moment.
+    operator.await_none("status = 'pending' and channel = 'ssf_push'").await;
     let tell = "select postrider.tell_streams('session-revoked', 'ada'), postrider.last_delivery_ids()";
     let (_, paused): (i64, Vec<Uuid>) = sqlx::query_as(tell).fetch_one(operator.database.pool()).await.unwrap();
     operator.await_error(paused[0]).await;
@@ -193,6 +205,7 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
     eventually(PATIENCE, "only deliveries with this error are to be made due", waits_again).await;
     operator.follow(&explain).await;
     operator.type_with_flag("deliveries hold --channel backchannel_logout --all").await.ok();
+    operator.await_none("claim_token is not null").await;
     operator.follow(&explain).await;
     operator.follow("deliveries hold --channel webhook --all").await;
     operator.type_with_flag("deliveries hold --channel webhook --all").await.ok();

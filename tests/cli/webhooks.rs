@@ -100,7 +100,7 @@ fn in_javascript(asked: &Value) -> bool {
 }
 
 pub fn accepted() -> Vec<Step> {
-    vec![Step::Send(http("200 OK", &["content-length: 0"], ""))]
+    vec![Step::Send(http("200 OK", &["content-length: 0", "connection: close"], ""))]
 }
 
 #[tokio::test]
@@ -233,7 +233,10 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
 /// Sends one message to an endpoint that always gives this answer, and waits until the host is told of its hold.
 async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str]) {
     let site = Site::new(accepted()).await;
-    let dead = site.receiving.beside(vec![vec![Step::Send(http(status, &["content-length: 0"], ""))]]).await;
+    let dead = site
+        .receiving
+        .beside(vec![vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))]])
+        .await;
     let url = format!("https://127.0.0.1:{}/in", dead.port());
     let add = ["add", "--customer", "acme", "--url", &format!("{url}?token=s3cret")];
     let id = site.webhooks(&[&add[..], &LOOPBACK, endpoint].concat()).await.ok().trim().to_owned();
@@ -377,7 +380,7 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
         let serve = Serve::of(&site.scratch, limited).await;
         let attempts = "select count(*) from postrider.deliveries where subject = 'silent' and attempt > 0";
         let attempts = async || sqlx::query_scalar::<_, i64>(attempts).fetch_one(pool).await.unwrap();
-        eventually(PATIENCE, "the silent endpoints are tried", async || attempts().await > 0).await;
+        eventually(PATIENCE, "the silent endpoints are tried", async || attempts().await >= under_way).await;
         if flags.is_empty() {
             site.add("healthy", &[]).await;
             site.send("healthy", "invoice.paid", json!({})).await;
@@ -390,7 +393,7 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
 
 #[tokio::test]
 async fn all_endpoints_that_begin_to_fail_together_are_noted() {
-    let site = Site::new(vec![Step::Send(http("500 Oops", &["content-length: 0"], ""))]).await;
+    let site = Site::new(vec![Step::Send(http("500 Oops", &["content-length: 0", "connection: close"], ""))]).await;
     for _ in 0..12 {
         site.add("acme", &[]).await;
     }

@@ -35,8 +35,11 @@ class Browser:
                 break
         # Keep reading, so that Chromium never blocks on a full pipe.
         subprocess.Popen(["cat"], stdin=self.process.stderr, stdout=subprocess.DEVNULL)
-        with urllib.request.urlopen(f"http://{found[1]}/json/list") as pages:
-            page = next(one for one in json.load(pages) if one["type"] == "page")
+        page, deadline = None, time.monotonic() + PATIENCE
+        while not page:
+            assert time.monotonic() < deadline, "Chromium opens no tab"
+            with urllib.request.urlopen(f"http://{found[1]}/json/list") as pages:
+                page = next((one for one in json.load(pages) if one["type"] == "page"), None)
         self.socket = websocket.create_connection(page["webSocketDebuggerUrl"], timeout=PATIENCE)
         self.numbers = itertools.count(1)
         self.complaints = []
