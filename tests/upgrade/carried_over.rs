@@ -76,8 +76,9 @@ async fn what_an_earlier_release_left_pending_is_delivered() {
         let subsystem = site.world.start(&site.database).await;
         // Some deliveries must wait: until tomorrow, until a receiver fetches them, for the end of a hold, or behind a
         // failure.
-        let failed = before.values().filter(|row| row.status == "failed" && row.ordering_key.is_some());
-        let blocked: Vec<_> = failed.map(|row| (row.channel.clone(), row.ordering_key.clone())).collect();
+        let heads: Vec<_> =
+            before.values().filter(|row| row.status == "failed" && row.ordering_key.is_some()).collect();
+        let blocked: Vec<_> = heads.iter().map(|row| (row.channel.clone(), row.ordering_key.clone())).collect();
         let waits = |row: &DeliveryRow| {
             let is_behind = blocked.contains(&(row.channel.clone(), row.ordering_key.clone()));
             is_behind || row.owner == "held" || is_for_later(row)
@@ -92,11 +93,10 @@ async fn what_an_earlier_release_left_pending_is_delivered() {
         let connection = &mut site.database.connect().await;
         let operator = Operator::new("a test").unwrap();
         assert!(queue::release(connection, &channel_name(), "held", &operator).await.unwrap());
-        let heads = before.values().filter(|row| row.status == "failed" && row.ordering_key.is_some());
-        for head in heads {
+        for head in &heads {
             queue::retry(connection, DeliveryId::from_uuid(head.id), &operator).await.unwrap();
         }
-        site.succeed(&waiting.into_iter().filter(|row| !is_for_later(row)).collect::<Vec<_>>()).await;
+        site.succeed(&waiting.into_iter().filter(|row| !is_for_later(row)).chain(heads).collect::<Vec<_>>()).await;
         // An account that arrives at a destination causes new deliveries of its groups.
         crate::support::eventually(SOON, "no new SCIM delivery is pending", async || {
             let is_new = |row: &&DeliveryRow| row.channel == "scim" && !before.contains_key(&row.id);
