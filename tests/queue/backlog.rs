@@ -166,7 +166,7 @@ async fn c39_while_a_send_is_under_way_no_session_of_ours_is_in_a_transaction() 
         // A recording or a pass of cleanup is idle in its transaction for a moment between two statements.
         let idle = "select count(*) from pg_stat_activity where application_name = 'postrider'
                        and datname = current_database() and state like 'idle in transaction%'
-                       and clock_timestamp() - state_change > interval '700 ms'";
+                       and clock_timestamp() - xact_start > interval '200 ms'";
         let sessions: i64 = sqlx::query_scalar(idle).fetch_one(&mut connection).await.unwrap();
         assert_eq!(sessions, 0);
         tokio::time::sleep(Duration::from_millis(5)).await;
