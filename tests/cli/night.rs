@@ -8,20 +8,16 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 
 use crate::program::{PATIENCE, Scratch, run};
-use crate::receiver::{Step, http};
+use crate::receiver::Step;
 use crate::serve::set_reachable;
 use crate::support::{self, TestDatabase, eventually};
-use crate::world::{Receiving, sign_out, status};
+use crate::world::{Receiving, empty_answer, sign_out, status};
 
 /// Within this time, an operator sees each fault.
 const SEEN_WITHIN: Duration = Duration::from_secs(30);
 
-fn response(status: &str) -> Vec<u8> {
-    http(status, &["content-length: 0", "connection: close"], "")
-}
-
 fn answer(status: &str) -> Vec<Step> {
-    vec![Step::Send(response(status))]
+    vec![Step::Send(empty_answer(status))]
 }
 
 async fn from_sql(database: &TestDatabase, call: &'static str) {
@@ -37,7 +33,7 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     // By chance, even a long backoff can be short, so the client stays broken until it is fixed.
     let is_fixed = Arc::new(AtomicBool::new(false));
     let fixed = Arc::clone(&is_fixed);
-    let client = move |_: &str| Some(response(if fixed.load(Ordering::SeqCst) { "200 OK" } else { "500 Oops" }));
+    let client = move |_: &str| Some(empty_answer(if fixed.load(Ordering::SeqCst) { "200 OK" } else { "500 Oops" }));
     let broken = healthy.beside(vec![vec![Step::Answer(Arc::new(client))]]).await;
     let stream = healthy.beside(vec![answer("400 Bad Request"), answer("202 Accepted")]).await;
     let mailbox = Mailbox::start(None).await.unwrap();

@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use crate::program::{PATIENCE, Scratch, Serve, command, key, run};
-use crate::receiver::{Step, http};
+use crate::receiver::Step;
 use crate::support::relay::Relay;
 use crate::support::{self, eventually};
-use crate::world::{ISSUER, Receiving, sign_out, status};
+use crate::world::{ISSUER, Receiving, empty_answer, sign_out, status};
 
 #[tokio::test]
 async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
@@ -14,11 +14,8 @@ async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
     let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.path("settings"));
     run(&["keys", "generate", &new]).await.ok();
     // The first answer comes slowly, so that an attempt is under way while the settings are read.
-    let slow = Step::Trickle(
-        http("200 OK", &["content-length: 0", "connection: close"], ""),
-        std::time::Duration::from_millis(50),
-    );
-    let at_once = Step::Send(http("200 OK", &["content-length: 0", "connection: close"], ""));
+    let slow = Step::Trickle(empty_answer("200 OK"), std::time::Duration::from_millis(50));
+    let at_once = Step::Send(empty_answer("200 OK"));
     let receiving = Receiving::scripted(&scratch, vec![vec![slow], vec![at_once]]).await;
     let common = format!(
         "DATABASE_URL={}\nPOSTRIDER_ISSUER={ISSUER}\nPOSTRIDER_EXTRA_ROOTS={}\nPOSTRIDER_NAME_SERVER=127.0.0.1:9\n",

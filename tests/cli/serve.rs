@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::program::{PATIENCE, Scratch, Serve, command, key, run};
-use crate::receiver::{Step, http};
+use crate::receiver::Step;
 use crate::support::{self, eventually};
-use crate::world::{ISSUER, Receiving, sign_out, status};
+use crate::world::{ISSUER, Receiving, empty_answer, sign_out, status};
 
 #[tokio::test]
 async fn it_delivers_and_publishes_keys_metrics_and_health() {
@@ -179,7 +179,7 @@ async fn the_environment_sets_the_maximum_age_of_several_channels() {
 #[tokio::test]
 async fn a_channel_waits_between_attempts_by_the_backoff_that_is_set_for_it() {
     let (scratch, database) = (Scratch::new(), support::database().await);
-    let busy = http("503 Service Unavailable", &["content-length: 0", "connection: close"], "");
+    let busy = empty_answer("503 Service Unavailable");
     let receiving = Receiving::answering(&scratch, vec![Step::Send(busy)]).await;
     let backoff = ["--database-url", &database.url(), "--backoff", "backchannel_logout=30m..45m"];
     let serve = receiving.serve(&scratch, &backoff).await;

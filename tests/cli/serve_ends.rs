@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use crate::program::{PATIENCE, Scratch};
-use crate::receiver::{Step, http};
+use crate::receiver::Step;
 use crate::support::{self, eventually};
-use crate::world::{Receiving, sign_out, status};
+use crate::world::{Receiving, empty_answer, sign_out, status};
 
 /// An answer that takes some seconds, and less than a send may take.
 fn slow_answer() -> Vec<Step> {
-    let answer = http("200 OK", &["content-length: 0", "connection: close"], "");
+    let answer = empty_answer("200 OK");
     let apart = Duration::from_secs(3) / u32::try_from(answer.len()).unwrap();
     vec![Step::Trickle(answer, apart)]
 }

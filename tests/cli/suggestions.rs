@@ -11,10 +11,10 @@ use uuid::Uuid;
 
 use crate::dns::{Dns, Found};
 use crate::program::{Done, PATIENCE, Scratch, Serve, command, run, run_command};
-use crate::receiver::{Step, http};
+use crate::receiver::Step;
 use crate::support::{self, TestDatabase, eventually};
 use crate::webhooks::LOOPBACK;
-use crate::world::{ISSUER, Receiving, sign_out, status};
+use crate::world::{ISSUER, Receiving, empty_answer, sign_out, status};
 
 /// The commands in a text, without the program's name. Quick starts try `serve` and `dev`.
 fn commands(text: &str) -> Vec<String> {
@@ -141,7 +141,7 @@ impl Operator {
 }
 
 fn answer(status: &str) -> Vec<Vec<Step>> {
-    vec![vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))]]
+    vec![vec![Step::Send(empty_answer(status))]]
 }
 
 async fn manage_receivers(operator: &mut Operator, receiving: &Receiving, serve: &Serve) {

@@ -13,9 +13,9 @@ use standardwebhooks::Webhook;
 
 use crate::peer::{Peer, installed, script};
 use crate::program::{Done, PATIENCE, Scratch, Serve, run};
-use crate::receiver::{Step, http};
+use crate::receiver::Step;
 use crate::support::{self, TestDatabase, eventually};
-use crate::world::Receiving;
+use crate::world::{Receiving, empty_answer};
 
 pub const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
@@ -61,7 +61,7 @@ impl Site {
         self.webhooks(&[word, id, "--webhook-key", &self.key]).await.ok().trim().to_owned()
     }
 
-    /// What a host does in its own transaction.
+    /// Records a webhook from SQL, as a host does.
     pub async fn send(&self, owner: &str, kind: &str, data: Value) -> i64 {
         let send = sqlx::query_scalar("select postrider.send_webhook($1, $2, $3)").bind(owner).bind(kind).bind(data);
         send.fetch_one(self.database.pool()).await.unwrap()
@@ -100,7 +100,7 @@ fn in_javascript(asked: &Value) -> bool {
 }
 
 pub fn accepted() -> Vec<Step> {
-    vec![Step::Send(http("200 OK", &["content-length: 0", "connection: close"], ""))]
+    vec![Step::Send(empty_answer("200 OK"))]
 }
 
 #[tokio::test]
@@ -150,7 +150,7 @@ async fn an_event_reaches_each_endpoint_that_wants_it_and_the_libraries_of_recei
 
 #[tokio::test]
 async fn an_endpoint_that_is_being_deployed_is_tried_again_and_one_that_is_gone_is_not() {
-    let answer = |status: &str| vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))];
+    let answer = |status: &str| vec![Step::Send(empty_answer(status))];
     let scripts = vec![answer("404 Not Found"), answer("401 Unauthorized"), answer("200 OK"), answer("410 Gone")];
     let mut site = Site::new(accepted()).await;
     site.receiving = Receiving::scripted(&site.scratch, scripts).await;
@@ -182,7 +182,7 @@ async fn an_endpoint_that_is_being_deployed_is_tried_again_and_one_that_is_gone_
 /// Nothing is sent to an endpoint that has failed for days, and the host hears of it. Later it gets what it missed.
 #[tokio::test]
 async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_what_it_missed() {
-    let answer = |status: &str| vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))];
+    let answer = |status: &str| vec![Step::Send(empty_answer(status))];
     let mut site = Site::new(accepted()).await;
     site.receiving =
         Receiving::scripted(&site.scratch, vec![answer("500 Oops"), answer("500 Oops"), answer("200 OK")]).await;
@@ -198,7 +198,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     // The host's own endpoint is added now, so that it does not take the answers above.
     let own = site.add("postrider", &["--event", "endpoint.*"]).await;
     testing::let_pass(&mut connection, Duration::from_secs(4 * 86_400)).await.unwrap();
-    // What was recorded then is too old by now. A newer message has been tried for two hours. It gets that age in the
+    // The first message is too old by now. A newer message has been tried for two hours. It gets that age in the
     // transaction that records it, so that no attempt sees it younger.
     let mut transaction = site.database.pool().begin().await.unwrap();
     let send = r#"select postrider.send_webhook('acme', 'invoice.paid', '{"number": 2}')"#;
@@ -233,10 +233,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
 /// Sends one message to an endpoint that always gives this answer, and waits until the host is told of its hold.
 async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str]) {
     let site = Site::new(accepted()).await;
-    let dead = site
-        .receiving
-        .beside(vec![vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))]])
-        .await;
+    let dead = site.receiving.beside(vec![vec![Step::Send(empty_answer(status))]]).await;
     let url = format!("https://127.0.0.1:{}/in", dead.port());
     let add = ["add", "--customer", "acme", "--url", &format!("{url}?token=s3cret")];
     let id = site.webhooks(&[&add[..], &LOOPBACK, endpoint].concat()).await.ok().trim().to_owned();
@@ -393,7 +390,7 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
 
 #[tokio::test]
 async fn all_endpoints_that_begin_to_fail_together_are_noted() {
-    let site = Site::new(vec![Step::Send(http("500 Oops", &["content-length: 0", "connection: close"], ""))]).await;
+    let site = Site::new(vec![Step::Send(empty_answer("500 Oops"))]).await;
     for _ in 0..12 {
         site.add("acme", &[]).await;
     }
@@ -408,7 +405,7 @@ async fn all_endpoints_that_begin_to_fail_together_are_noted() {
 
 #[tokio::test]
 async fn a_backlog_is_sent_without_reading_the_endpoint_for_each_message() {
-    let site = Site::new(vec![Step::Send(http("200 OK", &["content-length: 0", "connection: close"], ""))]).await;
+    let site = Site::new(vec![Step::Send(empty_answer("200 OK"))]).await;
     site.add("acme", &[]).await;
     let counted = "select postrider.send_webhook('acme', 'invoice.paid', '1') from generate_series(1, 200);
                    create sequence public.reads;

@@ -28,7 +28,12 @@ fn loopback() -> AddressPolicy {
     AddressPolicy::allowing_networks_for_tests_and_demos(vec!["127.0.0.0/8".parse().unwrap()])
 }
 
-/// Records for the same channel as the program's, and wakes nobody: polling finds it.
+/// An HTTP answer without a body. It announces the end of the connection, so that no later attempt reuses it.
+pub fn empty_answer(status: &str) -> Vec<u8> {
+    http(status, &["content-length: 0", "connection: close"], "")
+}
+
+/// Records logouts for the program to send. It sends no wake-up, so the program finds them by polling.
 fn recorder() -> Recorder {
     let keys = SigningKeys::new(vec![SigningKey::generate(SigningAlgorithm::Es256).unwrap()]).unwrap();
     let name_server = Some("127.0.0.1:9".parse().unwrap());
@@ -37,7 +42,7 @@ fn recorder() -> Recorder {
     Recorder::new(Channels::new(vec![Arc::new(channel) as Arc<dyn Channel>]).unwrap())
 }
 
-/// Somebody signs out whose session has one client; returns the delivery to `uri`.
+/// Signs a user out of a session with one client. Returns the id of the delivery to `uri`.
 pub async fn sign_out(connection: &mut PgConnection, uri: &str) -> Uuid {
     let client = format!("client-{}", Uuid::new_v4().simple());
     let new = NewClient {
@@ -62,7 +67,7 @@ pub async fn sign_out(connection: &mut PgConnection, uri: &str) -> Uuid {
     id.fetch_one(connection).await.unwrap()
 }
 
-/// A delivery to where nobody is.
+/// Records a logout for a receiver that does not exist.
 pub async fn waiting(database: &TestDatabase) -> Uuid {
     sign_out(&mut database.connect().await, "https://client.example.com/logout").await
 }
@@ -93,8 +98,7 @@ impl Receiving {
 
     /// Takes every logout.
     pub async fn content(scratch: &Scratch) -> Self {
-        Self::answering(scratch, vec![Step::Send(http("200 OK", &["content-length: 0", "connection: close"], ""))])
-            .await
+        Self::answering(scratch, vec![Step::Send(empty_answer("200 OK"))]).await
     }
 
     /// Another receiver with a certificate of the same authority.
@@ -111,7 +115,7 @@ impl Receiving {
         format!("https://127.0.0.1:{}/logout", self.receiver.port())
     }
 
-    /// Starts `serve` with what it needs for this receiver and further arguments.
+    /// Starts `serve` with the settings for this receiver, followed by the `further` arguments.
     pub async fn serve(&self, scratch: &Scratch, further: &[&str]) -> Serve {
         let roots = self.roots();
         let mut arguments = vec!["--issuer", ISSUER, "--signing-key", &self.key, "--extra-roots", roots];
