@@ -18,9 +18,13 @@ pub const DOWN_FOR: Duration = Duration::from_secs(600);
 /// The receivers' address in a dump.
 const RECEIVERS: &str = "127.0.0.1:44300";
 const TAKEN_AT: &str = "-- Taken at ";
+const TOKEN: &str = "-- Token of the tests, ";
+
+/// The texts of API tokens by their names. The database has only their digests, so a dump has them in its head.
+pub type Tokens = BTreeMap<String, String>;
 
 /// Dumps both schemas and their rows, in statements that every supported PostgreSQL accepts.
-pub async fn write(database: &TestDatabase, receivers: u16) -> String {
+pub async fn write(database: &TestDatabase, receivers: u16, tokens: &Tokens) -> String {
     let taken_at: DateTime<Utc> = sqlx::query_scalar("select now()").fetch_one(database.pool()).await.unwrap();
     let dump = Command::new(Binaries::find(None).unwrap().folder().join("pg_dump"))
         .args(["--no-owner", "--no-privileges", "--inserts", "--rows-per-insert=1000"])
@@ -32,9 +36,17 @@ pub async fn write(database: &TestDatabase, receivers: u16) -> String {
     // Comments name the server, and lines with a backslash are psql's own.
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with("--") && !line.starts_with('\\'));
     let taken_at = taken_at.to_rfc3339_opts(SecondsFormat::Micros, true);
-    let head = [format!("{TAKEN_AT}{taken_at}")];
+    let mut head = vec![format!("{TAKEN_AT}{taken_at}")];
+    head.extend(tokens.iter().map(|(name, text)| format!("{TOKEN}{name}: {text}")));
     let lines = head.iter().map(String::as_str).chain(lines);
     lines.flat_map(|line| [line, "\n"]).collect()
+}
+
+/// The tokens of a dump. A release without the API has none.
+pub fn tokens(file: &Path) -> Tokens {
+    let text = std::fs::read_to_string(file).unwrap();
+    let tokens = text.lines().filter_map(|line| line.strip_prefix(TOKEN)?.split_once(": "));
+    tokens.map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
 }
 
 /// Restores `file` into a new database, for receivers on this port.

@@ -1,9 +1,17 @@
-//! One request to a server on this machine.
+//! A server on this machine, and one request to it.
 
 use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
+
+/// Serves `router` until the task is aborted or the test ends.
+pub async fn serve(router: axum::Router) -> (SocketAddr, JoinHandle<()>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    (address, tokio::spawn(async move { axum::serve(listener, router).await.unwrap() }))
+}
 
 /// Status, head in lower case, and body of the answer to a line like `GET /path` with a body of JSON.
 pub async fn ask(address: SocketAddr, line: &str, authorization: &str, body: &str) -> (u16, String, String) {

@@ -1,9 +1,9 @@
 //! Each release keeps the promises of earlier ones. It carries on with their databases, and has all of their commands,
 //! flags, metrics, routes and JSON fields.
 //!
-//! `tests/data/releases` has four files for each release, called after it:
+//! `tests/data/releases` has these files for each release, called after it:
 //!
-//! * `NAME.sql`, a database that it wrote ([`past`]),
+//! * `NAME.sql`, a database that it wrote ([`past`]), with sealed values and tokens from 07036b7 on ([`secrets`]),
 //! * `NAME.statements.sql`, its central statements, which must run beside the newer schema ([`rolling`]),
 //! * `NAME.names`, what its users may have written into scripts, rules and dashboards ([`names`]),
 //! * `NAME.api`, the public interface of both crates, which `make api` compares.
@@ -33,6 +33,7 @@ mod program;
 mod receivers;
 mod releases;
 mod rolling;
+mod secrets;
 #[path = "../support/mod.rs"]
 mod support;
 mod world;

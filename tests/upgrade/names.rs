@@ -29,8 +29,8 @@ use crate::{dump, http};
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// Every path that `serve` serves.
-const PATHS: [&str; 16] = [
+/// Every path that `serve` serves with the flags of [`Site`]. `make api` checks those of the API.
+const PATHS: [&str; 19] = [
     "/jwks.json",
     "/metrics",
     "/health/live",
@@ -45,7 +45,10 @@ const PATHS: [&str; 16] = [
     "/admin/confirm",
     "/admin/operations",
     "/admin/operations/{id}",
+    "/admin/receivers",
     "/admin/holds",
+    "/admin/channels/{name}",
+    "/admin/history",
     "/admin/assets/{name}",
 ];
 
@@ -90,7 +93,9 @@ struct Site {
 impl Site {
     async fn start() -> Self {
         let (world, scratch) = (World::new(Mood::Well).await, Scratch::new());
-        let (_, file) = released(".sql").remove(0);
+        // A field of JSON shows only if a row has it, and the largest dump has rows of every kind.
+        let files = released(".sql").into_iter().map(|(_, file)| file);
+        let file = files.max_by_key(|file| file.metadata().unwrap().len()).unwrap();
         let database = dump::restore(&file, world.receivers.port()).await;
         migrate(&mut database.connect().await).await;
         let (url, relay) = (database.url(), format!("smtp+plain://{}", world.mailbox.address()));
@@ -113,11 +118,15 @@ impl Site {
         let id: String = sqlx::query_scalar(id).fetch_one(self.database.pool()).await.unwrap();
         let name_server = Dns::saying(Found::at(&["127.0.0.1"])).await;
         let asked = name_server.address().to_string();
-        let commands: [&[&str]; 9] = [
+        let commands: [&[&str]; 13] = [
+            &["deliveries", "summary"],
             &["deliveries", "list"],
             &["deliveries", "show", &id],
             &["deliveries", "owners", "--channel", "letters"],
             &["deliveries", "held"],
+            &["clients", "list"],
+            &["webhooks", "list"],
+            &["tokens", "list"],
             &["streams", "list"],
             &["scim", "destinations", "list"],
             &["audit", "--older-than", "0s"],

@@ -26,7 +26,7 @@ use crate::letters::{Written, channel_name, letter};
 use crate::receivers::Mood;
 use crate::support::{self, TestDatabase, eventually};
 use crate::world::{World, loopback};
-use crate::{dump, keep};
+use crate::{dump, keep, secrets};
 
 /// The lease outlasts the test's deliveries, and ends within `dump::DOWN_FOR`.
 const LEASE: Duration = Duration::from_secs(300);
@@ -36,6 +36,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 async fn a_database_in_use_has_every_state_in_it_and_can_be_kept_for_later_releases() {
     let host = Host::new().await;
     host.fill().await;
+    let tokens = secrets::store(&mut host.database.connect().await).await;
     for (table, rows) in dump::rows(&host.database).await {
         assert!(!rows.is_empty(), "fill {table} too: a later release must carry on with its rows");
     }
@@ -44,7 +45,7 @@ async fn a_database_in_use_has_every_state_in_it_and_can_be_kept_for_later_relea
         .await
         .unwrap();
     assert_eq!(states, ["cancelled", "failed", "pending", "succeeded"]);
-    keep(".sql", &dump::write(&host.database, host.world.receivers.port()).await);
+    keep(".sql", &dump::write(&host.database, host.world.receivers.port(), &tokens).await);
 }
 
 /// A service and its receivers. Some of them refuse deliveries or are busy.
@@ -77,8 +78,6 @@ impl Host {
         sqlx::query(crashed).execute(&mut *connection).await.unwrap();
         let erasure = "insert into postrider.erasures values (now() + interval '1 day', gen_random_uuid())";
         sqlx::query(erasure).execute(&mut *connection).await.unwrap();
-        let (scope, by) = (Default::default(), postrider::queue::Operator::new("kim").unwrap());
-        postrider::web::api::tokens::add(connection, "backend", &scope, &by).await.unwrap();
         let repeatable = "insert into postrider.api_requests values (sha256('key'), sha256('request'), '1')";
         sqlx::query(repeatable).execute(&mut *connection).await.unwrap();
     }
@@ -281,7 +280,10 @@ impl Host {
         let from_sql =
             "select postrider.send_webhook('acme', 'invoice.paid', to_jsonb(n)) from generate_series(1, 3) n;
                         select postrider.log_out('ada', session => 'from SQL', client => 'wiki');
-                        select postrider.put_account('7', 'dana', 'dana@rcpt.example', 'Dana', 'van Dam', language => 'nl')";
+                        select postrider.put_account('7', 'dana', 'dana@rcpt.example', 'Dana', 'van Dam', language => 'nl');
+                        select postrider.put_group('7', 'millers');
+                        select postrider.put_member('7', '7');
+                        select postrider.send_mail('{dana@rcpt.example}', 'In clear', 'No secret.', account => '7')";
         sqlx::raw_sql(from_sql).execute(connection).await.unwrap();
     }
 }

@@ -30,6 +30,10 @@ impl Receivers {
         self.0.url(path)
     }
 
+    pub fn requests_to(&self, path: &str) -> Vec<Request> {
+        self.0.requests().into_iter().filter(|request| request.uri.path() == path).collect()
+    }
+
     /// Method and path of each request so far.
     pub fn seen(&self) -> Vec<String> {
         self.0.requests().iter().map(|request| format!("{} {}", request.method, request.uri.path())).collect()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use postrider::channels::mail::SealKey;
 use postrider::channels::{Announcement, BackchannelLogout, Email, Scim, SsfPoll, SsfPush, Webhook};
 use postrider::content::{Letterhead, Renderer};
 use postrider::identity::ReferenceDirectory;
@@ -23,7 +24,6 @@ use postrider::webhooks::WebhookKey;
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{ChannelPolicy, EngineConfig};
 use serde_json::Value;
-use tokio::net::TcpListener;
 
 use crate::http;
 use crate::letters::Letters;
@@ -80,7 +80,7 @@ impl World {
         let letterhead = Letterhead { service: "Example ID".into(), home: Pages::new(ISSUER).unwrap().home() };
         let address = EmailAddress::parse("no-reply@id.example").unwrap();
         let from = mail::Mailbox { name: Some("Example ID".into()), address };
-        Mailer::new(from, Renderer::new(&letterhead).unwrap(), Some(smtp))
+        Mailer::new(from, Renderer::new(&letterhead).unwrap(), Some(smtp)).with_seal_keys(vec![seal_key()])
     }
 
     fn channels(&self) -> Channels {
@@ -103,7 +103,7 @@ impl World {
             Arc::new(SsfPush::new(directory.clone(), https(), issuer, signing_keys(), secrets.clone())),
             Arc::new(SsfPoll::new(directory.clone())),
             Arc::new(Scim::new(directory, https(), secrets)),
-            Arc::new(Webhook::new(https(), WebhookKey::new(&LinkKey::from_bytes(&[2; 32]).unwrap()))),
+            Arc::new(Webhook::new(https(), webhook_key())),
             Arc::new(self.letters.clone()),
         ];
         Channels::new(channels).unwrap()
@@ -129,9 +129,7 @@ impl World {
     pub async fn fetch(&self, database: &TestDatabase, stream: &str) -> Vec<String> {
         let (directory, pool) = (Arc::new(ReferenceDirectory), database.pool().clone());
         let poll = Poll::new(directory, ISSUER.into(), signing_keys(), Arc::new(AnySecret), pool);
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let serving = tokio::spawn(async move { axum::serve(listener, router(poll)).await.unwrap() });
+        let (address, serving) = http::serve(router(poll)).await;
         let at_once = r#"{"returnImmediately":true}"#;
         let (status, _, body) = http::ask(address, &format!("POST /{stream}"), AUTHORIZATION, at_once).await;
         serving.abort();
@@ -144,6 +142,16 @@ impl World {
 /// Allows loopback, where the receivers are. Any other address must be public.
 pub fn loopback() -> AddressPolicy {
     AddressPolicy::allowing_networks_for_tests_and_demos(vec!["127.0.0.0/8".parse().unwrap()])
+}
+
+/// The dumps of releases hold values that are sealed with this key, so it never changes.
+pub fn webhook_key() -> WebhookKey {
+    WebhookKey::new(&LinkKey::from_bytes(&[2; 32]).unwrap())
+}
+
+/// Like [`webhook_key`], for mail.
+pub fn seal_key() -> SealKey {
+    SealKey::new(&LinkKey::from_bytes(&[3; 32]).unwrap()).unwrap()
 }
 
 pub fn signing_key_files() -> [PathBuf; 2] {
