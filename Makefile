@@ -92,14 +92,26 @@ bench: prerequisites
 		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" POSTRIDER_BENCH_FULL="$(FULL)" \
 		scripts/with-postgres.sh $(BENCH) --quiet
 
-# Lists what no longer compiles for users of earlier releases of the crates. It runs rustdoc once, on the crates that
-# `make test` built. make api KEEP=NAME writes the list of a new release.
+# Lists what no longer works for users of earlier releases: in the crates, in the HTTP API, and in the packages for Python
+# and Node.js. It runs rustdoc once, on the crates that `make test` built. make api KEEP=NAME writes the lists of a new
+# release.
 RELEASES = tests/data/releases
-api:
-	@rm -rf target/api && mkdir -p target/api
+LISTS = openapi python node
+api: prerequisites peers
+	@rm -rf target/api && mkdir -p target/api/lists
 	@POSTRIDER_API_FOLDER="$(CURDIR)/target/api" RUSTDOC="$(CURDIR)/scripts/rustdoc-json.sh" \
 		$(CARGO) test $(CARGO_FLAGS) --workspace --doc
 	@python3 scripts/api.py target/api $(if $(KEEP),--keep $(RELEASES)/$(KEEP).api,$(RELEASES)/*.api)
+	@POSTRIDER_OPENAPI_FILE="$(CURDIR)/target/api/lists/openapi.json" \
+		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test upgrade openapi::
+	@python3 scripts/interfaces/openapi.py target/api/lists/openapi.json >target/api/lists/now.openapi
+	@target/peers/bin/python scripts/interfaces/python_package.py packaging/python >target/api/lists/now.python
+	@node scripts/interfaces/node_package.mjs packaging/node >target/api/lists/now.node
+ifdef KEEP
+	@for list in $(LISTS); do cp target/api/lists/now.$$list $(RELEASES)/$(KEEP).$$list || exit 1; done
+else
+	@python3 scripts/interfaces/compare.py target/api/lists $(addprefix $(RELEASES)/*.,$(LISTS))
+endif
 
 lint: peers
 	$(CARGO) fmt --all --check

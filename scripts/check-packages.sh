@@ -10,6 +10,15 @@ ruff=(--quiet --no-cache --config packaging/python/pyproject.toml packaging/pyth
 "$tools/bin/ruff" check --per-file-ignores '**/tests/install/*:ANN' "${ruff[@]}"
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy packaging/python/postrider
 
+# The scripts that list the packages' public names for `make api`.
+interfaces=$PWD/scripts/interfaces
+"$tools/bin/ruff" format --check --quiet --no-cache --config packaging/python/pyproject.toml "$interfaces"
+"$tools/bin/ruff" check --quiet --no-cache --config packaging/python/pyproject.toml "$interfaces"
+"$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$interfaces"
+"$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node "$interfaces"
+"$tools/node_modules/.bin/tsc" --typeRoots "$tools/node_modules/@types" --types node --noEmit --strict --skipLibCheck \
+    --module nodenext --allowJs --checkJs "$interfaces"/*.mjs
+
 cd packaging/node
 "$tools/node_modules/.bin/biome" ci --error-on-warnings . "$tests"
 "$tools/node_modules/.bin/tsc" --typeRoots "$tools/node_modules/@types" --noEmit

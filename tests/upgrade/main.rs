@@ -6,7 +6,9 @@
 //! * `NAME.sql`, a database that it wrote ([`past`]), with sealed values and tokens from 07036b7 on ([`secrets`]),
 //! * `NAME.statements.sql`, its central statements, which must run beside the newer schema ([`rolling`]),
 //! * `NAME.names`, what its users may have written into scripts, rules and dashboards ([`names`]),
-//! * `NAME.api`, the public interface of both crates, which `make api` compares.
+//! * `NAME.api`, the public interface of both crates, which `make api` compares,
+//! * `NAME.openapi`, `NAME.python` and `NAME.node`, the HTTP API ([`openapi`]) and the public names of the packages, if it
+//!   has them. `make api` compares these too.
 //!
 //! A release adds its own with the code that it is made of:
 //!
@@ -26,6 +28,7 @@ mod dump;
 mod http;
 mod letters;
 mod names;
+mod openapi;
 mod past;
 #[path = "../cli/program.rs"]
 #[allow(dead_code)]
