@@ -48,6 +48,7 @@ use self::claim::attention::{self, Attention};
 use self::claim::cursors::ClaimCursors;
 use self::claim::standby::Standby;
 use self::claim::suspects::Suspects;
+use self::connection::backend::Backend;
 pub use self::connection::by_channel::Connections;
 use self::connection::by_channel::{ChannelConnections, Use};
 use self::connection::database_error::{acquire, fault_of, queue_error};
@@ -215,7 +216,7 @@ impl PgQueue {
     async fn connection(&self, during: &'static str) -> Result<ConnectionGuard, QueueError> {
         let connected = async {
             let mut connection = acquire(&self.pool, &self.kept).await?;
-            let backend = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut *connection).await?;
+            let backend = Backend::of(&mut connection).await?;
             Ok((connection, backend))
         };
         let (connection, backend) = connected.await.map_err(|error| queue_error(during, error))?;

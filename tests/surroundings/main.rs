@@ -5,6 +5,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod given_up;
 mod isolation;
 mod job;
 mod migrating;

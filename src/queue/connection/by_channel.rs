@@ -9,10 +9,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use postrider_actors::{ChannelName, QueueError};
-use sqlx::{Connection, PgConnection, Row};
+use sqlx::{Connection, PgConnection};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
+use crate::queue::connection::backend::Backend;
 use crate::queue::connection::guard::{BorrowedConnection, ConnectionGuard};
 use crate::queue::connection::plans::{Plans, REPLAN_AFTER};
 use crate::queue::{PgQueue, acquire, queue_error};
@@ -50,12 +51,12 @@ impl Use {
         }
     }
 
-    /// Sets up a connection, and returns the process id of the server's backend. Recordings wait only 100 ms for a
-    /// row that another session has locked: see [`locked`](crate::queue::outcome::locked).
+    /// Sets up a connection. Recordings wait only 100 ms for a row that another session has locked: see
+    /// [`locked`](crate::queue::outcome::locked).
     const fn settings(self) -> &'static str {
         match self {
-            Self::Claims => "set lock_timeout = 0; select pg_backend_pid()",
-            Self::Recordings | Self::SecondRecordings => "set lock_timeout = '100ms'; select pg_backend_pid()",
+            Self::Claims => "set lock_timeout = 0",
+            Self::Recordings | Self::SecondRecordings => "set lock_timeout = '100ms'",
         }
     }
 }
@@ -77,7 +78,7 @@ pub(in crate::queue) struct ChannelConnections {
 #[derive(Debug)]
 pub(in crate::queue) struct ChannelConnection {
     pub(in crate::queue) connection: PgConnection,
-    backend: i32,
+    backend: Backend,
     of: ConnectionKey,
     set_up_for: Use,
     plans: Plans,
@@ -241,9 +242,9 @@ impl PgQueue {
         let longest = self.pool.options().get_acquire_timeout();
         timeout(longest, self.kept.all_left(&of)).await.map_err(|_| sqlx::Error::PoolTimedOut)?;
         let mut connection = acquire(&self.pool, &self.kept).await?.detach();
-        let row = sqlx::raw_sql(of.1.settings()).fetch_one(&mut connection).await?;
+        sqlx::raw_sql(of.1.settings()).execute(&mut connection).await?;
+        let backend = Backend::of(&mut connection).await?;
         let (now, counted) = (Instant::now(), Arc::clone(&self.kept.counted));
-        let backend = row.try_get(0)?;
         Ok(ChannelConnection {
             connection,
             backend,

@@ -2,7 +2,7 @@
 //!
 //! If a process gives up a call, the server does not notice at once, and a commit that waits for a disk or a standby
 //! never notices. A process that opened another connection after each such call would use up all connections of the
-//! server. So a connection keeps its place until the server has ended its call.
+//! server. So a connection keeps its place until the server has ended its call, for up to a minute.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use sqlx::{ConnectOptions, Connection, PgConnection, PgPool, Postgres};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
+use crate::queue::connection::backend::Backend;
 use crate::queue::connection::by_channel::{ChannelConnection, ChannelConnections, Leaving};
 use crate::queue::queue_error;
 
@@ -21,14 +22,15 @@ use crate::queue::queue_error;
 const UNTIL_ASKED: Duration = Duration::from_secs(2);
 /// The longest time that asking may take.
 const ASKING_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest time that a connection keeps its place, and that the server is asked.
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// A connection that is lent for one call. It is used again only if the call succeeded, so no other call inherits an
 /// open transaction or half an answer.
 #[derive(Debug)]
 pub(in crate::queue) struct ConnectionGuard {
     lent: Option<BorrowedConnection>,
-    /// The server's process behind the connection.
-    backend: i32,
+    backend: Backend,
     during: &'static str,
     pool: PgPool,
     answered: bool,
@@ -67,7 +69,12 @@ impl BorrowedConnection {
 }
 
 impl ConnectionGuard {
-    pub(in crate::queue) fn new(lent: BorrowedConnection, backend: i32, during: &'static str, pool: PgPool) -> Self {
+    pub(in crate::queue) fn new(
+        lent: BorrowedConnection,
+        backend: Backend,
+        during: &'static str,
+        pool: PgPool,
+    ) -> Self {
         Self { lent: Some(lent), backend, during, pool, answered: false }
     }
 
@@ -107,43 +114,39 @@ impl Drop for ConnectionGuard {
 }
 
 /// Closes the connection when the server has ended its call, as the connection's answer or the server's list of
-/// sessions shows.
-async fn close_when_ended(mut lent: BorrowedConnection, backend: i32, pool: PgPool) {
-    {
+/// sessions shows, and after [`LONGEST_WAIT`] at the latest.
+async fn close_when_ended(mut lent: BorrowedConnection, backend: Backend, pool: PgPool) {
+    let ended = async {
         let mut answer = pin!(lent.connection().ping());
         while timeout(UNTIL_ASKED, &mut answer).await.is_err() {
             if pool.is_closed() || has_ended(&pool, backend).await {
                 break;
             }
         }
+    };
+    if timeout(LONGEST_WAIT, ended).await.is_err() {
+        tracing::debug!(?backend, "the server has not ended a call that was given up; closing its connection");
     }
     lent.close();
 }
 
 /// Tells the server to end `backend`, and returns whether it was gone already. This uses an idle connection of the
-/// pool. If calls that hang hold all of them, it opens one and closes it at once.
-async fn has_ended(pool: &PgPool, backend: i32) -> bool {
+/// pool. If calls that hang hold all of them, it opens one.
+async fn has_ended(pool: &PgPool, backend: Backend) -> bool {
     let ask = async {
         match pool.try_acquire() {
-            Some(mut connection) => is_gone(&mut connection, backend).await,
+            Some(mut connection) => {
+                // It may be silent too. The pool would then test it without a deadline, and lose its place.
+                connection.close_on_drop();
+                backend.end(&mut connection).await
+            }
             None => {
                 let mut connection = pool.connect_options().connect().await?;
-                let gone = is_gone(&mut connection, backend).await;
+                let was_there = backend.end(&mut connection).await;
                 connection.close().await?;
-                gone
+                was_there
             }
         }
     };
-    matches!(timeout(ASKING_TIMEOUT, ask).await, Ok(Ok(true)))
-}
-
-async fn is_gone(connection: &mut PgConnection, backend: i32) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar(
-        "select not exists (
-                select from pg_stat_activity a
-                 where a.pid = $1 and a.application_name = 'postrider' and pg_terminate_backend(a.pid))",
-    )
-    .bind(backend)
-    .fetch_one(connection)
-    .await
+    matches!(timeout(ASKING_TIMEOUT, ask).await, Ok(Ok(false)))
 }

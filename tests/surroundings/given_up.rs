@@ -1,0 +1,99 @@
+//! Postrider ends the session of a call that it gave up, and never another one.
+
+use std::time::Duration;
+
+use postrider::queue::{Reads, connect_options, pool_options};
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{ConnectOptions, Connection, PgConnection, PgPool};
+use tokio::time::timeout;
+
+use crate::job::PATIENCE;
+use crate::support::relay::{Line, Relay};
+use crate::support::rewriting::Rewriting;
+use crate::support::{self, TestDatabase, eventually};
+
+/// Its calls may take longer than the test, so only a signal ends them.
+fn pool(options: PgConnectOptions) -> PgPool {
+    pool_options(PATIENCE * 10).max_connections(1).connect_lazy_with(connect_options(options))
+}
+
+/// Starts a call that does not end, and gives it up once the server runs it.
+async fn give_up_a_call(pool: &PgPool, database: &TestDatabase) {
+    let mut reading = Reads::new(pool.clone()).connection().await.unwrap();
+    tokio::select! {
+        ended = sqlx::raw_sql("select pg_sleep(300)").execute(reading.get().unwrap()) => panic!("{ended:?}"),
+        () = eventually(PATIENCE, "the server runs the call", async || is_running(database).await) => {}
+    }
+}
+
+async fn is_running(database: &TestDatabase) -> bool {
+    let running =
+        "select exists (select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep')";
+    sqlx::query_scalar(running).fetch_one(database.pool()).await.unwrap()
+}
+
+async fn session(database: &TestDatabase, name: &str) -> (PgConnection, i32) {
+    let mut connection = database.options().application_name(name).connect().await.unwrap();
+    let pid = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut connection).await.unwrap();
+    (connection, pid)
+}
+
+async fn the_place_is_free_again(pool: &PgPool) {
+    timeout(PATIENCE, pool.acquire()).await.expect("the pool has room again").unwrap();
+}
+
+#[tokio::test]
+async fn a_call_that_was_given_up_ends_its_own_session_and_no_other() {
+    let (database, elsewhere) = (support::empty_database().await, support::empty_database().await);
+    let others =
+        [session(&database, "host").await, session(&database, "postrider").await, session(&elsewhere, "host").await];
+    let pool = pool(database.options());
+    give_up_a_call(&pool, &database).await;
+    the_place_is_free_again(&pool).await;
+    for (mut other, _) in others {
+        other.ping().await.expect("another session lives on");
+    }
+    eventually(PATIENCE, "the call has ended", async || !is_running(&database).await).await;
+}
+
+/// The relay changes what Postrider learns about its own session, so that it names a living one with the given name.
+async fn survives_with_the_same_process_id(name: &str, server: &str, seen_at: &str) {
+    const OWN: &str = "pg_backend_pid() as pid, pg_postmaster_start_time() as server, clock_timestamp() as seen_at";
+    let database = support::empty_database().await;
+    let (mut other, pid) = session(&database, name).await;
+    let instead = format!("{:1$}", format!("{pid} pid, {server} server, {seen_at} seen_at"), OWN.len());
+    let relay = Rewriting::start(&database.options(), (OWN, &instead)).await;
+    let pool = pool(relay.options.clone());
+    give_up_a_call(&pool, &database).await;
+    the_place_is_free_again(&pool).await;
+    other.ping().await.expect("the other session lives on");
+}
+
+#[tokio::test]
+async fn a_process_id_that_means_another_session_by_now_ends_nothing() {
+    tokio::join!(
+        // After a failover.
+        survives_with_the_same_process_id("postrider", "now()", "now()"),
+        // The server has given the id to a later session.
+        survives_with_the_same_process_id("postrider", "pg_postmaster_start_time()", "now() - interval '1 h'"),
+        // A pooler has passed the process on.
+        survives_with_the_same_process_id("host", "pg_postmaster_start_time()", "now()"),
+    );
+}
+
+/// Tokio's clock is paused here, so it jumps ahead whenever the test waits only for time.
+#[tokio::test]
+async fn a_silent_server_is_asked_for_a_bounded_time() {
+    let database = support::empty_database().await;
+    let relay = Relay::start(&database.options()).await;
+    let pool = pool(relay.options());
+    give_up_a_call(&pool, &database).await;
+    relay.set(Line::Swallows);
+    tokio::time::pause();
+    let closed = async {
+        while pool.size() > 0 {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    timeout(Duration::from_secs(120), closed).await.expect("the connection is closed");
+}
