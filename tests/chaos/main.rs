@@ -21,6 +21,7 @@ mod hosts;
 mod journal;
 mod judge;
 mod locks;
+mod logins_tests;
 mod names;
 mod nemesis;
 mod operator;

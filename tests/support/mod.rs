@@ -23,6 +23,7 @@
 mod cases;
 mod cluster;
 mod database;
+pub mod logins;
 pub mod relay;
 pub mod rewriting;
 pub mod role;
