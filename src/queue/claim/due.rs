@@ -70,7 +70,10 @@ macro_rules! lock_due {
                                              where last.id = $4 and last.claim_token = $5
                                                and last.due_at > statement_timestamp())))
                 -- If this lock is taken, the sending process still has to write the outcome: see outcome/locked.rs.
-                and (d.claim_token is null or pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)))
+                -- Only a case fixes the order. The tokens of all leases that still run could fill the server's lock table.
+                and (d.claim_token is null
+                     or case when d.due_at <= statement_timestamp()
+                             then pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)) end)
               order by d.ready_at
               limit ", $most, "
                 for update skip locked"
