@@ -122,8 +122,8 @@ pub async fn preview_announcement(
 /// The function writes the announcement to the inbox of each active account and records [`AnnouncementSent`]. It calls
 /// `progress` with the number of e-mail deliveries written so far.
 ///
-/// It locks the accounts in the order of their ids, so none can be disabled before the caller's transaction ends.
-/// Commit soon, because every other change to these accounts waits.
+/// Until the caller's transaction ends, these accounts cannot be deleted or get another handle. Logins and other changes
+/// go on. An account that is disabled meanwhile has the announcement in its inbox, and gets no e-mail.
 ///
 /// # Errors
 /// The announcement does not exist or was already sent, or the database failed.
@@ -154,7 +154,7 @@ pub async fn send_announcement(
 async fn write_to_inboxes(connection: &mut PgConnection, announcement: AnnouncementId) -> Result<(), sqlx::Error> {
     statement::query(
         "with recipients as materialized (
-             select a.id from postrider_identity.accounts a where a.state = 'active' order by a.id for share)
+             select a.id from postrider_identity.accounts a where a.state = 'active' order by a.id for key share)
          insert into postrider_identity.notifications (id, account_id, kind, announcement_id)
          select pg_catalog.encode(pg_catalog.set_bit(pg_catalog.set_bit(
                     overlay(pg_catalog.uuid_send(pg_catalog.gen_random_uuid())

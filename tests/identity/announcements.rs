@@ -128,39 +128,24 @@ async fn an_announcement_that_two_send_at_once_goes_out_once() {
     assert_eq!(world.count("postrider.deliveries").await, 1);
 }
 
-/// Disabling an account and sending an announcement wait for each other, whichever starts first.
+/// An announcement to many accounts takes long, and a recovery locks its account as disabling does.
 #[tokio::test]
-async fn an_account_that_is_disabled_while_an_announcement_is_sent_is_a_recipient_or_not_and_never_half() {
+async fn an_account_that_is_disabled_while_an_announcement_is_sent_does_not_wait_and_gets_no_mail() {
     let world = World::new().await;
-    let (account, _) = world.account_at("one@a.example").await;
-    world.account_at("two@a.example").await;
+    let (before, _) = world.account_at("one@a.example").await;
+    let (during, _) = world.account_at("two@a.example").await;
     let announcement = world.draft(false).await;
-    let mut disabling = world.pool().begin().await.unwrap();
-    set_state(&mut disabling, account, AccountState::Disabled).await.unwrap();
-    let (pool, recorder) = (world.pool().clone(), world.recorder.clone());
-    let sending = tokio::spawn(async move {
-        let mut transaction = pool.begin().await.unwrap();
-        let sent = send_announcement(&mut transaction, &recorder, announcement, &mut |_| ()).await.unwrap();
-        transaction.commit().await.unwrap();
-        sent.committed()
-    });
-    world.somebody_waits().await;
-    disabling.commit().await.unwrap();
-    assert_eq!(sending.await.unwrap().recipients, 1);
-
-    world.state(account, AccountState::Active).await;
-    let again = world.draft(false).await;
-    let mut sending = world.pool().begin().await.unwrap();
-    let sent = send_announcement(&mut sending, &world.recorder, again, &mut |_| ()).await.unwrap();
+    let begin = || world.pool().begin_with("begin; set local lock_timeout = '1s'");
+    let (mut disabling, mut sending) = (begin().await.unwrap(), begin().await.unwrap());
+    assert!(set_state(&mut disabling, before, AccountState::Disabled).await.unwrap());
+    let sent = send_announcement(&mut sending, &world.recorder, announcement, &mut |_| ()).await.unwrap();
     assert_eq!(sent.value.recipients, 2);
-    let pool = world.pool().clone();
-    let disabling = tokio::spawn(async move {
-        set_state(&mut pool.acquire().await.unwrap(), account, AccountState::Disabled).await.unwrap()
-    });
-    world.somebody_waits().await;
+    assert!(set_state(&mut disabling, during, AccountState::Disabled).await.unwrap());
+    disabling.commit().await.unwrap();
     sending.commit().await.unwrap();
-    assert!(disabling.await.unwrap());
-    assert!(!world.has_mail(again, account).await, "read when it is sent");
+    for account in [before, during] {
+        assert!(!world.has_mail(announcement, account).await, "read when it is sent");
+    }
 }
 
 /// The mail is read at send time, so later changes to the recipient count.
