@@ -7,4 +7,5 @@ pub mod limits;
 pub(crate) mod names;
 pub mod policy;
 pub(crate) mod service;
+pub(crate) mod tables;
 pub(crate) mod tls_fault;

@@ -23,6 +23,7 @@ pub(crate) mod record;
 mod replicas;
 mod rows;
 mod sql;
+mod table_locks;
 mod upkeep;
 mod watch;
 
@@ -110,6 +111,7 @@ use self::replicas::heartbeat::Membership;
 pub(crate) use self::replicas::heartbeat::was_served;
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::interval;
+pub(crate) use self::table_locks::lock_tables;
 pub use self::upkeep::migrate::{
     MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity, migration_sql,
     oldest_supported_server,

@@ -8,7 +8,7 @@ use crate::played::Played;
 use crate::receivers::Captured;
 use crate::server::TOKEN;
 use crate::support::eventually;
-use crate::world::{SOON, Site};
+use crate::world::{SOON, Site, World};
 
 #[tokio::test]
 async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
@@ -101,4 +101,22 @@ async fn never_secret_no_authorization_and_no_peers_text_in_rows_and_logs() {
     for text in [rows, logs.text(), format!("{found:?}")] {
         assert!(!text.is_empty() && !text.contains(MARKER) && !text.contains(TOKEN), "{text}");
     }
+}
+
+/// Every change of an account reads the destinations, so it would queue behind a request for their lock.
+#[tokio::test]
+async fn adding_a_destination_waits_for_a_long_transaction_and_holds_up_no_other() {
+    let world = World::new().await;
+    let mut long = world.pool().begin().await.unwrap();
+    sqlx::query("select from postrider_identity.scim_destinations").execute(&mut *long).await.unwrap();
+    let beside = async {
+        let waits = "select exists (select from pg_stat_activity
+                                     where datname = current_database() and wait_event in ('PgSleep', 'relation'))";
+        eventually(SOON, "it waits", async || sqlx::query_scalar(waits).fetch_one(world.pool()).await.unwrap()).await;
+        let other = "do $$ begin lock table postrider_identity.scim_destinations in access share mode nowait; end $$";
+        sqlx::raw_sql(other).execute(world.pool()).await.unwrap();
+        assert_eq!(destinations(&mut long).await.unwrap().len(), 0);
+        long.commit().await.unwrap();
+    };
+    tokio::join!(world.destination("app", "https://127.0.0.1:1/scim"), beside);
 }

@@ -7,6 +7,7 @@ use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::SecretRef;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::queue::Operator;
+use crate::queue::lock_tables;
 use crate::queue::pooler::statement;
 use crate::receivers;
 
@@ -129,11 +130,8 @@ pub async fn add_destination(
     let mut transaction = sqlx::Connection::begin(connection).await?;
     // Wait for transactions that recorded changes without this destination. A later synchronisation then finds those
     // changes.
-    sqlx::raw_sql(
-        "set local lock_timeout = '5s'; lock table postrider_identity.scim_destinations in access exclusive mode",
-    )
-    .execute(&mut *transaction)
-    .await?;
+    let lock = lock_tables(&["postrider_identity.scim_destinations"]);
+    sqlx::raw_sql(sqlx::AssertSqlSafe(lock)).execute(&mut *transaction).await?;
     sqlx::query(
         "insert into postrider_identity.scim_destinations (id, name, base_url, secret) values ($1, $2, $3, $4)",
     )

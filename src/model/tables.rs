@@ -1,0 +1,19 @@
+//! The order in which a statement that needs whole tables locks them.
+
+/// The order in which the recording functions first use the tables. Other tables come after these.
+pub(crate) const LOCK_ORDER: [&str; 14] = [
+    "accounts",
+    "sessions",
+    "email_addresses",
+    "groups",
+    "group_members",
+    "oidc_clients",
+    "event_streams",
+    "scim_destinations",
+    "webhook_endpoints",
+    "replicas",
+    "channels",
+    "events",
+    "delivery_orderings",
+    "deliveries",
+];
