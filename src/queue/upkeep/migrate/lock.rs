@@ -37,15 +37,18 @@ struct Busy {
 pub(super) struct Locks(Vec<i64>);
 
 impl Locks {
-    /// Waits for the other processes of this release, and for a short time for those of an older one. If an older
-    /// release still migrates after that, it does no harm: each migration is one transaction, and only one of the two
-    /// can commit.
-    pub(super) async fn take(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
+    /// Waits for the other processes of this release. If the installation `is_new`, it also waits a short time for those
+    /// of an older one. An upgrade leaves their lock alone, because it can take minutes and a host's own migrations would
+    /// wait. If an older release migrates at the same time, it does no harm: only one of the two can list a migration.
+    pub(super) async fn take(connection: &mut PgConnection, is_new: bool) -> Result<Self, sqlx::Error> {
         if !wait_for(connection, OWN, LONGEST_WAIT).await? {
             let busy = Busy { holder: holder(connection, OWN).await?, waited: LONGEST_WAIT };
             return Err(std::io::Error::new(std::io::ErrorKind::TimedOut, busy).into());
         }
         let mut locks = Self(vec![OWN]);
+        if !is_new {
+            return Ok(locks);
+        }
         match locks.take_that_of_older_releases(connection).await {
             Ok(()) => Ok(locks),
             Err(error) => {

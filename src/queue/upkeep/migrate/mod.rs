@@ -1,11 +1,16 @@
 //! Applies the embedded migrations and functions, and checks whether this release and a database fit each other.
 
+mod apply;
 mod functions;
 mod lock;
+mod plan;
+#[cfg(all(test, feature = "cli"))]
+mod rules;
 mod script;
 mod settings;
+mod statements;
 
-use sqlx::migrate::{MigrateError as SqlxMigrateError, Migrator};
+use sqlx::migrate::{Migrate, MigrateError as SqlxMigrateError, Migrator};
 use sqlx::{AssertSqlSafe, PgConnection};
 
 pub use self::script::migration_sql;
@@ -15,6 +20,7 @@ use crate::queue::upkeep::migrate::settings::Before;
 
 /// A part of the schema, with migrations and functions of its own.
 struct Part {
+    name: &'static str,
     migrator: Migrator,
     /// The table that lists the applied migrations.
     table: &'static str,
@@ -24,12 +30,14 @@ struct Part {
 }
 
 static QUEUE: Part = Part {
+    name: "queue",
     migrator: sqlx::migrate!("migrations/queue"),
     table: "postrider.queue_migrations",
     functions: crate::model::functions::QUEUE,
     revision: "queue_functions",
 };
 static IDENTITY: Part = Part {
+    name: "identity",
     migrator: sqlx::migrate!("migrations/identity"),
     table: "postrider.identity_migrations",
     functions: crate::model::functions::IDENTITY,
@@ -82,7 +90,7 @@ pub enum SchemaError {
     Database(#[from] sqlx::Error),
 }
 
-/// Migrating failed. Migrations that were applied before the failure stay, and none is applied in part.
+/// Migrating failed. Migrations that were applied before the failure stay, and the next call goes on from there.
 #[derive(Debug, thiserror::Error)]
 pub enum MigrateError {
     /// This release may not migrate this database.
@@ -108,12 +116,15 @@ struct Unlisted;
 /// once: one migrates, and the others wait. If there is nothing to do, this only reads, and needs no right to create
 /// anything.
 ///
+/// Hosts can record meanwhile. A migration gives way to them if it cannot lock its tables within half a second, and tries
+/// again. It builds indexes on large tables concurrently, and logs its progress.
+///
 /// Limits that the role or the database sets (`statement_timeout` and the like) do not apply during the migration.
 /// Afterwards the connection has its settings back. Call it outside a transaction.
 ///
 /// # Errors
-/// The server is older than PostgreSQL 14, the schema is newer than this release, a migration failed, or another
-/// process has been migrating for half an hour.
+/// The server is older than PostgreSQL 14, the schema is newer than this release, a migration failed, another
+/// process has been migrating for half an hour, or a transaction has kept a table in use for five minutes.
 pub async fn migrate(connection: &mut PgConnection) -> Result<(), MigrateError> {
     migrate_parts(connection, true).await
 }
@@ -158,7 +169,8 @@ fn failed(error: sqlx::Error) -> MigrateError {
 }
 
 async fn migrate_locked(connection: &mut PgConnection, adds_identity: bool) -> Result<(), MigrateError> {
-    let locks = Locks::take(connection).await.map_err(failed)?;
+    let is_new = count_applied(connection).await? == 0;
+    let locks = Locks::take(connection, is_new).await.map_err(failed)?;
     let migrated = async {
         // The process that had the lock may have added the identity schema.
         let parts = parts(connection, adds_identity).await?;
@@ -175,9 +187,9 @@ async fn migrate_locked(connection: &mut PgConnection, adds_identity: bool) -> R
 async fn apply_all(connection: &mut PgConnection, parts: &[&Part]) -> Result<(), MigrateError> {
     let mut before = count_applied(connection).await?;
     loop {
-        let Err(error) = apply(connection, parts).await else { return Ok(()) };
+        let Err(error) = apply_missing(connection, parts).await else { return Ok(()) };
         match count_applied(connection).await {
-            Ok(now) if now > before => before = now,
+            Ok(now) if now > before && is_conflict(&error) => before = now,
             Ok(0) if matches!(exists(connection, "postrider.compatibility").await, Ok(true)) => {
                 return Err(failed(sqlx::Error::Configuration(Box::new(Unlisted))));
             }
@@ -186,17 +198,43 @@ async fn apply_all(connection: &mut PgConnection, parts: &[&Part]) -> Result<(),
     }
 }
 
-async fn apply(connection: &mut PgConnection, parts: &[&Part]) -> Result<(), MigrateError> {
+/// Whether a statement failed because an object or a row exists already, or no longer does.
+fn is_conflict(error: &MigrateError) -> bool {
+    use SqlxMigrateError::{Execute, ExecuteMigration};
+    let MigrateError::Migration(Execute(error) | ExecuteMigration(error, _)) = error else { return false };
+    let code = error.as_database_error().and_then(|error| error.code());
+    code.is_some_and(|code| code.starts_with("42") || code == "23505")
+}
+
+async fn apply_missing(connection: &mut PgConnection, parts: &[&Part]) -> Result<(), MigrateError> {
     if is_complete(connection, parts).await? {
         return Ok(());
     }
+    connection.create_schema_if_not_exists("postrider").await?;
     for part in parts {
-        let mut migrator = Migrator { migrations: part.migrator.migrations.clone(), ..Migrator::DEFAULT };
-        migrator.create_schema("postrider");
-        migrator.dangerous_set_table_name(part.table);
-        // The lock of sqlx is shared with every host that migrates with sqlx.
-        migrator.set_locking(false);
-        migrator.run_direct(None, connection, false).await?;
+        connection.ensure_migrations_table(part.table).await?;
+        let applied = applied(connection, part).await?;
+        for migration in part.migrator.iter() {
+            let listed = applied.iter().find(|applied| applied.version == migration.version);
+            if listed.is_some_and(|listed| listed.success) {
+                continue;
+            }
+            // A new installation takes a moment, and needs no progress.
+            if !applied.is_empty() {
+                tracing::info!(
+                    "{} migration {} of {}: {}",
+                    part.name,
+                    migration.version,
+                    newest(part),
+                    migration.description
+                );
+            }
+            let done = match listed {
+                None => apply::apply(connection, part.table, migration).await,
+                Some(_) => apply::finish(connection, part.table, migration).await,
+            };
+            done.map_err(|error| SqlxMigrateError::ExecuteMigration(error, migration.version))?;
+        }
     }
     Ok(())
 }
@@ -234,7 +272,9 @@ pub async fn check_schema(connection: &mut PgConnection) -> Result<(), SchemaErr
     refuse_old_server(connection).await?;
     let parts = parts(connection, false).await?;
     for part in &parts {
-        refuse_older(part.table, newest_of(&applied(connection, part).await?), newest(part))?;
+        let mut applied = applied(connection, part).await?;
+        applied.retain(|applied| applied.success);
+        refuse_older(part.table, newest_of(&applied), newest(part))?;
     }
     for part in &parts {
         refuse_older(part.revision, functions::revision(connection, part).await?.into(), REVISION.into())?;
@@ -277,6 +317,7 @@ fn refuse_newer(part: &Part, found: i64) -> Result<(), SchemaError> {
 struct Applied {
     version: i64,
     checksum: Vec<u8>,
+    /// False while its indexes are being built.
     success: bool,
 }
 

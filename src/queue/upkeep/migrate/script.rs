@@ -1,23 +1,28 @@
 //! Writes the work of `migrate` as one text of SQL, for a host's own migration tool.
 
 use serde_json::Value;
+use sqlx::migrate::Migration;
 
+use super::apply::LONGEST_WAIT_FOR_TABLES;
+use super::plan::{Indexes, Plan};
 use super::settings::WHILE_MIGRATING;
 use super::{IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, oldest_supported_server};
+use crate::queue::table_locks;
 
 /// The SQL that does the same as [`migrate`](crate::migrate), or, unless it `adds_identity`, as
 /// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It applies only
 /// what the database lacks, and restores the settings that it changes.
 ///
-/// All locks last until that transaction ends. So `migrate` delays hosts less when it upgrades large tables.
+/// It first locks the tables that it changes, and gives way to hosts until it has all of them. From then on hosts wait until
+/// the transaction ends, also while indexes are built. So upgrade large tables with `migrate`.
 pub fn migration_sql(adds_identity: bool) -> String {
     let mut migrations = Vec::new();
     for (nth, (part, is_added)) in [(&QUEUE, true), (&IDENTITY, adds_identity)].into_iter().enumerate() {
         migrations.extend(part.migrator.iter().map(|migration| {
-            let checksum: Vec<String> = migration.checksum.iter().map(|byte| format!("{byte:02x}")).collect();
+            let locks = table_locks::text_array(&Plan::of(migration.sql.as_str()).locks(Indexes::InTransaction));
             let (description, text) = (quoted(&migration.description), quoted(migration.sql.as_str()));
-            let (list, version, checksum) = (part.table, migration.version, checksum.concat());
-            format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{text})")
+            let (list, version, checksum) = (part.table, migration.version, checksum(migration));
+            format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{text})")
         }));
     }
     format!(
@@ -33,8 +38,13 @@ pub fn migration_sql(adds_identity: bool) -> String {
         migrations = migrations.join(",\n\n"),
         queue_list = QUEUE.table,
         unlisted = quoted(&Unlisted.to_string()),
+        lock_tables = table_locks::block("to_lock", LONGEST_WAIT_FOR_TABLES),
         functions = functions::block(),
     )
+}
+
+pub(super) fn checksum(migration: &Migration) -> String {
+    migration.checksum.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// One of Postrider's own texts as a string constant.

@@ -18,6 +18,9 @@ declare
     db_name   bytea := convert_to(current_database(), 'UTF8');
     migration record;
     listed    bytea;
+    is_whole  boolean;
+    missing   jsonb := '[]';
+    to_lock   text[] := '{{}}';
     newest    bigint;
     started   timestamptz;
 begin
@@ -26,9 +29,19 @@ begin
     end if;
 
     -- The lock of `postrider migrate`.
-    perform set_config('lock_timeout', '{longest_wait}s', true);
-    perform pg_advisory_xact_lock({lock});
-    perform set_config('lock_timeout', '5s', true);
+    started := clock_timestamp();
+    while not pg_try_advisory_xact_lock({lock}) loop
+        -- A concurrent build of an index waits for this transaction, so one of the two has to give way.
+        if clock_timestamp() > started + interval '{longest_wait} s' or exists (
+            select from pg_locks l
+             where case when l.locktype = 'advisory' and l.granted and ((l.classid::bigint << 32) | l.objid::bigint) = {lock}
+                        then pg_backend_pid() = any (pg_blocking_pids(l.pid)) end)
+        then
+            raise exception 'postrider: another process is migrating this database. Run this again when it has finished'
+                using errcode = 'object_in_use';
+        end if;
+        perform pg_sleep(0.1);
+    end loop;
     -- Older releases take the lock of sqlx, whose key comes from a CRC-32. A host's own migrations may hold it for long.
     for place in 0 .. length(db_name) - 1 loop
         crc := crc # get_byte(db_name, place);
@@ -46,11 +59,11 @@ begin
         create schema postrider;
     end if;
     for migration in
-        select m.list, m.is_added, m.version, m.description, decode(m.checksum, 'hex') as checksum, m.text,
+        select m.list, m.is_added, m.version, m.description, decode(m.checksum, 'hex') as checksum, m.locks, m.text,
                max(m.version) over (partition by m.list) as known
           from (values
 {migrations}
-               ) as m (part, list, is_added, version, description, checksum, text)
+               ) as m (part, list, is_added, version, description, checksum, locks, text)
          order by m.part, m.version
     loop
         if to_regclass(migration.list) is null then
@@ -60,23 +73,39 @@ begin
                                 installed_on timestamptz not null default now(), success boolean not null,
                                 checksum bytea not null, execution_time bigint not null)', migration.list);
         end if;
-        execute format('select max(version), (select checksum from %1$s where version = $1) from %1$s', migration.list)
-           into newest, listed using migration.version;
+        execute format('select max(version), (select checksum from %1$s where version = $1), bool_and(success) from %1$s',
+                       migration.list)
+           into newest, listed, is_whole using migration.version;
         if newest > migration.known then
             raise exception 'postrider: a newer release has migrated the database (to % %; this release knows %): use that release',
                 migration.list, newest, migration.known;
         elsif listed <> migration.checksum then
             raise exception 'postrider: migration % in % was applied with another text', migration.version, migration.list;
+        elsif not is_whole then
+            raise exception 'postrider: `postrider migrate` was interrupted while it built an index. Run it again to finish';
         elsif newest is null and migration.list = '{queue_list}' and to_regclass('postrider.compatibility') is not null then
             raise exception using message = {unlisted};
         elsif listed is null then
-            started := clock_timestamp();
-            execute migration.text;
-            execute format('insert into %s (version, description, success, checksum, execution_time) values ($1, $2, true, $3, $4)',
-                           migration.list)
-              using migration.version, migration.description, migration.checksum,
-                    (extract(epoch from clock_timestamp() - started) * 1e9)::bigint;
+            missing := missing || to_jsonb(migration);
+            to_lock := to_lock || migration.locks;
         end if;
+    end loop;
+
+    -- All tables at once, because a later wait for one of them could deadlock with a login.
+{lock_tables}
+
+    for migration in
+        select m.list, m.version, m.description, m.checksum, m.text
+          from rows from (jsonb_to_recordset(missing) as (list text, version bigint, description text, checksum bytea, text text))
+               with ordinality as m
+         order by m.ordinality
+    loop
+        started := clock_timestamp();
+        execute migration.text;
+        execute format('insert into %s (version, description, success, checksum, execution_time) values ($1, $2, true, $3, $4)',
+                       migration.list)
+          using migration.version, migration.description, migration.checksum,
+                (extract(epoch from clock_timestamp() - started) * 1e9)::bigint;
     end loop;
 
 {functions}

@@ -2,11 +2,14 @@
 
 use sqlx::PgConnection;
 
+/// For locks that no login queues behind. It is long enough for autovacuum to give way.
+pub(super) const LOCK_TIMEOUT: &str = "5s";
+
 /// A role or database may have limits that suit its requests. They would end a migration of a large table, or override
-/// the limits that a migration needs. `lock_timeout` is how long hosts queue behind a migration that waits for a lock.
+/// the limits that a migration needs.
 pub(super) const WHILE_MIGRATING: [(&str, &str); 10] = [
     ("statement_timeout", "0"),
-    ("lock_timeout", "5s"),
+    ("lock_timeout", LOCK_TIMEOUT),
     ("idle_in_transaction_session_timeout", "0"),
     ("idle_session_timeout", "0"),
     ("transaction_timeout", "0"),
