@@ -14,6 +14,7 @@ mod dev_mark;
 mod doctor;
 mod duration;
 mod failure;
+mod index_builds;
 mod json;
 mod logging;
 mod login;

@@ -9,8 +9,11 @@ use crate::arguments::Global;
 use crate::connection::{Patience, connect, schema_failure};
 use crate::database::Database;
 use crate::failure::{Exit, Failure, exit_of, is_denied};
+use crate::index_builds::log_index_builds;
 
 const AS_OWNER: &str = "migrate as the role that owns Postrider's tables; the first time, it needs `create` on the database (docs/install.md)";
+const WHEN_FREE: &str =
+    "wait for that transaction or end it, then migrate again; it goes on where it stopped (docs/upgrading.md)";
 
 #[derive(Debug, Args)]
 pub(crate) struct MigrateArguments {
@@ -52,9 +55,16 @@ pub(crate) async fn migrate(
     arguments: &MigrateArguments,
 ) -> Result<String, Failure> {
     let mut connection = connect(database, global, Patience::UntilTimeout).await?;
-    let migrated = match arguments.without_identity {
-        true => postrider::migrate_without_identity(&mut connection).await,
-        false => postrider::migrate(&mut connection).await,
+    let backend = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut connection).await.ok();
+    let migrating = async {
+        match arguments.without_identity {
+            true => postrider::migrate_without_identity(&mut connection).await,
+            false => postrider::migrate(&mut connection).await,
+        }
+    };
+    let migrated = tokio::select! {
+        migrated = migrating => migrated,
+        never = log_index_builds(&database.options, backend) => match never {},
     };
     migrated.map_err(|error| match &error {
         MigrateError::Schema(error) => schema_failure(database, error),
@@ -68,6 +78,7 @@ pub(crate) async fn migrate(
             let failure = Failure::new(exit, format!("cannot migrate {}", database.shown())).because(&error);
             match source {
                 Execute(error) | ExecuteMigration(error, _) if is_denied(error) => failure.advise(AS_OWNER),
+                ExecuteMigration(error, _) if is_locked(error) => failure.advise(WHEN_FREE),
                 _ => failure,
             }
         }
@@ -76,6 +87,10 @@ pub(crate) async fn migrate(
     // The migrations are committed, so an error while closing does not matter.
     let _ = connection.close().await;
     versions.map_err(|error| Failure::new(exit_of(&error), "migrated, but cannot read the versions").because(&error))
+}
+
+fn is_locked(error: &sqlx::Error) -> bool {
+    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "55P03")
 }
 
 async fn versions(connection: &mut PgConnection) -> Result<String, sqlx::Error> {
