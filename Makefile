@@ -1,5 +1,5 @@
-# Targets: make demo, deb, image, packages, test, test-postgres, test-install, interop, chaos, progress, simulate, fuzz,
-# api, bench, lint, clean.
+# Targets: make demo, deb, image, packages, test, test-postgres, test-install, interop, chaos, progress, upgrades,
+# simulate, fuzz, api, bench, lint, clean.
 
 CARGO ?= cargo
 # .ci/run adds --locked.
@@ -15,7 +15,7 @@ else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --examples
 endif
 
-.PHONY: demo deb image packages test test-postgres test-postgres-18 test-install interop chaos progress fuzz simulate api bench lint clean prerequisites peers
+.PHONY: demo deb image packages test test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
 demo: prerequisites
@@ -80,6 +80,12 @@ chaos: prerequisites
 progress: prerequisites
 	POSTRIDER_PROGRESS_SEEDS="$(or $(SEEDS),100)" POSTRIDER_PROGRESS_SEED="$(SEED)" \
 		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test chaos -- progress::real_channels --nocapture
+
+# Upgrades a database of each release while a host logs in, and prints the longest login: make upgrades ROWS=5000000. That
+# size needs 5 GB in /var/tmp.
+upgrades: prerequisites
+	POSTRIDER_UPGRADE_ROWS="$(or $(ROWS),1000000)" POSTRIDER_PG_DURABLE=yes \
+		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test upgrade -- no_login_notices_an_upgrade --nocapture
 
 # Measures the cost of Postrider beside bare SQL and other queues on the same PostgreSQL: docs/performance.md. It takes
 # half an hour on two cores that do nothing else, after the build. make bench ONLY=drain,ceiling runs some cases,

@@ -25,6 +25,7 @@ mod carried_over;
 #[allow(dead_code)]
 mod dns;
 mod dump;
+mod giving_way;
 mod http;
 mod letters;
 mod names;
@@ -39,6 +40,7 @@ mod rolling;
 mod secrets;
 #[path = "../support/mod.rs"]
 mod support;
+mod under_load;
 mod world;
 
 use releases::{keep, released};
