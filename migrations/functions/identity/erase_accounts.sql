@@ -1,10 +1,17 @@
 -- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
 -- and returns their ids and addresses. An address that is not verified may be another person's, so it is not returned.
 create or replace function postrider_identity.erase_accounts(account uuid, mailbox text, out names text[], out mailboxes text[])
-    language plpgsql volatile
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
-    accounts uuid[] := array(
+    accounts uuid[];
+begin
+    if pg_collation_for(mailbox) <> '"default"' then
+        select * into names, mailboxes from postrider_identity.erase_accounts(account, mailbox collate "default");
+        return;
+    end if;
+    accounts := array(
         select a.id
           from postrider_identity.accounts a
          where a.id = any (account || array(select e.account_id from postrider_identity.email_addresses e
@@ -12,7 +19,6 @@ declare
                                                and e.removed_at is null))
          order by a.id
            for update);
-begin
     names := accounts::text[] || array(select a.external_id from postrider_identity.accounts a
                                         where a.id = any (accounts) and a.external_id is not null);
     mailboxes := array(select lower(e.address) from postrider_identity.email_addresses e

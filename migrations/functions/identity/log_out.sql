@@ -7,6 +7,7 @@ create or replace function postrider.log_out(
     traceparent text default null
 ) returns bigint
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 #variable_conflict use_column
 declare
@@ -17,6 +18,9 @@ declare
     told     record;
     ids      uuid[] := '{}';
 begin
+    if pg_collation_for(subject) <> '"default"' then
+        return postrider.log_out(subject collate "default", session, client, traceparent);
+    end if;
     if coalesce(sub, sid) is null then
         raise exception 'postrider: log_out needs a subject, a session or both'
             using errcode = 'null_value_not_allowed',

@@ -1,5 +1,8 @@
 -- Trigger after an authorization code is redeemed: notes that the client has tokens from the session.
-create or replace function postrider_identity.note_session_client() returns trigger language plpgsql as $$
+create or replace function postrider_identity.note_session_client() returns trigger
+    language plpgsql set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+as $$
 declare
     session record;
 begin

@@ -1,7 +1,10 @@
 -- Trigger before an insert into deliveries. Older releases order by the destination's id, which is the owner. Deliveries that
 -- have this key already keep it, and so do later ones about the same account or group, until those have ended. All others get
 -- a key of their own.
-create or replace function postrider_identity.order_by_scim_subject() returns trigger language plpgsql as $$
+create or replace function postrider_identity.order_by_scim_subject() returns trigger
+    language plpgsql set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+as $$
 declare
     own_key text := new.owner || '/' || new.subject;
     own record;

@@ -2,7 +2,8 @@
 -- rows, and explains the key that a whole destination shares. `removed_as` is the host's id of the account, or else of the
 -- group, if that is being removed: the deletion may have to search for it.
 create or replace function postrider_identity.provision(account uuid, groups uuid[], removed_as text default null) returns void
-    language plpgsql volatile
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
     event  uuid := postrider.new_id();
@@ -15,6 +16,10 @@ declare
     told   record;
     key    text;
 begin
+    if pg_collation_for(removed_as) <> '"default"' then
+        perform postrider_identity.provision(account, groups, removed_as collate "default");
+        return;
+    end if;
     for told in
         select d.id::text as owner, d.base_url, s.id::text as subject,
                jsonb_strip_nulls(jsonb_build_object(

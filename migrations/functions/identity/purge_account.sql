@@ -1,7 +1,8 @@
 -- Deletes an account as delete_account does in Rust (src/identity/purge.rs), and returns whether it existed. Only the host
 -- knows the `sub` of one of its own accounts, so it tells the streams about those itself.
 create or replace function postrider_identity.purge_account(account uuid) returns boolean
-    language plpgsql volatile
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
     hosts_id text;

@@ -10,15 +10,19 @@ create or replace function postrider.put_account(
     language    text default null
 ) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 #variable_conflict use_column
 declare
     account uuid := postrider.account_id(put_account.id);
     typed   text := nullif(btrim(put_account.address), '');
     mailbox text := postrider.mail_address(typed);
-    tag     text := nullif(replace(put_account.language, '_', '-'), '');
+    tag     text := nullif(replace(put_account.language collate "default", '_', '-'), '');
     changed boolean;
 begin
+    if pg_collation_for(id) <> '"default"' then
+        return postrider.put_account(id collate "default", user_name, address, given_name, family_name, active, language);
+    end if;
     if (length(put_account.id) between 1 and 500 and length(put_account.user_name) between 1 and 500) is not true
        or put_account.active is null then
         raise exception 'postrider: put_account needs an id and a user_name of 1 to 500 characters, and active cannot be null'

@@ -1,11 +1,15 @@
 -- Creates or renames the copy of one of the host's groups. Returns whether anything changed; if not, it records nothing.
 create or replace function postrider.put_group(id text, name text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 #variable_conflict use_column
 declare
     own_id uuid := postrider.group_id(put_group.id);
 begin
+    if pg_collation_for(id) <> '"default"' then
+        return postrider.put_group(id collate "default", name);
+    end if;
     if (length(put_group.id) between 1 and 500 and length(put_group.name) between 1 and 500) is not true then
         raise exception 'postrider: put_group needs an id and a name of 1 to 500 characters' using errcode = 'invalid_parameter_value';
     end if;

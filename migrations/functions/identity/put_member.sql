@@ -1,12 +1,16 @@
 -- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded.
 create or replace function postrider.put_member(group_id text, account_id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 #variable_conflict use_column
 declare
     joined uuid := postrider.group_id(put_member.group_id);
     member uuid := postrider.account_id(put_member.account_id);
 begin
+    if pg_collation_for(group_id) <> '"default"' then
+        return postrider.put_member(group_id collate "default", account_id);
+    end if;
     perform from postrider_identity.accounts a where a.id = member for no key update;
     if not found then
         raise exception 'postrider: there is no account %', put_member.account_id

@@ -7,7 +7,7 @@ create or replace function postrider.send_email(
     delay       interval default interval '0',
     traceparent text default null
 ) returns uuid
-    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
 as $$
 #variable_conflict use_column
 declare
@@ -16,6 +16,9 @@ declare
     named   text := nullif(send_email.account, '');
     owner   uuid := postrider.mail_owner(named, mailbox);
 begin
+    if pg_collation_for(address) <> '"default"' then
+        return postrider.send_email(address collate "default", template, fields, account, delay, traceparent);
+    end if;
     if mailbox is null then
         raise exception 'postrider: the recipient is not an e-mail address'
             using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';

@@ -9,6 +9,7 @@ create or replace function postrider.tell_streams(
     traceparent text default null
 ) returns bigint
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 #variable_conflict use_column
 declare
@@ -40,6 +41,9 @@ declare
     told     record;
     ids      uuid[] := '{}';
 begin
+    if pg_collation_for(event) <> '"default"' then
+        return postrider.tell_streams(event collate "default", subject, details, session, email, traceparent);
+    end if;
     if optional is null then
         raise exception 'postrider: there is no event % for streams', coalesce(tell_streams.event, 'null')
             using errcode = 'invalid_parameter_value',
@@ -61,6 +65,7 @@ begin
       from (select unnest(required) as name union select jsonb_object_keys(given)) d
      where d.name <> all (required || optional) or jsonb_typeof(given -> d.name) is distinct from 'string'
         or not coalesce(words -> d.name @> (given -> d.name), true)
+     order by d.name
      limit 1;
     if wrong is not null then
         raise exception 'postrider: the event % needs another value for the detail %, or does not have it', tell_streams.event, wrong

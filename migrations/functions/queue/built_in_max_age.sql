@@ -1,9 +1,14 @@
 -- The default maximum age of a channel that Postrider ships, or null for any other channel. With it, a host can record
 -- before any process has served the channel.
 create or replace function postrider.built_in_max_age(of_channel text) returns interval
-    language sql immutable parallel safe
+    language plpgsql immutable parallel safe set search_path = pg_catalog, pg_temp
 as $$
-    select case when of_channel = 'backchannel_logout' then interval '1 hour'
+begin
+    if pg_collation_for(of_channel) <> '"default"' then
+        return postrider.built_in_max_age(of_channel collate "default");
+    end if;
+    return case when of_channel = 'backchannel_logout' then interval '1 hour'
                 when of_channel = 'announcement' then interval '72 hours'
-                when of_channel = any ('{email,scim,ssf_poll,ssf_push,webhook}') then interval '24 hours' end
+                when of_channel = any ('{email,scim,ssf_poll,ssf_push,webhook}') then interval '24 hours' end;
+end
 $$;

@@ -1,7 +1,8 @@
 -- Trigger before an update of a row of delivery_orderings that lags (see draw_ordinals). The row first catches up, so other
 -- statements, also those of older releases, need not know of the lag.
 create or replace function postrider.catch_up_key() returns trigger
-    language plpgsql set enable_sort = off set enable_seqscan = off
+    language plpgsql set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
 as $$
 declare
     lag bigint := greatest(0, postrider.last_unfinished_ordinal(old.channel, old.ordering_key) - old.last_ordinal);

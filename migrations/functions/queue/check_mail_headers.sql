@@ -1,7 +1,7 @@
 -- Refuses extra headers that could change the structure, the route or the origin of a message. message/extra_headers.rs has
 -- the same rules in Rust, because SQL cannot look into a sealed mail.
 create or replace function postrider.check_mail_headers(headers jsonb) returns void
-    language plpgsql immutable
+    language plpgsql immutable set search_path = pg_catalog, pg_temp set jit = off
 as $$
 declare
     header record;

@@ -1,14 +1,19 @@
 -- Refuses a sender's domain or a template of the operator's that no running replica has. If none runs, the call cannot
 -- know, and the mail waits for a replica that has it. Each send checks again.
 create or replace function postrider.check_mail_offered(sender text, template text, fields jsonb) returns void
-    language plpgsql stable
+    language plpgsql stable set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
     -- SQL cannot convert an international domain, so the send checks those.
-    domain text := lower(substring(sender from '@([0-9A-Za-z.-]+)>?[[:space:]]*$') collate "C");
+    domain text := lower(substring(sender collate "C" from '@([0-9A-Za-z.-]+)>?[[:space:]]*$'));
     offers jsonb[];
     needed jsonb;
 begin
+    if pg_collation_for(sender) <> '"default"' then
+        perform postrider.check_mail_offered(sender collate "default", template, fields);
+        return;
+    end if;
     if domain is null and template is null then
         return;
     end if;

@@ -1,6 +1,7 @@
 -- The fields of a built-in notice as they are stored, or null if `template` is no such notice. Wrong fields are an error.
 create or replace function postrider.checked_notice(template text, fields jsonb) returns jsonb
-    language plpgsql stable
+    language plpgsql stable set search_path = pg_catalog, pg_temp
+    set timezone = 'UTC' set datestyle = 'ISO, MDY'
 as $$
 declare
     required text[] := case template
@@ -18,6 +19,9 @@ declare
     happened timestamptz;
     wrong    text;
 begin
+    if pg_collation_for(template) <> '"default"' then
+        return postrider.checked_notice(template collate "default", fields);
+    end if;
     if required is null then
         return null;
     end if;

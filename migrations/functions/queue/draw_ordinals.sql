@@ -6,9 +6,14 @@
 create or replace function postrider.draw_ordinals(
     of_channel text, of_key text, added bigint, out last_ordinal bigint, out waits boolean, out held_until timestamptz
 )
-    language plpgsql volatile
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
 as $$
 begin
+    if pg_collation_for(of_channel) <> '"default"' then
+        select * into last_ordinal, waits, held_until from postrider.draw_ordinals(
+            of_channel collate "default", of_key, added);
+        return;
+    end if;
     insert into postrider.delivery_orderings as o (channel, ordering_key, last_ordinal, unfinished, drawn_in, draws)
     values (of_channel, of_key, added, added, pg_catalog.now(), 1)
         on conflict on constraint delivery_orderings_pkey do update

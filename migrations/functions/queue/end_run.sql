@@ -2,7 +2,8 @@
 -- keeps its lease. The caller has locked the key. An older release deletes guards at once, and would count each as a delivery
 -- that ended. So this function deletes the row itself, and the caller's statement does not return it.
 create or replace function postrider.end_run() returns trigger
-    language plpgsql set plan_cache_mode = force_generic_plan set enable_sort = off set enable_seqscan = off
+    language plpgsql set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
 as $$
 declare
     head record;

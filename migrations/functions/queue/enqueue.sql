@@ -12,11 +12,16 @@ create or replace function postrider.enqueue(
     metadata      jsonb default null,
     traceparent   text default null
 ) returns uuid
-    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
 as $$
 declare
     caller name;
 begin
+    if pg_collation_for(channel) <> '"default"' then
+        return postrider.enqueue(
+            channel collate "default", owner, destination, payload, subject, ordering_key, dedup_key, delay, max_age,
+            metadata, traceparent);
+    end if;
     -- Built-in channels sign the payload and send receivers' secrets to the destination. So only a role that could write the
     -- row anyway may choose them. current_user is the function's owner here.
     if postrider.built_in_max_age(channel) is not null then

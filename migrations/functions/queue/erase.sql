@@ -8,6 +8,7 @@ create or replace function postrider.erase(
     out remaining bigint
 )
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
     named     text := nullif(account, '');
@@ -17,6 +18,10 @@ declare
     mailboxes text[];
     ids       uuid[];
 begin
+    if pg_collation_for(account) <> '"default"' then
+        select * into erased, remaining from postrider.erase(account collate "default", address, channels);
+        return;
+    end if;
     if coalesce(named, mailbox) is null or mailbox !~ '^[^<>]+@[^<>[:space:],]+$' then
         raise exception 'postrider: erase needs an account, an address or both'
             using errcode = 'invalid_parameter_value', hint = 'Pass the address without a name, as ada@example.com.';

@@ -4,7 +4,8 @@
 -- and the key waits for the lease of an attempt under way. Cleanup forgets a key together with its latest delivery. So while
 -- a key is in use, its deliveries stay, without their content.
 create or replace function postrider.erase_deliveries(ids uuid[]) returns void
-    language plpgsql volatile
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 begin
     -- A key that lags (see draw_ordinals) must count its deliveries before any of them ends.

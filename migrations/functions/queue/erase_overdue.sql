@@ -1,7 +1,8 @@
 -- Erases the sealed bodies of failed mail that has reached its maximum age. Cleanup calls it. Returns how many entries it
 -- has completed, `most` at most.
 create or replace function postrider.erase_overdue(most bigint) returns bigint
-    language plpgsql volatile set enable_sort = off set enable_seqscan = off
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
 as $$
 declare
     entry record;

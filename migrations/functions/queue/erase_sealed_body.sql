@@ -2,7 +2,9 @@
 -- retry that one, so erase_overdue erases it later. Most successes never get here, because they are written without the
 -- body: see without_seal in src/channels/mail/custom.
 create or replace function postrider.erase_sealed_body() returns trigger
-    language plpgsql set enable_seqscan = off
+    language plpgsql set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+    set timezone = 'UTC'
 as $$
 declare
     kept_until timestamptz;

@@ -1,12 +1,17 @@
 -- Returns the waiting delivery with a dedup key, and keeps it from being claimed until the transaction ends. If there is
 -- none, returns the dedup_after for a new one. The orders choose the index, as in last_unfinished_ordinal.
 create or replace function postrider.find_duplicate(of_channel text, of_key text, out waiting uuid, out free_token uuid)
-    language plpgsql volatile set enable_sort = off set enable_seqscan = off
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
 as $$
 declare
     tokens uuid[];
     taken  uuid[];
 begin
+    if pg_collation_for(of_channel) <> '"default"' then
+        select * into waiting, free_token from postrider.find_duplicate(of_channel collate "default", of_key);
+        return;
+    end if;
     loop
         select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
           from (select d.claim_token, d.dedup_after

@@ -1,7 +1,10 @@
 -- Trigger before an insert into deliveries. An older release records a security event to the order of its whole stream. If
 -- the account has unfinished deliveries in an order of its own, the new one goes there, behind them. The release has locked
 -- the stream's key and drawn an ordinal, which is given back.
-create or replace function postrider.join_order_of_subject() returns trigger language plpgsql as $$
+create or replace function postrider.join_order_of_subject() returns trigger
+    language plpgsql set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+as $$
 declare
     own_key     text := new.owner || '/' || new.subject;
     own_ordinal bigint;

@@ -3,9 +3,13 @@
 -- Older releases ordered by the whole stream, and then by the account's id. While such a key has an unfinished delivery about
 -- the account, new events follow it there. The order by subject chooses the index, as in last_unfinished_ordinal.
 create or replace function postrider.key_of_subject(stream text, account text, sub text) returns text
-    language plpgsql volatile set enable_sort = off set enable_seqscan = off
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
 as $$
 begin
+    if pg_collation_for(stream) <> '"default"' then
+        return postrider.key_of_subject(stream collate "default", account, sub);
+    end if;
     if account = (select d.subject
                     from postrider.deliveries d
                    where d.channel = 'ssf_push' and d.status in ('pending', 'failed') and (d.ordering_key = d.owner) is true

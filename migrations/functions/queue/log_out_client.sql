@@ -8,7 +8,8 @@ create or replace function postrider.log_out_client(
     algorithm   text default null,
     traceparent text default null
 ) returns uuid
-    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
+    set standard_conforming_strings = on
 as $$
 declare
     -- A token cannot have an empty claim, and some languages have no null.
@@ -16,6 +17,9 @@ declare
     sid     text := nullif(session, '');
     signing text := coalesce(nullif(algorithm, ''), 'ES256');
 begin
+    if pg_collation_for(client) <> '"default"' then
+        return postrider.log_out_client(client collate "default", uri, subject, session, algorithm, traceparent);
+    end if;
     if coalesce(client, '') = '' or coalesce(sub, sid) is null then
         raise exception 'postrider: log_out_client needs a client, and a subject, a session or both'
             using errcode = 'null_value_not_allowed',

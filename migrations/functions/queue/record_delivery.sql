@@ -14,7 +14,7 @@ create or replace function postrider.record_delivery(
     traceparent   text default null,
     event_id      uuid default null
 ) returns uuid
-    language plpgsql volatile
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
 as $$
 #variable_conflict use_variable
 declare
@@ -27,6 +27,11 @@ declare
     waits   boolean := false;
     held    timestamptz;
 begin
+    if pg_collation_for(channel) <> '"default"' then
+        return postrider.record_delivery(
+            channel collate "default", owner, destination, payload, subject, ordering_key, dedup_key, delay, max_age,
+            metadata, traceparent, event_id);
+    end if;
     if owner is null or destination is null or payload is null or delay is null then
         raise exception 'postrider: owner, destination, payload and delay cannot be null'
             using errcode = 'null_value_not_allowed';
@@ -65,7 +70,8 @@ begin
             raise exception 'postrider: max_age is not a positive interval'
                 using errcode = 'invalid_parameter_value', hint = 'Leave it out for the maximum age of the channel.';
         end if;
-        expires := statement_timestamp() + least(max_age, interval '876000 hours');
+        -- In the caller's time zone, a day may not have 24 hours.
+        expires := (statement_timestamp() at time zone 'UTC' + least(max_age, interval '876000 hours')) at time zone 'UTC';
     end if;
     due := postrider.schedule(channel, delay, max_age);
     if ordering_key is not null then

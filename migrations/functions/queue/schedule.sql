@@ -1,11 +1,15 @@
 -- Returns when a new delivery is due, and wakes the claimers at the commit if that is now.
 create or replace function postrider.schedule(of_channel text, delay interval, max_age interval) returns timestamptz
-    language plpgsql volatile
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
     oldest  interval;
     watched boolean;
 begin
+    if pg_collation_for(of_channel) <> '"default"' then
+        return postrider.schedule(of_channel collate "default", delay, max_age);
+    end if;
     select c.max_age, c.watched_until > statement_timestamp() + interval '1 second'
       into oldest, watched
       from postrider.channels c
@@ -27,7 +31,8 @@ begin
                 using hint = 'The age counts from the recording. Record it later, or raise the maximum age.';
         end if;
         -- It is due at its maximum age at the latest, to fail then.
-        return statement_timestamp() + least(delay, oldest);
+        -- In the caller's time zone, a day may not have 24 hours.
+        return (statement_timestamp() at time zone 'UTC' + least(delay, oldest)) at time zone 'UTC';
     end if;
     -- Transactions that notify commit one after another, so a busy channel is watched instead. They also cannot be prepared.
     if watched is not true and coalesce(nullif(current_setting('postrider.notify', true), '')::boolean, true) then

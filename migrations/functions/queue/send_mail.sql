@@ -19,7 +19,7 @@ create or replace function postrider.send_mail(
     delay       interval default interval '0',
     traceparent text default null
 ) returns uuid[]
-    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
 as $$
 #variable_conflict use_variable
 declare
@@ -36,6 +36,11 @@ declare
     owner     uuid;
     ids       uuid[] := '{}';
 begin
+    if pg_collation_for(recipients) <> '"default"' then
+        return postrider.send_mail(
+            recipients collate "default", subject, text, html, sender, reply_to, headers, template, fields, language, mime,
+            sealed, max_age, dedup_key, account, delay, traceparent);
+    end if;
     -- Frameworks and drivers often send a missing value as an empty text or as JSON's null.
     html := nullif(html, '');
     sender := nullif(sender, '');
@@ -98,8 +103,13 @@ begin
         end if;
         notice := postrider.checked_notice(template, fields);
     end if;
-    perform postrider.check_mail_offered(sender, case when notice is null then template end, fields);
-    perform postrider.check_mail_offered(postrider.sender_of_mime(mime), null, null);
+    -- Each call costs time, so leave out those that have nothing to check.
+    if sender is not null or (template is not null and notice is null) then
+        perform postrider.check_mail_offered(sender, case when notice is null then template end, fields);
+    end if;
+    if mime is not null then
+        perform postrider.check_mail_offered(postrider.sender_of_mime(mime), null, null);
+    end if;
 
     select jsonb_object_agg(m.name, m.value) into message
       from jsonb_each(jsonb_build_object(

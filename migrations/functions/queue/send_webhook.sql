@@ -8,6 +8,7 @@ create or replace function postrider.send_webhook(
     traceparent text default null
 ) returns bigint
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 #variable_conflict use_column
 declare
@@ -16,6 +17,9 @@ declare
     message  jsonb;
     ids      uuid[];
 begin
+    if pg_collation_for(owner) <> '"default"' then
+        return postrider.send_webhook(owner collate "default", type, data, delay, traceparent);
+    end if;
     if send_webhook.owner is null or send_webhook.data is null or send_webhook.delay is null
        or coalesce(send_webhook.type, '') !~ '^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$' then
         raise exception 'postrider: send_webhook needs an owner, data, and a type such as invoice.paid'

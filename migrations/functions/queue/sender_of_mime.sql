@@ -1,6 +1,6 @@
 -- The value of the From header of a finished message, if it has one. A message that SMTP cannot carry is an error.
 create or replace function postrider.sender_of_mime(mime bytea) returns text
-    language plpgsql immutable strict
+    language plpgsql immutable strict set search_path = pg_catalog, pg_temp
 as $$
 declare
     -- One character for each byte, in every encoding of the database.

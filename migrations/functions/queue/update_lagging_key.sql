@@ -2,6 +2,7 @@
 -- privilege on any table.
 create or replace function postrider.update_lagging_key() returns trigger
     language plpgsql security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 begin
     update postrider.delivery_orderings o set draws = 0
