@@ -8,9 +8,14 @@
 create function tell_session_ended() returns trigger language plpgsql as $$
 begin
     perform postrider.log_out(old.account, session => old.id);
-    perform postrider.send_email(old.email, 'alert', jsonb_build_object(
-        'handle', old.account, 'title', 'You are signed out', 'text', 'Your session was ended.', 'page', 'https://id.example'));
-    perform postrider.send_webhook(old.company, 'session.ended', jsonb_build_object('account', old.account));
+    -- A missing address or company would be an error, and the session would stay.
+    if postrider.mail_address(old.email) is not null then
+        perform postrider.send_email(old.email, 'alert', jsonb_build_object(
+            'handle', old.account, 'title', 'You are signed out', 'text', 'Your session was ended.', 'page', 'https://id.example'));
+    end if;
+    if old.company is not null then
+        perform postrider.send_webhook(old.company, 'session.ended', jsonb_build_object('account', old.account));
+    end if;
     return null;
 end
 $$;

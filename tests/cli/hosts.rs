@@ -103,6 +103,8 @@ async fn a_trigger_tells_everyone_whatever_ends_the_session() {
     let login = Login::new().await;
     let trigger = std::fs::read_to_string(example("login.sql")).unwrap();
     sqlx::raw_sql(sqlx::AssertSqlSafe(trigger)).execute(login.database.pool()).await.unwrap();
+    let without_address = "begin; update sessions set email = null, company = null; delete from sessions; rollback";
+    sqlx::raw_sql(without_address).execute(login.database.pool()).await.unwrap();
     sqlx::query("delete from sessions").execute(login.database.pool()).await.unwrap();
     login.all_are_told().await;
 }

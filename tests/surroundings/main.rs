@@ -6,6 +6,7 @@
 mod support;
 
 mod given_up;
+mod faultless;
 mod isolation;
 mod job;
 mod migrating;

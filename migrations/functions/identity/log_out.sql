@@ -38,6 +38,13 @@ begin
          where c.backchannel_logout_uri is not null and c.id = coalesce(log_out.client, c.id)
          order by c.id
     loop
+        -- One client's settings must not keep the session alive.
+        if octet_length(told.id) not between 1 and 500 or octet_length(told.uri) > 8192 then
+            raise warning 'postrider: the client % is not told, because its id or its logout URI cannot be recorded',
+                          left(told.id, 80)
+                using hint = 'An id has 1 to 500 bytes, and a URI at most 8192. Remove the client, and add it again.';
+            continue;
+        end if;
         if sid is null and told.needs_sid then
             raise warning 'postrider: the client % requires a session, but this logout names only a subject', told.id
                 using hint = 'The client may refuse it. Call log_out once for each session, with session => its sid.';

@@ -22,13 +22,14 @@ begin
            status_since = case when d.status in ('pending', 'failed') then statement_timestamp() else d.status_since end,
            destination = 'erased', payload = '{}', metadata = null
      where d.id = any (ids) and d.ordering_key is not null;
-    delete from postrider.delivery_orderings
-     where (channel, ordering_key) in (
-            select o.channel, o.ordering_key
-              from postrider.deliveries d
-              join postrider.delivery_orderings o on o.channel = d.channel and o.ordering_key = d.ordering_key
-             where d.id = any (ids) and o.unfinished = 0 and o.held_until < statement_timestamp()
-               for update of o skip locked);
+    -- A subquery could run again for each row, and lock other keys each time.
+    with idle as materialized (
+        select o.channel, o.ordering_key
+          from postrider.deliveries d
+          join postrider.delivery_orderings o on o.channel = d.channel and o.ordering_key = d.ordering_key
+         where d.id = any (ids) and o.unfinished = 0 and o.held_until < statement_timestamp()
+           for update of o skip locked)
+    delete from postrider.delivery_orderings o using idle where o.channel = idle.channel and o.ordering_key = idle.ordering_key;
     delete from postrider.deliveries d
      where d.id = any (ids)
        and not exists (select from postrider.delivery_orderings o where o.channel = d.channel and o.ordering_key = d.ordering_key);

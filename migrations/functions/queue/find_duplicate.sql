@@ -7,6 +7,7 @@ as $$
 declare
     tokens uuid[];
     taken  uuid[];
+    seen   uuid;
 begin
     if pg_collation_for(of_channel) <> '"default"' then
         select * into waiting, free_token from postrider.find_duplicate(of_channel collate "default", of_key);
@@ -19,6 +20,24 @@ begin
                  where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
                  order by d.dedup_after) p;
         exit when pg_catalog.array_position(tokens, null) is null;
+        if current_setting('transaction_isolation') = 'repeatable read' then
+            -- The lock is an error if a claim has changed the delivery since the snapshot. That one no longer waits.
+            for seen in
+                select d.id from postrider.deliveries d
+                 where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
+                 order by d.dedup_after
+            loop
+                begin
+                    select d.id into waiting from postrider.deliveries d where d.id = seen for share;
+                    return;
+                exception when serialization_failure then
+                    continue;
+                end;
+            end loop;
+            -- The snapshot does not show which tokens are taken now.
+            free_token := gen_random_uuid();
+            return;
+        end if;
         select d.id into waiting
           from postrider.deliveries d
          where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null

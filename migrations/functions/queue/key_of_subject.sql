@@ -25,6 +25,10 @@ begin
             return stream || '/' || account;
         end if;
     end if;
+    -- A subject may have 500 bytes itself, and must not fail the host's transaction once a stream exists.
+    if pg_catalog.octet_length(stream || '/' || sub) > 500 then
+        return stream || '/' || encode(sha256(convert_to(sub, 'UTF8')), 'hex');
+    end if;
     return stream || '/' || sub;
 end
 $$;

@@ -35,7 +35,9 @@ begin
         return (statement_timestamp() at time zone 'UTC' + least(delay, oldest)) at time zone 'UTC';
     end if;
     -- Transactions that notify commit one after another, so a busy channel is watched instead. They also cannot be prepared.
-    if watched is not true and coalesce(nullif(current_setting('postrider.notify', true), '')::boolean, true) then
+    -- The pattern has PostgreSQL's words for false. A cast would fail the transaction for any unknown word.
+    if watched is not true
+       and coalesce(current_setting('postrider.notify', true), '') !~* '^ *(off?|no?|0|f|fa|fal|false?) *$' then
         perform pg_notify('postrider_wake', of_channel);
     end if;
     return statement_timestamp();

@@ -33,8 +33,11 @@ declare
     recipient text;
     mailbox   text;
     mailboxes text[] := '{}';
+    in_turn   text[];
     owner     uuid;
-    ids       uuid[] := '{}';
+    recorded  uuid;
+    nth       integer;
+    ids       uuid[];
 begin
     if pg_collation_for(recipients) <> '"default"' then
         return postrider.send_mail(
@@ -122,24 +125,32 @@ begin
     foreach recipient in array recipients loop
         mailbox := postrider.mail_address(recipient);
         if mailbox is null then
-            raise exception 'postrider: recipient number % is not an e-mail address', cardinality(ids) + 1
+            raise exception 'postrider: recipient number % is not an e-mail address', cardinality(mailboxes) + 1
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass one address in each element, as ada@example.com or Ada <ada@example.com>.';
         end if;
         mailboxes := mailboxes || mailbox;
+    end loop;
+    -- A dedup key waits for another transaction that has it, so all sessions take the keys in the same order.
+    in_turn := mailboxes;
+    if dedup_key is not null and cardinality(mailboxes) > 1 then
+        in_turn := array(select m.address from unnest(mailboxes) as m (address) order by m.address collate "C");
+    end if;
+    ids := array_fill(null::uuid, array[cardinality(mailboxes)]);
+    foreach mailbox in array in_turn loop
         -- An address that stands twice, as in To and Cc, gets one mail.
-        if array_position(mailboxes, mailbox) <= cardinality(ids) then
-            ids := ids || ids[array_position(mailboxes, mailbox)];
-            continue;
-        end if;
+        continue when ids[array_position(mailboxes, mailbox)] is not null;
         owner := postrider.mail_owner(account, mailbox);
-        ids := ids || postrider.record_delivery(
+        recorded := postrider.record_delivery(
             'email', owner::text, format('account %s', owner),
             jsonb_build_object('account', owner, 'message', message || jsonb_build_object('address', mailbox)),
             subject => coalesce(account, owner::text),
             -- A digest, because lists show the key.
             dedup_key => dedup_key || ' ' || left(encode(sha256(convert_to(mailbox, 'UTF8')), 'hex'), 32),
             delay => coalesce(delay, interval '0'), max_age => max_age, traceparent => traceparent);
+        foreach nth in array array_positions(mailboxes, mailbox) loop
+            ids[nth] := recorded;
+        end loop;
     end loop;
     return ids;
 end
