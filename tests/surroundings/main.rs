@@ -6,6 +6,7 @@
 mod support;
 
 mod given_up;
+mod callers;
 mod faultless;
 mod isolation;
 mod job;

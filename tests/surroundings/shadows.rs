@@ -15,7 +15,7 @@ use crate::support::{self, TestDatabase};
 
 /// Each function fails with its name when it is called. An argument type that PL/pgSQL cannot accept becomes text, or
 /// the function is left out.
-const SHADOWS: &str = r#"
+pub const SHADOWS: &str = r#"
     create schema shadows;
     set check_function_bodies = off;
     do $$

@@ -1,0 +1,67 @@
+-- One statement on each line, in one transaction. The type `label` is text with the caller's collation. A line that begins
+-- with `select` is a query whose rows count as its result.
+select postrider.account_id('Ida'::label), postrider.account_id('0000000A-0000-0000-0000-000000000000'::label) as own
+select postrider.group_id('Ida'::label), postrider.name_digest('Ida'::label), postrider.computed_md5('Ida')
+select postrider.mail_owner(null, 'Ida@rcpt.example'::label), postrider.mail_address('Ida <Ida@rcpt.example>'::label)
+select postrider.built_in_max_age('email'::label), postrider.built_in_max_age('EMAIL'::label) as other
+select postrider.read_traceparent('00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'::label)
+select postrider.new_id(), postrider_identity.uuid_v7()
+select postrider.check_mail_headers('{"X-Tenant": "Acme"}') is null
+select postrider.check_mail_offered('ida@ID.example'::label, 'hello'::label, '{"name": "Ida"}') is null
+select postrider.check_size('payload'::label, '{"a": "b c"}', 11) is null
+select postrider.sender_of_mime(pg_catalog.convert_to(E'From: Zoë <zoe@id.example>\r\n\r\nC:\\', 'UTF8'))
+select postrider.checked_notice('address_added'::label, '{"handle": "ida", "page": "https://id.example", "at": "03/04/2026 05:06"}')
+select postrider.checked_notice('Address_Added'::label, '{}')
+select postrider.schedule('letters'::label, '0', null) is null
+
+-- At least one of these times lies beyond a change of the clocks.
+select postrider.enqueue('letters'::label, 'ida', 'home', '1', delay => '100 days', max_age => '200 days')
+select postrider.enqueue('letters'::label, 'ida', 'home', '1', delay => '200 days', max_age => '300 days')
+select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'Once'::label)
+select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'once'::label)
+select * from postrider.find_duplicate('letters', 'ONCE'::label)
+select postrider.record_delivery('letters', 'ida', 'home', '1', ordering_key => 'Key'::label)
+select postrider.last_unfinished_ordinal('letters', 'key'::label)
+select * from postrider.draw_ordinals('letters', 'key'::label, 1)
+select postrider.key_of_subject('00000000-0000-0000-0000-000000000001', 'Ida'::label, 'ida'::label)
+
+select postrider.send_webhook('Acme'::label, 'user.added'::label, '{"weight": 0.1}')
+select r.channel, r.status, r.owner from postrider.results(postrider.last_delivery_ids()) r
+select postrider.send_webhook('ACME'::label, 'user.added', '{}'), postrider.send_webhook('acme', 'USER.added'::label, '{}') as other
+select postrider.send_mail(array['ida@rcpt.example'::label, 'Ida@rcpt.example'], 'Hi'::label, 'Hello', dedup_key => 'hi')
+select postrider.send_mail('{ida@rcpt.example}', template => 'hello'::label, fields => '{"name": "Ida"}', language => 'de')
+select postrider.send_mail('{ida@rcpt.example}', account => 'Ida'::label, mime => pg_catalog.convert_to(E'To: ida\r\n\r\nü', 'UTF8'))
+select postrider.send_email('Ida@rcpt.example'::label, 'address_added', '{"handle": "ida", "page": "https://id.example", "at": "2026-07-01 12:00Z"}')
+select postrider.log_out('Ida'::label, 's1', 'shop'::label)
+select postrider.log_out_client('Shop'::label, 'http://[::1]/out'::label, 'Ida')
+select postrider.put_account('Ida'::label, 'Ida'::label, 'Ida@rcpt.example'::label, language => 'de_CH'::label)
+select postrider.put_account('ida'::label, 'ida'::label, 'ida@rcpt.example'::label)
+select postrider.tell_streams('session-revoked'::label, 'Ida'::label, '{"by": "admin"}', 's1')
+select postrider.put_group('Mill'::label, 'Mill'::label), postrider.put_group('mill'::label, 'mill'::label) as other
+select postrider.put_member('Mill'::label, 'Ida'::label)
+select postrider.remove_member('mill'::label, 'Ida'::label), postrider.remove_group('mill'::label)
+select postrider_identity.provision(postrider.account_id('8'), '{}', 'Eight'::label) is null
+select postrider.remove_account('ida'::label), postrider_identity.purge_account(postrider.account_id('9'))
+select * from postrider_identity.erase_accounts(null, '10@RCPT.example'::label)
+select postrider.put_account('Eve', 'Eve', 'eve@rcpt.example'), postrider.log_out('Eve'), postrider.log_out('eve') as other
+select * from postrider.erase('Eve'::label, 'EVE@rcpt.example'::label, array['letters'::label])
+select postrider.erase_deliveries(array[postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'erased')]) is null
+
+-- Triggers.
+select postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'long'::label) from pg_catalog.generate_series(1, 17)
+set constraints all immediate
+select postrider.record_delivery('scim', 'crm', 'there', '1', 'Ida'::label, 'crm')
+select postrider.record_delivery('ssf_push', 'stream', 'there', '1', '7'::label, 'stream')
+insert into postrider.delivery_releases (channel, ordering_key, due_at) values ('letters', '7', '2030-01-01Z')
+delete from postrider.delivery_releases where due_at > '-infinity'
+insert into postrider.deliveries (id, event_id, channel, owner, destination, payload) values ('00000000000000000000000000000006', postrider.new_id(), 'email', 'ida', 'there', '{"message": {"sealed": "AQ=="}}')
+update postrider.deliveries set status = 'failed' where ctid = host.row_of('00000000000000000000000000000006')
+update postrider.erasures set due_at = '2020-01-01Z'
+select postrider.erase_overdue(10)
+insert into postrider_identity.oidc_authorization_codes (code_digest, client_id, session_id, redeemed_at) values ('code', 'Shop', '00000000000000000000000000000004', '2020-01-01Z')
+
+-- Mistakes. The messages count as results.
+delete from postrider_identity.sessions
+update postrider_identity.announcements set subject = 'Other news'
+select postrider.enqueue('LETTERS'::label, 'ida', 'home', '1')
+select postrider.tell_streams('session-revoked', 'Ida'::label, '{"x": "1", "y": "2", "a": "3", "zz": "4"}')
