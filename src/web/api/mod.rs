@@ -17,6 +17,7 @@ mod call;
 mod customer;
 mod deliveries;
 mod guard;
+mod inputs;
 mod kinds;
 mod limits;
 mod once;

@@ -23,6 +23,7 @@ use utoipa::{IntoParams, PartialSchema, ToSchema};
 use utoipa_axum::PathItemExt;
 use utoipa_axum::router::UtoipaMethodRouter;
 
+use super::inputs::Inputs;
 use super::limits::{LARGEST_BODY, UNDER_WAY_OF_CUSTOMER};
 use super::once;
 use super::paging::Paging;
@@ -32,7 +33,7 @@ const JSON: &str = "application/json";
 
 /// The errors of all routes.
 const ERRORS: [(u16, &str); 11] = [
-    (400, "A parameter or the JSON is malformed."),
+    (400, "A parameter is unknown or malformed, or the JSON is."),
     (401, "The token is missing, wrong or revoked."),
     (403, "The token does not allow this."),
     (404, "It does not exist or belongs to another customer, or the API is off."),
@@ -40,7 +41,7 @@ const ERRORS: [(u16, &str); 11] = [
     (409, "The current state does not allow this."),
     (413, "The body is too large."),
     (415, "The body is not declared as application/json."),
-    (422, "A value is not valid."),
+    (422, "A field is unknown, or a value is not valid."),
     (429, "Too many requests. Retry-After says when to try again."),
     (503, "The server or its database is busy. Retry-After says when to try again."),
 ];
@@ -71,11 +72,11 @@ pub(super) fn head() -> OpenApi {
 /// Serves the document with the path that the host has mounted the router at.
 pub(super) fn serve(document: OpenApi) -> MethodRouter {
     let document = Arc::new(document);
-    get(move |mounted: Result<NestedPath, NestedPathRejection>| {
+    Inputs::default().before(get(move |mounted: Result<NestedPath, NestedPathRejection>| {
         let mut document = OpenApi::clone(&document);
         document.servers = mounted.ok().map(|path| vec![Server::new(path.as_str())]);
         std::future::ready(Json(document))
-    })
+    }))
 }
 
 pub(super) struct Route {
@@ -149,9 +150,10 @@ impl Route {
     }
 
     pub(super) fn to<H: Handler<T, ()>, T: 'static>(self, handler: H) -> UtoipaMethodRouter {
-        let router = on(self.method.to_method_filter(), handler);
+        let operation = self.operation.build();
+        let router = Inputs::of(&operation).before(on(self.method.to_method_filter(), handler));
         let mut paths = Paths::new();
-        paths.add_path_operation(self.path, vec![self.method], self.operation.build());
+        paths.add_path_operation(self.path, vec![self.method], operation);
         (self.schemas, paths, router)
     }
 

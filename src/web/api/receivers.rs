@@ -107,18 +107,31 @@ async fn shown<K: Resource>(call: &Call, connection: &mut PgConnection, id: &str
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct Named {
+    /// Only the endpoints of this customer. A customer's token implies it. Other receivers have no customer, and take it for
+    /// `name`.
+    customer: Option<String>,
     /// Only those with this name. The name of an endpoint is its customer.
-    #[serde(alias = "customer")]
     name: Option<String>,
+}
+
+impl Named {
+    fn name(self) -> Result<Option<String>, Refusal> {
+        match self {
+            Self { customer: Some(_), name: Some(_) } => {
+                Err(Refusal::new(StatusCode::BAD_REQUEST, "customer and name are the same filter; pass one of them"))
+            }
+            Self { customer, name } => Ok(customer.or(name)),
+        }
+    }
 }
 
 async fn list<K: Resource>(
     call: Call,
-    Query(Named { name }): Query<Named>,
+    Query(named): Query<Named>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<K::Shown>>, Refusal> {
     admit::<K>(&call)?;
-    let (name, after, limit) = (call.customer_meant(name)?, paging.after::<String>()?, paging.limit()?);
+    let (name, after, limit) = (call.customer_meant(named.name()?)?, paging.after::<String>()?, paging.limit()?);
     let wanted = Wanted { id: None, name: name.as_deref(), after: after.as_deref(), limit: limit + 1 };
     let mut found = K::read(&mut *call.connect().await?, &wanted).await?;
     let has_more = found.len() > limit as usize;

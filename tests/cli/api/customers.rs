@@ -74,7 +74,8 @@ async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a
         for query in ["", "?customer=globex", "?name=globex", "?channel=webhook"] {
             let answer = acme.send(&format!("{request}{query}"), body.clone()).await;
             let is_own_list = ["GET /endpoints", "GET /deliveries"].contains(&request.as_str());
-            assert!([403, 404].contains(&answer.status) || is_own_list, "{request}: {answer:?}");
+            let is_unknown = !query.is_empty() && answer.status == 400;
+            assert!([403, 404].contains(&answer.status) || is_unknown || is_own_list, "{request}: {answer:?}");
             let shown = answer.json.to_string();
             assert!(
                 !["globex", &endpoint, &delivery].iter().any(|theirs| shown.contains(theirs)),

@@ -1,6 +1,7 @@
 //! The HTTP API of the real `serve`.
 
 mod customers;
+mod inputs;
 mod limits;
 mod log;
 mod operators;
