@@ -6,16 +6,22 @@
 //!
 //! Automatic holds need no table, so the queue makes them: see [`Limits::hold_after`](crate::Limits::hold_after).
 
+#[cfg(feature = "http")]
+mod backlog;
 mod error;
 mod find;
 mod life;
 mod test_message;
+#[cfg(feature = "http")]
+pub(crate) mod third_party;
 
 use async_trait::async_trait;
 use postrider_actors::{ChannelName, DeliveryId};
 use serde::Serialize;
 use sqlx::PgConnection;
 
+#[cfg(feature = "http")]
+pub(crate) use self::backlog::shorten_backlog;
 pub use self::error::{ReceiverError, refusal};
 pub use self::find::{Listed, get, list, named, names, search};
 pub use self::life::{Change, Changed, add, change, hold, release, remove};

@@ -9,6 +9,7 @@ use sqlx::pool::PoolConnection;
 use sqlx::{Postgres, Transaction};
 
 use super::Api;
+use super::connections::Borrowed;
 use super::once::Once;
 use super::problem::Refusal;
 use super::tokens::Token;
@@ -31,14 +32,14 @@ impl<S: Sync> FromRequestParts<S> for Call {
 }
 
 impl Call {
-    /// A connection for reading.
-    pub(super) async fn connect(&self) -> Result<PoolConnection<Postgres>, sqlx::Error> {
-        self.api.pool.acquire().await
+    /// A connection for reading. Drop it before you ask for another, because a customer gets one at a time.
+    pub(super) async fn connect(&self) -> Result<Borrowed<PoolConnection<Postgres>>, sqlx::Error> {
+        self.api.connections.connect(self.customer()).await
     }
 
-    /// Begins the transaction of an act. Unlike the actors' commits, this one waits for standbys if the database says so.
-    pub(super) async fn begin(&self) -> Result<Transaction<'static, Postgres>, sqlx::Error> {
-        self.api.pool.begin_with("begin; set local synchronous_commit to default").await
+    /// Begins the transaction of an act. After a lock timeout in it, the guard runs the handler again.
+    pub(super) async fn begin(&self) -> Result<Borrowed<Transaction<'static, Postgres>>, sqlx::Error> {
+        self.api.connections.begin(self.customer()).await
     }
 
     /// The author that acts are recorded with.

@@ -10,18 +10,23 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http_body_util::LengthLimitError;
 use tokio::time::timeout;
+use tracing::Instrument;
 
 use super::call::Call;
 use super::limits::{BODY_TIMEOUT, LARGEST_BODY, REQUEST_TIMEOUT};
 use super::once::Once;
-use super::problem::{Refusal, as_problem};
+use super::problem::{LockTimeout, Refusal, as_problem};
 use super::{Api, DOCUMENT, tokens};
+use crate::receivers::third_party::LockRetries;
 
 pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
-    let mut response = match timeout(REQUEST_TIMEOUT, admit(&api, request, next)).await {
-        Ok(Ok(response)) => as_problem(response).await,
-        Ok(Err(refusal)) => refusal.into_response(),
-        Err(_) => Refusal::unavailable("the request took too long").into_response(),
+    // A statement keeps its connection if the client hangs up. In a task of its own, the request keeps its limits as long.
+    let answering = async move { timeout(REQUEST_TIMEOUT, admit(&api, request, next)).await };
+    let mut response = match tokio::spawn(answering.in_current_span()).await {
+        Ok(Ok(Ok(response))) => as_problem(response).await,
+        Ok(Ok(Err(refusal))) => refusal.into_response(),
+        Ok(Err(_)) => Refusal::unavailable("the request took too long").into_response(),
+        Err(error) => Refusal::internal(&error).into_response(),
     };
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
@@ -31,7 +36,7 @@ async fn admit(api: &Arc<Api>, request: Request, next: Next) -> Result<Response,
     let _under_way = api.limits.enter()?;
     let text = bearer(request.headers()).unwrap_or_default().to_owned();
     // Nothing is cached, so a revocation applies to the next request on every replica.
-    let token = if tokens::is_well_formed(&text) { tokens::find(&api.pool, &text).await? } else { None };
+    let token = if tokens::is_well_formed(&text) { tokens::find(&api.connections.pool, &text).await? } else { None };
     api.limits.check_rate(token.as_ref())?;
     let Some(token) = token else { return without_token(api, request, next).await };
     let _of_customer = token.customer.as_deref().map(|customer| api.limits.enter_as(customer)).transpose()?;
@@ -42,11 +47,17 @@ async fn admit(api: &Arc<Api>, request: Request, next: Next) -> Result<Response,
     let body = read(body).await?;
     let once = Once::of(&text, &head, &body)?;
     head.extensions.insert(Call { api: Arc::clone(api), token, once });
-    Ok(next.run(Request::from_parts(head, Body::from(body))).await)
+    let mut retries = LockRetries::default();
+    loop {
+        let response = next.clone().run(Request::from_parts(head.clone(), Body::from(body.clone()))).await;
+        if response.extensions().get::<LockTimeout>().is_none() || !retries.wait().await {
+            return Ok(response);
+        }
+    }
 }
 
 async fn without_token(api: &Api, request: Request, next: Next) -> Result<Response, Refusal> {
-    if !tokens::any_exists(&api.pool).await? {
+    if !tokens::any_exists(&api.connections.pool).await? {
         let why = "the API is off, because no token exists; create one with `postrider tokens add NAME`";
         return Err(Refusal::new(StatusCode::NOT_FOUND, why));
     }

@@ -14,6 +14,7 @@
 //! ```
 
 mod call;
+mod connections;
 mod customer;
 mod deliveries;
 mod guard;
@@ -34,17 +35,16 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::middleware::from_fn_with_state;
-use sqlx::PgPool;
 use sqlx::postgres::PgConnectOptions;
 use utoipa_axum::router::OpenApiRouter;
 
-use self::limits::{CONNECTIONS, Limits, STATEMENT_TIMEOUT};
+use self::connections::Connections;
+use self::limits::Limits;
 use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
 use crate::channels::webhook::{Endpoints, WebhookKey};
 use crate::outbound::AddressPolicy;
-use crate::queue::{connect_options, pool_options};
 
 /// The only path that needs no token.
 const DOCUMENT: &str = "/openapi.json";
@@ -52,7 +52,7 @@ const DOCUMENT: &str = "/openapi.json";
 /// The settings of the API.
 #[derive(Debug)]
 pub struct Api {
-    pool: PgPool,
+    connections: Connections,
     policy: AddressPolicy,
     webhook_key: Option<WebhookKey>,
     limits: Limits,
@@ -65,9 +65,8 @@ impl Api {
     /// Creates the API over the database of `options`. It has a pool of four connections, so requests never take one from
     /// the actors. The pool connects at the first request. Call this within a Tokio runtime.
     pub fn new(options: PgConnectOptions) -> Self {
-        let pool = pool_options(STATEMENT_TIMEOUT).max_connections(CONNECTIONS);
         Self {
-            pool: pool.connect_lazy_with(connect_options(options)),
+            connections: Connections::new(options),
             policy: AddressPolicy::default(),
             webhook_key: None,
             limits: Limits::new(Self::PER_SECOND),

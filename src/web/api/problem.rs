@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 
 use crate::queue::OperateError;
 use crate::receivers::ReceiverError;
+use crate::receivers::third_party::is_lock_timeout;
 
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 /// A longer text of a rejection repeats too much of the request.
@@ -23,7 +24,12 @@ pub(super) struct Refusal {
     status: StatusCode,
     detail: String,
     retry_after: Option<Duration>,
+    lock_timeout: Option<LockTimeout>,
 }
+
+/// Marks the answer to a request that gave up its wait for a lock, and can start over.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LockTimeout;
 
 /// An error (RFC 9457).
 #[derive(Serialize, ToSchema)]
@@ -41,7 +47,7 @@ pub(super) struct Problem {
 
 impl Refusal {
     pub(super) fn new(status: StatusCode, detail: impl ToString) -> Self {
-        Self { status, detail: detail.to_string(), retry_after: None }
+        Self { status, detail: detail.to_string(), retry_after: None, lock_timeout: None }
     }
 
     pub(super) fn invalid(detail: impl ToString) -> Self {
@@ -73,7 +79,7 @@ impl Refusal {
         Self { retry_after: Some(wait), ..self }
     }
 
-    fn internal(error: &dyn std::error::Error) -> Self {
+    pub(super) fn internal(error: &dyn std::error::Error) -> Self {
         tracing::error!(%error, "a request to the API failed");
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "the request failed; the server's log says why")
     }
@@ -81,12 +87,15 @@ impl Refusal {
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        let Self { status, detail, retry_after } = self;
+        let Self { status, detail, retry_after, lock_timeout } = self;
         let title = status.canonical_reason().unwrap_or_default().to_owned();
         let problem = Problem { kind: "about:blank".to_owned(), title, status: status.as_u16(), detail };
         let mut response = (status, [(CONTENT_TYPE, MEDIA_TYPE)], Json(problem)).into_response();
         if let Some(wait) = retry_after {
             response.headers_mut().insert(RETRY_AFTER, (wait.as_secs() + 1).into());
+        }
+        if let Some(mark) = lock_timeout {
+            response.extensions_mut().insert(mark);
         }
         if status == StatusCode::UNAUTHORIZED {
             response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
@@ -99,6 +108,10 @@ impl From<sqlx::Error> for Refusal {
     fn from(error: sqlx::Error) -> Self {
         if crate::receivers::refusal(&error).is_some() {
             return ReceiverError::from(error).into();
+        }
+        if is_lock_timeout(&error) {
+            let refusal = Self::unavailable("another transaction has locked what the request needs");
+            return Self { lock_timeout: Some(LockTimeout), ..refusal };
         }
         let refused = error.as_database_error();
         let (code, message) =

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query};
 use axum::http::StatusCode;
-use postrider_actors::DeliveryId;
+use postrider_actors::{DeliveryId, Reason};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sqlx::PgConnection;
@@ -53,6 +53,7 @@ pub(super) fn routes<K: Resource>() -> Vec<UtoipaMethodRouter> {
             .answers::<K::Shown>(200)
             .to(change::<K>),
         one(Delete, "", "remove", "Remove the % and cancel its unfinished deliveries")
+            .described("More than 1,000 are cancelled in steps. If the request fails meanwhile, repeat it.")
             .answers_nothing()
             .to(remove::<K>),
         one(Post, "/test", "test", "Send a test message to the %")
@@ -193,15 +194,24 @@ async fn change<K: Resource>(
 }
 
 async fn remove<K: Resource>(call: Call, Path(id): Path<String>) -> Result<StatusCode, Refusal> {
+    let mut connection = call.connect().await?;
+    let receiver = removable::<K>(&call, &mut connection, &id).await?;
+    receivers::shorten_backlog(&mut connection, &receiver, Reason::ReceiverRemoved).await?;
+    drop(connection);
     let mut transaction = call.begin().await?;
-    let receiver = known::<K>(&call, &mut transaction, &id).await?;
-    // A removal ends the hold. The lock is given up again, because a removal locks deliveries before holds.
-    let mut check = sqlx::Connection::begin(&mut *transaction).await?;
-    customer::may_end_hold(&call, &mut check, &receiver).await?;
-    check.rollback().await?;
+    let receiver = removable::<K>(&call, &mut transaction, &id).await?;
     receivers::remove(&K::default(), &mut transaction, &receiver, &call.by()).await?;
     transaction.commit().await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn removable<K: Resource>(call: &Call, connection: &mut PgConnection, id: &str) -> Result<Receiver, Refusal> {
+    let receiver = known::<K>(call, connection, id).await?;
+    // A removal ends the hold. The lock is given up again, because a removal locks deliveries before holds.
+    let mut check = sqlx::Connection::begin(connection).await?;
+    customer::may_end_hold(call, &mut check, &receiver).await?;
+    check.rollback().await?;
+    Ok(receiver)
 }
 
 async fn hold<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {

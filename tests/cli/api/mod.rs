@@ -3,6 +3,7 @@
 mod customers;
 mod inputs;
 mod limits;
+mod locks;
 mod log;
 mod operators;
 mod schema;

@@ -1,0 +1,92 @@
+//! Shares the API's pool: a customer uses one connection at a time, and customers together leave one free.
+
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use sqlx::pool::PoolConnection;
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{PgConnection, PgPool, Postgres, Transaction};
+use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+use super::limits::{CONNECTIONS, STATEMENT_TIMEOUT};
+use crate::queue::{connect_options, pool_options};
+use crate::receivers::third_party::{self, OneAtATime};
+
+/// Unlike the actors' commits, this one waits for standbys if the database says so.
+const BEGIN: &str = "begin; set local synchronous_commit to default";
+
+#[derive(Debug)]
+pub(super) struct Connections {
+    pub(super) pool: PgPool,
+    of_customer: OneAtATime,
+    /// The free one serves the check of tokens, and operators.
+    of_all_customers: Arc<Semaphore>,
+}
+
+/// A customer's right to one connection.
+type Share = Option<(OwnedMutexGuard<()>, OwnedSemaphorePermit)>;
+
+/// A connection or a transaction, which counts against its customer until it is dropped.
+pub(super) struct Borrowed<C> {
+    connection: C,
+    _share: Share,
+}
+
+impl Connections {
+    pub(super) fn new(options: PgConnectOptions) -> Self {
+        let pool = pool_options(STATEMENT_TIMEOUT).max_connections(CONNECTIONS);
+        Self {
+            pool: pool.connect_lazy_with(connect_options(options)),
+            of_customer: OneAtATime::default(),
+            of_all_customers: Arc::new(Semaphore::new(CONNECTIONS as usize - 1)),
+        }
+    }
+
+    pub(super) async fn connect(
+        &self,
+        customer: Option<&str>,
+    ) -> Result<Borrowed<PoolConnection<Postgres>>, sqlx::Error> {
+        let _share = self.share(customer).await?;
+        Ok(Borrowed { connection: self.pool.acquire().await?, _share })
+    }
+
+    pub(super) async fn begin(
+        &self,
+        customer: Option<&str>,
+    ) -> Result<Borrowed<Transaction<'static, Postgres>>, sqlx::Error> {
+        let _share = self.share(customer).await?;
+        let begin = if customer.is_some() { third_party::BEGIN } else { BEGIN };
+        Ok(Borrowed { connection: self.pool.begin_with(begin).await?, _share })
+    }
+
+    async fn share(&self, customer: Option<&str>) -> Result<Share, sqlx::Error> {
+        let Some(customer) = customer else { return Ok(None) };
+        let waiting = async {
+            let own = self.of_customer.lock(customer).await;
+            let of_all = Arc::clone(&self.of_all_customers).acquire_owned().await;
+            Ok(Some((own, of_all.map_err(|_| sqlx::Error::PoolClosed)?)))
+        };
+        timeout(STATEMENT_TIMEOUT, waiting).await.unwrap_or(Err(sqlx::Error::PoolTimedOut))
+    }
+}
+
+impl Borrowed<Transaction<'static, Postgres>> {
+    pub(super) async fn commit(self) -> Result<(), sqlx::Error> {
+        self.connection.commit().await
+    }
+}
+
+impl<C: Deref<Target = PgConnection>> Deref for Borrowed<C> {
+    type Target = PgConnection;
+
+    fn deref(&self) -> &PgConnection {
+        &self.connection
+    }
+}
+
+impl<C: DerefMut<Target = PgConnection>> DerefMut for Borrowed<C> {
+    fn deref_mut(&mut self) -> &mut PgConnection {
+        &mut self.connection
+    }
+}
