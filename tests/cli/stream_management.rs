@@ -384,3 +384,34 @@ async fn settings_with_which_no_receiver_could_work_are_refused() {
         run(&[&serve, flags].concat()).await.failed(2, &[word]);
     }
 }
+
+#[tokio::test]
+async fn a_receiver_who_deletes_its_stream_gives_way_to_the_host_and_to_other_receivers() {
+    let it = Transmitter::start(&["--send", "off"]).await;
+    let [own, other] = ["shop", "wiki"].map(|client| it.issuer.token(client, "ssf.manage"));
+    let delivery = json!({ "method": PUSH, "endpoint_url": "https://shop.example/events" });
+    let created =
+        it.send(&own, "POST /ssf/stream", json!({ "delivery": delivery, "events_requested": [REVOKED] })).await;
+    let delete = format!("DELETE /ssf/stream?stream_id={}", created.is(201)["stream_id"].as_str().unwrap());
+    let count = async |statement: &'static str| -> i64 {
+        sqlx::query_scalar(statement).fetch_one(it.database.pool()).await.unwrap()
+    };
+    count("select count(postrider.tell_streams('session-revoked', 'user' || n)) from generate_series(1, 1100) n").await;
+
+    // The host has the stream's row and wants a key. The deletion has the key and wants the row.
+    let mut host = it.database.pool().begin().await.unwrap();
+    sqlx::query("update postrider_identity.event_streams set receiver = 'Shop'").execute(&mut *host).await.unwrap();
+    let hosting = async {
+        let waiting = "select count(*) from pg_stat_activity
+                        where datname = current_database() and wait_event_type = 'Lock' and query like 'delete%event_streams%'";
+        eventually(PATIENCE, "the deletion waits for the host", async || count(waiting).await == 1).await;
+        assert_eq!(count("select count(*) from postrider.deliveries where status = 'pending'").await, 500);
+        it.send(&other, "GET /ssf/stream", "").await.is(200);
+        let record = "set local lock_timeout = '900ms'; select postrider.tell_streams('session-revoked', 'user1')";
+        sqlx::raw_sql(record).execute(&mut *host).await.unwrap();
+        host.commit().await.unwrap();
+    };
+    let (first, second, ()) = tokio::join!(it.send(&own, &delete, ""), it.send(&own, &delete, ""), hosting);
+    assert_eq!((first.status.min(second.status), first.status.max(second.status)), (204, 404));
+    assert_eq!(count("select count(*) from postrider.deliveries where status = 'cancelled'").await, 1101);
+}

@@ -99,7 +99,7 @@ pub(in crate::channels::ssf) async fn admit_poll(
     };
     match Refusal::in_time(owned).await {
         Ok(_) => Some(true),
-        Err(Refusal::TryAgain) => None,
+        Err(Refusal::TryAgain | Refusal::LockTimeout) => None,
         Err(_) => Some(false),
     }
 }

@@ -1,5 +1,5 @@
 //! The changes that a receiver makes to its streams. Each runs in the request's transaction, and records the receiver as its
-//! author.
+//! author. Those that cancel a backlog are prepared before that transaction.
 
 use postrider_actors::Reason;
 use serde_json::{Value, json};
@@ -117,6 +117,24 @@ impl Act<'_> {
         Ok(self.management.configuration(&stream))
     }
 
+    pub(super) async fn prepare_delete(&mut self, id: &str) -> Result<(), Refusal> {
+        self.shorten_backlog(id, Reason::ReceiverRemoved).await
+    }
+
+    pub(super) async fn prepare_status(&mut self, given: &Members) -> Result<(), Refusal> {
+        match wanted_status(given)? {
+            (id, StreamStatus::Disabled, _) => self.shorten_backlog(&id, Reason::ReceiverDisabled).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn shorten_backlog(&mut self, id: &str, reason: Reason) -> Result<(), Refusal> {
+        let stream = self.own(id).await?;
+        refuse_stopped(&stream)?;
+        let receiver = self.receiver(&stream).await?;
+        Ok(receivers::shorten_backlog(self.connection, &receiver, reason).await?)
+    }
+
     pub(super) async fn delete(&mut self, id: &str) -> Result<(), Refusal> {
         let stream = self.own(id).await?;
         refuse_stopped(&stream)?;
@@ -127,9 +145,7 @@ impl Act<'_> {
 
     /// Sends no `stream-updated`: that event is for changes that the receiver did not ask for.
     pub(super) async fn set_status(&mut self, given: &Members) -> Result<Value, Refusal> {
-        let (id, reason) = (given.required("stream_id")?, given.text("reason")?);
-        let wanted = given.required("status")?.parse::<StreamStatus>();
-        let wanted = wanted.map_err(|_| Refusal::invalid("status must be enabled, paused or disabled"))?;
+        let (id, wanted, reason) = wanted_status(given)?;
         // The lock keeps an operator's change from coming between the check and the write.
         sqlx::query("select from postrider_identity.event_streams s where s.client_id = $1 for no key update")
             .bind(&self.client.id)
@@ -179,6 +195,13 @@ impl Act<'_> {
     async fn receiver(&mut self, stream: &OwnStream) -> Result<Receiver, Refusal> {
         receivers::get(&Streams, self.connection, &stream.id.to_string()).await?.ok_or(Refusal::NoSuchStream)
     }
+}
+
+/// The id of the stream, its status and the reason.
+fn wanted_status(given: &Members) -> Result<(String, StreamStatus, Option<String>), Refusal> {
+    let (id, reason) = (given.required("stream_id")?, given.text("reason")?);
+    let status = given.required("status")?.parse();
+    Ok((id, status.map_err(|_| Refusal::invalid("status must be enabled, paused or disabled"))?, reason))
 }
 
 /// An operator's pause, disable or hold would mean nothing if the receiver could undo it, or start over with a new stream.

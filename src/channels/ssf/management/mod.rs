@@ -40,6 +40,7 @@ pub use self::routes::router;
 use super::{Poll, StreamKey};
 use crate::keys::signing::{SigningAlgorithm, SigningKeys};
 use crate::outbound::AddressPolicy;
+use crate::receivers::third_party::OneAtATime;
 
 /// The settings of the endpoints.
 #[derive(Clone)]
@@ -51,6 +52,8 @@ pub struct Management {
     key: StreamKey,
     policy: AddressPolicy,
     streams_per_receiver: NonZeroU32,
+    /// By client id.
+    requests: Arc<OneAtATime>,
 }
 
 /// Settings with which no receiver could work.
@@ -79,6 +82,7 @@ impl Management {
             key,
             policy: AddressPolicy::default(),
             streams_per_receiver: NonZeroU32::MIN,
+            requests: Arc::default(),
         })
     }
 

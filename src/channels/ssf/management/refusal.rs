@@ -12,6 +12,7 @@ use super::access::{Scope, TokenError};
 use super::configuration::VERIFICATION_SECONDS;
 use crate::identity::ActError;
 use crate::receivers::ReceiverError;
+use crate::receivers::third_party::is_lock_timeout;
 
 /// The time limit for one request, with the check of its token.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -28,6 +29,8 @@ pub(super) enum Refusal {
     NoSuchStream,
     TooManyStreams(u32),
     TooSoon,
+    /// The request gave up its wait for a lock, and can start over.
+    LockTimeout,
     TryAgain,
 }
 
@@ -79,7 +82,9 @@ impl IntoResponse for Refusal {
                 let why = format!("wait {VERIFICATION_SECONDS} seconds between verifications");
                 (StatusCode::TOO_MANY_REQUESTS, "slow_down", why)
             }
-            Self::TryAgain => (StatusCode::SERVICE_UNAVAILABLE, "temporarily_unavailable", "try again later".into()),
+            Self::TryAgain | Self::LockTimeout => {
+                (StatusCode::SERVICE_UNAVAILABLE, "temporarily_unavailable", "try again later".into())
+            }
         };
         let mut response = (status, Json(json!({ "error": error, "error_description": why }))).into_response();
         response.headers_mut().extend(header.and_then(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
@@ -98,7 +103,7 @@ impl From<TokenError> for Refusal {
 
 impl From<sqlx::Error> for Refusal {
     fn from(error: sqlx::Error) -> Self {
-        Self::failed(&error)
+        if is_lock_timeout(&error) { Self::LockTimeout } else { Self::failed(&error) }
     }
 }
 

@@ -11,13 +11,15 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use serde_json::{Value, json};
+use sqlx::Connection;
 
-use super::access::{Scope, admit};
+use super::access::{Client, Scope, admit};
 use super::acts::Act;
 use super::configuration::{Members, POLL, PUSH, status};
 use super::refusal::Refusal;
 use super::{Management, rows, split_issuer};
 use crate::channels::ssf::{Poll, poll};
+use crate::receivers::third_party::{self, LockRetries};
 
 const WELL_KNOWN: &str = "/.well-known/ssf-configuration";
 const STREAM: &str = "/ssf/stream";
@@ -83,6 +85,7 @@ fn stream_id(uri: &Uri) -> Result<String, Refusal> {
 async fn read(State(management): Shared, uri: Uri, headers: HeaderMap) -> Result<Json<Value>, Refusal> {
     Refusal::in_time(async {
         let client = admit(&*management.tokens, &headers, Scope::Read).await?;
+        let _only_one = management.requests.lock(&client.id).await;
         let mut connection = management.poll.0.pool.acquire().await?;
         Ok(Json(match (uri.path(), stream_id(&uri)) {
             (STATUS, id) => status(&rows::one(&mut connection, &client, &id?).await?),
@@ -105,27 +108,53 @@ async fn change(
 ) -> Result<Response, Refusal> {
     Refusal::in_time(Box::pin(async {
         let client = admit(&*management.tokens, &headers, Scope::Manage).await?;
-        let mut transaction = management.poll.0.pool.begin().await?;
-        // A receiver's changes run one after another in all replicas, so none exceeds its limit of streams.
-        sqlx::query(
-            "select pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('postrider.streams of ' || $1, 0))",
-        )
-        .bind(&client.id)
-        .execute(&mut *transaction)
-        .await?;
-        // A pool that is set up for the actors does not wait for standbys, but a failover must not lose a confirmed change.
-        sqlx::query("set local synchronous_commit to default").execute(&mut *transaction).await?;
-        let mut act = Act { management: &management, connection: &mut transaction, client: &client };
-        let given = || Members::parse(&body);
-        let response = match (uri.path(), method.as_str()) {
-            (STATUS, _) => Json(act.set_status(&given()?).await?).into_response(),
-            (VERIFY, _) => act.verify(&given()?).await.map(|()| StatusCode::NO_CONTENT)?.into_response(),
-            (_, "POST") => (StatusCode::CREATED, Json(act.create(&given()?).await?)).into_response(),
-            (_, "DELETE") => act.delete(&stream_id(&uri)?).await.map(|()| StatusCode::NO_CONTENT)?.into_response(),
-            _ => Json(act.update(&given()?, method == Method::PUT).await?).into_response(),
-        };
-        transaction.commit().await?;
-        Ok(response)
+        let only_one = management.requests.lock(&client.id).await;
+        // A statement keeps its connection if the receiver hangs up. In a task of its own, the request keeps its lock as long.
+        let changing = tokio::spawn(Refusal::in_time(async move {
+            let (_only_one, mut retries) = (only_one, LockRetries::default());
+            loop {
+                match try_change(&management, &client, &method, &uri, &body).await {
+                    Err(Refusal::LockTimeout) if retries.wait().await => {}
+                    done => return done,
+                }
+            }
+        }));
+        changing.await.unwrap_or_else(|error| Err(Refusal::failed(&error)))
     }))
     .await
+}
+
+async fn try_change(
+    management: &Management,
+    client: &Client,
+    method: &Method,
+    uri: &Uri,
+    body: &[u8],
+) -> Result<Response, Refusal> {
+    let given = || Members::parse(body);
+    let mut connection = management.poll.0.pool.acquire().await?;
+    let mut before = Act { management, connection: &mut connection, client };
+    match (uri.path(), method.as_str()) {
+        (STATUS, _) => before.prepare_status(&given()?).await?,
+        (_, "DELETE") => before.prepare_delete(&stream_id(uri)?).await?,
+        _ => {}
+    }
+    let mut transaction = connection.begin_with(third_party::BEGIN).await?;
+    // A receiver's changes run one after another in all replicas, so none exceeds its limit of streams.
+    sqlx::query(
+        "select pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('postrider.streams of ' || $1, 0))",
+    )
+    .bind(&client.id)
+    .execute(&mut *transaction)
+    .await?;
+    let mut act = Act { management, connection: &mut transaction, client };
+    let response = match (uri.path(), method.as_str()) {
+        (STATUS, _) => Json(act.set_status(&given()?).await?).into_response(),
+        (VERIFY, _) => act.verify(&given()?).await.map(|()| StatusCode::NO_CONTENT)?.into_response(),
+        (_, "POST") => (StatusCode::CREATED, Json(act.create(&given()?).await?)).into_response(),
+        (_, "DELETE") => act.delete(&stream_id(uri)?).await.map(|()| StatusCode::NO_CONTENT)?.into_response(),
+        _ => Json(act.update(&given()?, method == Method::PUT).await?).into_response(),
+    };
+    transaction.commit().await?;
+    Ok(response)
 }
