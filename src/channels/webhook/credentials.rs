@@ -82,6 +82,11 @@ impl Credentials {
         Ok(self.open(key, &headers_label(url))?.unwrap_or_default())
     }
 
+    /// The number of origins that have headers.
+    pub(super) fn origins(&self) -> usize {
+        self.sealed.keys().filter(|label| label.starts_with("headers ")).count()
+    }
+
     pub(super) fn store_secrets(
         &mut self,
         key: &WebhookKey,

@@ -45,6 +45,7 @@ pub struct EndpointSettings {
     /// The key that seals `headers` and `secret`. An endpoint with headers needs it for a URL of another origin too.
     pub key: Option<WebhookKey>,
     /// Refuses to take stored headers to another origin, because the author of the change may not know their values.
+    /// Also limits the number of origins that keep headers.
     pub(crate) pins_headers: bool,
 }
 
@@ -79,7 +80,9 @@ impl Receivers for Endpoints {
     }
 
     fn select(&self) -> &'static str {
-        "select e.id::text, e.owner || coalesce(' (' || nullif(e.description, '') || ')', ''), e.url, 'webhook'
+        // Lists repeat the name in each row, so it takes only the beginning of a description.
+        "select e.id::text, e.owner || coalesce(' (' || nullif(pg_catalog.left(e.description, 200), '') || ')', ''), e.url,
+                'webhook'
            from postrider.webhook_endpoints e where e.id = any ($2) or e.owner = $3"
     }
 

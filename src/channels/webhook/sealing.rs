@@ -14,6 +14,9 @@ use crate::receivers::{ReceiverError, ReceiverKind};
 
 /// Each rotation adds a signature to every message for a day, and servers limit the length of a header.
 const ROTATIONS_PER_DAY: i32 = 10;
+/// The most origins with headers that a customer's changes leave behind. Senders read them all, in the statement that also
+/// reads other customers' endpoints.
+const MOST_ORIGINS: usize = 10;
 
 /// The secret that an endpoint's receiver verifies messages with. `None` if there is no such endpoint.
 ///
@@ -143,8 +146,13 @@ pub(super) async fn store_changes(
         }
     }
     let url = url.map_or_else(|| credentials.url.clone(), str::to_owned);
+    let before = credentials.origins();
     change_headers(connection, &mut credentials, &url, settings).await?;
     forget_unused(connection, &mut credentials, Some(&url)).await?;
+    if settings.pins_headers && credentials.origins() > before.max(MOST_ORIGINS) {
+        let why = format!("unfinished deliveries keep the endpoint's headers for {MOST_ORIGINS} servers already");
+        return Err(ReceiverError::advised(why, "pass redirect_waiting=true, or cancel them"));
+    }
     Ok(write(connection, &credentials).await?)
 }
 

@@ -156,7 +156,7 @@ pub async fn held_owners(
     .await
 }
 
-/// Gives an owner a rate of its own, or takes it away.
+/// Gives an owner a rate of its own, or takes it away. This is an operator's act, so it replaces a customer's choice.
 pub(crate) async fn set_owner_rate(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -167,7 +167,7 @@ pub(crate) async fn set_owner_rate(
         "with removed as (delete from postrider.owner_rates where channel = $1 and owner = $2 and $3 is null)
          insert into postrider.owner_rates (channel, owner, per_second)
          select $1, $2, $3 where $3 is not null
-             on conflict (channel, owner) do update set per_second = excluded.per_second",
+             on conflict (channel, owner) do update set per_second = excluded.per_second, ceiling = null, only_lowers = false",
     )
     .bind(channel.as_str())
     .bind(owner)

@@ -48,8 +48,9 @@ struct LaneRow {
     tokens: f64,
     counted: f64,
     probes: i32,
-    /// The owner's own rate, which replaces that of the channel's limits.
+    /// The owner's own rate, which replaces that of the channel's limits unless it `only_lowers`.
     per_second: Option<i32>,
+    only_lowers: bool,
     under_way: i32,
 }
 
@@ -60,7 +61,10 @@ impl LaneRow {
         if self.until_turn > 0 {
             return Asked { allows: 0, wait: from_micros(self.until_turn), turn: None, held, is_released: false };
         }
-        let rate = self.per_second.and_then(|rate| NonZeroU32::new(unsigned(rate))).or(limits.owner_per_second);
+        let rate = match (self.per_second.and_then(|rate| NonZeroU32::new(unsigned(rate))), limits.owner_per_second) {
+            (Some(own), Some(limit)) if self.only_lowers => Some(own.min(limit)),
+            (own, limit) => own.or(limit),
+        };
         let (begun, probes) = (unsigned(self.begun), unsigned(self.probes));
         let turn = Lane { held, stands, resumed, begun, tokens, counted, probes }.turn(rate);
         let room = limits.owner_in_flight.map_or(u32::MAX, |most| most.get().saturating_sub(unsigned(self.under_way)));
@@ -178,7 +182,7 @@ async fn read(
                 coalesce(date_part('epoch', l.turn_at - statement_timestamp()) * 1000000, 0)::bigint as until_turn,
                 date_part('epoch', statement_timestamp() - l.resumed_at) as resumed, coalesce(l.begun, 0) as begun,
                 coalesce(l.tokens, 1) as tokens, coalesce(date_part('epoch', statement_timestamp() - l.tokens_at), 0) as counted,
-                coalesce(l.probes, 0) as probes, r.per_second,
+                coalesce(l.probes, 0) as probes, r.per_second, r.only_lowers is true as only_lowers,
                 case when $3 then ", marked_attempts!("$1", "o.owner"), "::integer else 0 end as under_way
            from unnest($2::text[]) as o (owner)
            left join lateral (

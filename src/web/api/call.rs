@@ -65,6 +65,11 @@ impl Call {
         Ok(named.or_else(|| self.token.customer.clone()))
     }
 
+    /// Counts a delivery that the request records. Each stays in the host's database for days.
+    pub(super) fn count_message(&self) -> Result<(), Refusal> {
+        self.customer().map_or(Ok(()), |customer| self.api.limits.check_messages(customer))
+    }
+
     pub(super) fn policy(&self) -> AddressPolicy {
         match self.customer() {
             Some(_) => self.api.policy.without_private_networks(),

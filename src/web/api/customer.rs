@@ -8,9 +8,6 @@ use crate::model::names;
 use crate::queue;
 use crate::receivers::Receiver;
 
-/// Each endpoint multiplies the deliveries that the host's transactions record.
-const MOST_ENDPOINTS: i64 = 100;
-
 /// Whether the token may see this owner of deliveries.
 pub(super) async fn owns(
     call: &Call,
@@ -24,15 +21,29 @@ pub(super) async fn owns(
     sqlx::query_scalar(owns).bind(id).bind(customer).fetch_one(connection).await
 }
 
+/// Refuses another endpoint if the customer has enough, or if it would get around an operator's hold.
 pub(super) async fn check_room(call: &Call, transaction: &mut PgConnection) -> Result<(), Refusal> {
     let Some(customer) = call.customer() else { return Ok(()) };
     // Requests that add at the same time must count each other.
     let lock = "select from postrider.api_tokens t where t.customer = $1 order by t.id for no key update";
     sqlx::query(lock).bind(customer).execute(&mut *transaction).await?;
-    let count = "select pg_catalog.count(*) from postrider.webhook_endpoints e where e.owner = $1";
-    let endpoints: i64 = sqlx::query_scalar(count).bind(customer).fetch_one(transaction).await?;
-    if endpoints >= MOST_ENDPOINTS {
-        return Err(Refusal::conflict(format!("a customer may have {MOST_ENDPOINTS} endpoints; remove one first")));
+    let (endpoints, held): (i64, i64) = sqlx::query_as(
+        "select pg_catalog.count(*), pg_catalog.count(*) filter (where h.held_by is not null and not h.is_soft)
+           from postrider.webhook_endpoints e
+           left join postrider.delivery_holds h on h.channel = 'webhook' and h.owner = e.id::text
+          where e.owner = $1",
+    )
+    .bind(customer)
+    .fetch_one(transaction)
+    .await?;
+    if held > 0 {
+        return Err(Refusal::forbidden(
+            "an operator holds one of your endpoints, so you cannot add another; ask them to release it",
+        ));
+    }
+    let most = call.api.endpoints_per_customer;
+    if endpoints >= most.get().into() {
+        return Err(Refusal::conflict(format!("a customer may have {most} endpoints; remove one first")));
     }
     Ok(())
 }

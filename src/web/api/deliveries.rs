@@ -259,6 +259,7 @@ async fn send_again(call: Call, Path(id): Path<String>) -> Result<(StatusCode, J
         Some(copy) => copy,
         None => {
             let copy = channels::send_again(&mut transaction, original, &call.by()).await.map_err(about_state)?;
+            call.count_message()?;
             call.once.finish(&mut transaction, &copy.to_string()).await?;
             copy.to_string()
         }

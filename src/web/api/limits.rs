@@ -32,6 +32,8 @@ pub(super) struct Limits {
     per_second: NonZeroU32,
     /// By token. All requests without one share the nil id.
     rates: DefaultKeyedRateLimiter<Uuid>,
+    /// Test messages and copies, by customer.
+    messages: DefaultKeyedRateLimiter<String>,
     under_way: Semaphore,
     /// Each request of a customer holds a strong reference.
     of_customers: Mutex<HashMap<String, Weak<()>>>,
@@ -40,7 +42,8 @@ pub(super) struct Limits {
 impl Limits {
     pub(super) fn new(per_second: NonZeroU32) -> Self {
         let rates = RateLimiter::keyed(Quota::per_second(per_second));
-        Self { per_second, rates, under_way: Semaphore::new(UNDER_WAY), of_customers: Mutex::default() }
+        let messages = RateLimiter::keyed(Quota::per_minute(per_second));
+        Self { per_second, rates, messages, under_way: Semaphore::new(UNDER_WAY), of_customers: Mutex::default() }
     }
 
     /// Counts a request as under way until the permit is dropped.
@@ -52,6 +55,14 @@ impl Limits {
         self.rates.check_key(&token.map_or(Uuid::nil(), |token| token.id)).map_err(|refused| {
             let why = format!("a token may make {} requests in a second; wait and try again", self.per_second);
             Refusal::new(StatusCode::TOO_MANY_REQUESTS, why).after(refused.wait_time_from(self.rates.clock().now()))
+        })
+    }
+
+    pub(super) fn check_messages(&self, customer: &str) -> Result<(), Refusal> {
+        self.messages.check_key(&customer.to_owned()).map_err(|refused| {
+            let most = self.per_second;
+            let why = format!("a customer may send {most} test messages and copies in a minute; wait and try again");
+            Refusal::new(StatusCode::TOO_MANY_REQUESTS, why).after(refused.wait_time_from(self.messages.clock().now()))
         })
     }
 

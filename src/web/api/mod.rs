@@ -16,6 +16,8 @@
 mod call;
 mod connections;
 mod customer;
+mod customer_rate;
+mod customer_settings;
 mod deliveries;
 mod guard;
 mod inputs;
@@ -56,11 +58,15 @@ pub struct Api {
     policy: AddressPolicy,
     webhook_key: Option<WebhookKey>,
     limits: Limits,
+    endpoints_per_customer: NonZeroU32,
+    owner_per_second: Option<NonZeroU32>,
 }
 
 impl Api {
     /// The default of [`with_rate`](Self::with_rate).
     pub const PER_SECOND: NonZeroU32 = NonZeroU32::new(100).unwrap();
+    /// The default of [`with_endpoints_per_customer`](Self::with_endpoints_per_customer).
+    pub const ENDPOINTS_PER_CUSTOMER: NonZeroU32 = NonZeroU32::new(100).unwrap();
 
     /// Creates the API over the database of `options`. It has a pool of four connections, so requests never take one from
     /// the actors. The pool connects at the first request. Call this within a Tokio runtime.
@@ -70,6 +76,8 @@ impl Api {
             policy: AddressPolicy::default(),
             webhook_key: None,
             limits: Limits::new(Self::PER_SECOND),
+            endpoints_per_customer: Self::ENDPOINTS_PER_CUSTOMER,
+            owner_per_second: None,
         }
     }
 
@@ -83,9 +91,22 @@ impl Api {
         Self { webhook_key: Some(key), ..self }
     }
 
-    /// Sets how many requests this process takes from one token in a second.
+    /// Sets how many requests this process takes from one token in a second. A customer may record as many test messages
+    /// and copies in a minute.
     pub fn with_rate(self, per_second: NonZeroU32) -> Self {
         Self { limits: Limits::new(per_second), ..self }
+    }
+
+    /// Sets the number of endpoints at which a customer's token can add no more. Each endpoint multiplies the deliveries that
+    /// your transactions record.
+    pub fn with_endpoints_per_customer(self, endpoints_per_customer: NonZeroU32) -> Self {
+        Self { endpoints_per_customer, ..self }
+    }
+
+    /// Names the webhook channel's [`owner_per_second`](crate::Limits::owner_per_second), so that the API refuses a customer's
+    /// higher rate. Without this, the API stores such a rate, and the channel keeps its limit anyway.
+    pub fn with_owner_per_second(self, per_second: NonZeroU32) -> Self {
+        Self { owner_per_second: Some(per_second), ..self }
     }
 }
 

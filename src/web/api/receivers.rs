@@ -17,6 +17,7 @@ use uuid::Uuid;
 
 use super::call::Call;
 use super::customer;
+use super::customer_rate::{self, Inheritance};
 use super::deliveries::{self, Delivery, WithStatus};
 use super::kinds::{Common, Resource, Wanted};
 use super::openapi::Route;
@@ -153,11 +154,16 @@ async fn add<K: Resource>(call: Call, Json(given): Json<K::Given>) -> Result<(St
     let id = match call.once.begin(&mut transaction).await? {
         Some(id) => id,
         None => {
-            let (url, settings) = K::settings(&call, given)?;
+            let (url, mut settings) = K::settings(&call, given)?;
+            let rate = K::restrict(&call, &mut transaction, None, url.as_deref(), &mut settings).await?;
             customer::check_room(&call, &mut transaction).await?;
             let (kind, policy, by) = (K::default(), call.policy(), call.by());
             let id = receivers::add(&kind, &mut transaction, url.as_deref(), &settings, &policy, &by).await?;
             customer::note_url(&call, &mut transaction, &id, None).await?;
+            customer_rate::inherit(&call, &mut transaction, &id).await?;
+            if let Some(rate) = rate {
+                customer_rate::choose(&call, &mut transaction, &id, rate).await?;
+            }
             call.once.finish(&mut transaction, &id).await?;
             id
         }
@@ -182,11 +188,15 @@ async fn change<K: Resource>(
 ) -> Result<Json<K::Shown>, Refusal> {
     let mut transaction = call.begin().await?;
     let receiver = known::<K>(&call, &mut transaction, &id).await?;
-    let (url, settings) = K::settings(&call, given)?;
+    let (url, mut settings) = K::settings(&call, given)?;
+    let rate = K::restrict(&call, &mut transaction, Some(&receiver.id), url.as_deref(), &mut settings).await?;
     let change = Change { url, redirect_waiting: redirect_waiting.unwrap_or_default(), settings };
     receivers::change(&K::default(), &mut transaction, &receiver, &change, &call.policy(), &call.by()).await?;
     if change.url.is_some() {
         customer::note_url(&call, &mut transaction, &receiver.id, receiver.url.as_deref()).await?;
+    }
+    if let Some(rate) = rate {
+        customer_rate::choose(&call, &mut transaction, &receiver.id, rate).await?;
     }
     let changed = shown::<K>(&call, &mut transaction, &receiver.id).await?;
     transaction.commit().await?;
@@ -200,7 +210,9 @@ async fn remove<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Statu
     drop(connection);
     let mut transaction = call.begin().await?;
     let receiver = removable::<K>(&call, &mut transaction, &id).await?;
+    let inheritance = Inheritance::read(&call, &mut transaction, &receiver.id).await?;
     receivers::remove(&K::default(), &mut transaction, &receiver, &call.by()).await?;
+    inheritance.leave(&mut transaction, &receiver.id).await?;
     transaction.commit().await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -254,6 +266,7 @@ async fn test<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<Te
     let mut transaction = call.begin().await?;
     let receiver = known::<K>(&call, &mut transaction, &id).await?;
     let delivery = receivers::test(&K::default(), &mut transaction, &receiver).await.map_err(about_state)?;
+    call.count_message()?;
     let act = json!({ "receiver": K::NOUN, "owner": receiver.id, "by": call.by().name() });
     note_event(&mut transaction, "receiver_tested", &act).await?;
     let is_served = queue::replicas(&mut transaction).await?.why_unserved(receiver.channel.as_str()).is_none();

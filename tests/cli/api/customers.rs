@@ -134,6 +134,9 @@ async fn a_customer_cannot_leave_its_name_reach_private_networks_or_undo_what_an
     assert_eq!(acme.ask(&hold).await.is(200)["held_by"], Value::Null);
     acme.ask(&release).await.refused(403, "an operator holds");
     acme.ask(&format!("DELETE /endpoints/{id}")).await.refused(403, "an operator holds");
+    acme.send("POST /endpoints", json!({ "url": "https://acme.example.com/in" }))
+        .await
+        .refused(403, "an operator holds");
     acme.ask(&format!("POST /endpoints/{id}/test")).await.refused(409, "held");
     assert!(operator.ask(&release).await.is(200)["held_since"].is_null());
 

@@ -6,6 +6,7 @@ mod limits;
 mod locks;
 mod log;
 mod operators;
+mod restrictions;
 mod schema;
 mod way;
 

@@ -18,11 +18,17 @@ pub(super) struct ApiArguments {
     /// `postrider tokens add NAME` has made a token.
     #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = Api::PER_SECOND)]
     api_per_second: NonZeroU32,
+    /// The number of endpoints at which a customer's token can add no more.
+    #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = Api::ENDPOINTS_PER_CUSTOMER)]
+    api_endpoints_per_customer: NonZeroU32,
 }
 
 /// The routes below `/api/v1`.
 pub(super) fn router(arguments: &ServeArguments, options: PgConnectOptions) -> Result<Router, Failure> {
     let api =
         Api::new(options).with_address_policy(arguments.networks.policy()).with_rate(arguments.api.api_per_second);
+    let api = api.with_endpoints_per_customer(arguments.api.api_endpoints_per_customer);
+    let api =
+        arguments.limits.limits(&arguments.engine).owner_per_second.into_iter().fold(api, Api::with_owner_per_second);
     Ok(api::router(key(&arguments.webhooks.webhook_key)?.into_iter().fold(api, Api::with_webhook_key)))
 }

@@ -10,8 +10,11 @@ use utoipa::ToSchema;
 
 use super::{Call, Common, Refusal, Resource, Wanted};
 use crate::channels::Webhook;
-use crate::channels::webhook::{EndpointDetails, EndpointSettings, Endpoints, HeaderChanges, endpoint_page};
+use crate::channels::webhook::{
+    EndpointDetails, EndpointId, EndpointSettings, Endpoints, HeaderChanges, endpoint, endpoint_page,
+};
 use crate::receivers::{Listed, Receiver, ReceiverError};
+use crate::web::api::customer_settings;
 
 /// The settings of a webhook endpoint.
 #[derive(Deserialize, ToSchema)]
@@ -22,17 +25,20 @@ pub(in crate::web::api) struct Given {
     /// name no other. If it changes, the endpoint's deliveries go with it.
     #[schema(examples("acme"))]
     customer: Option<String>,
-    /// An https URL. A customer's token cannot reach private networks with it, and must give the headers and
-    /// the login again if the host or the port changes.
+    /// An https URL. A customer's token may use 2,048 characters, cannot reach private networks, and must give the headers
+    /// and the login again if the host or the port changes.
     #[schema(examples("https://hooks.example.com/in"))]
     url: Option<String>,
-    /// The types of events that it wants: `invoice.paid`, `invoice.*` for all that begin so, or `*`, the default.
+    /// The types of events that it wants: `invoice.paid`, `invoice.*` for all that begin so, or `*`, the default. A
+    /// customer's token may use 255 characters for each, and can only narrow those of an ordered endpoint.
     event_types: Option<Vec<String>>,
-    /// A text for people.
+    /// A text for people. A customer's token may use 1,000 characters.
     description: Option<String>,
-    /// It gets one message at a time, in commit order. One that fails for good holds back all later ones.
+    /// It gets one message at a time, in commit order. One that fails for good holds back all later ones. A customer's
+    /// token cannot change this.
     is_ordered: Option<bool>,
-    /// The most messages that it gets in a second. 0 removes the limit.
+    /// The most messages that it gets in a second. 0 removes the limit. A customer's token can only lower an operator's
+    /// limit, and returns to it with 0.
     per_second: Option<u32>,
     /// Headers for each message, by name. Null removes one, and others stay. A login is the header `authorization`.
     #[schema(write_only)]
@@ -114,6 +120,23 @@ impl Resource for Endpoints {
             pins_headers: call.customer().is_some(),
         };
         Ok((given.url, settings))
+    }
+
+    async fn restrict(
+        call: &Call,
+        connection: &mut PgConnection,
+        id: Option<&str>,
+        url: Option<&str>,
+        settings: &mut EndpointSettings,
+    ) -> Result<Option<u32>, Refusal> {
+        if call.customer().is_none() {
+            return Ok(None);
+        }
+        let current = match id {
+            Some(id) => endpoint(connection, EndpointId(id.parse().unwrap_or_default())).await?,
+            None => None,
+        };
+        customer_settings::restrict(current.as_ref(), url, settings)
     }
 
     fn show(common: Common, EndpointDetails { endpoint, header_names }: EndpointDetails) -> Endpoint {

@@ -56,6 +56,18 @@ pub(super) trait Resource: ReceiverKind<Settings: Send> + Default + 'static {
     /// Returns the URL and the other settings.
     fn settings(call: &Call, given: Self::Given) -> Result<(Option<String>, Self::Settings), Refusal>;
 
+    /// Applies the rules for a customer's token to the settings of the receiver `id`, or of a new one. Returns the rate that
+    /// the customer wants, which the settings then lack.
+    async fn restrict(
+        _: &Call,
+        _: &mut PgConnection,
+        _id: Option<&str>,
+        _url: Option<&str>,
+        _: &mut Self::Settings,
+    ) -> Result<Option<u32>, Refusal> {
+        Ok(None)
+    }
+
     fn show(common: Common, details: Self::Details) -> Self::Shown;
 
     /// Reads receivers in the order of their ids. This reads all first, which suits a kind that has few.

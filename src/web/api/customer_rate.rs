@@ -1,0 +1,109 @@
+//! Lets a customer's token lower the rate of its endpoints, but never lift an operator's.
+//!
+//! A rate would mean nothing if the customer could start over with another endpoint. So an endpoint that it adds inherits the
+//! lowest rate that an operator gave its other endpoints, including those that it has just removed.
+
+use sqlx::PgConnection;
+
+use super::call::Call;
+use super::problem::Refusal;
+
+/// The operator's rate in the row `r` of `owner_rates`, or null.
+macro_rules! ceiling {
+    () => {
+        "coalesce(r.ceiling, case when not r.only_lowers then r.per_second end)"
+    };
+}
+
+/// Sets the rate that a customer wants. 0 returns to the operator's.
+pub(super) async fn choose(call: &Call, transaction: &mut PgConnection, id: &str, wanted: u32) -> Result<(), Refusal> {
+    if wanted == 0 {
+        return Ok(clear(transaction, id).await?);
+    }
+    let (ceiling, only_lowers): (Option<i32>, bool) = sqlx::query_as(concat!(
+        "insert into postrider.owner_rates as r (channel, owner, per_second, only_lowers) values ('webhook', $1, $2, true)
+             on conflict (channel, owner) do update set per_second = $2, ceiling = ",
+        ceiling!(),
+        " returning r.ceiling, r.only_lowers"
+    ))
+    .bind(id)
+    .bind(i32::try_from(wanted).unwrap_or(i32::MAX))
+    .fetch_one(transaction)
+    .await?;
+    // Claims keep the channel's limit in any case. The refusal keeps the endpoint from showing a rate that it does not get.
+    let of_channel = call.api.owner_per_second.filter(|_| only_lowers).map(u32::from);
+    match ceiling.map(i32::unsigned_abs).into_iter().chain(of_channel).min() {
+        Some(most) if wanted > most => Err(Refusal::forbidden(format!(
+            "an operator limits this endpoint to {most} messages in a second; choose a per_second up to that, or ask them"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+async fn clear(transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+    for statement in [
+        "delete from postrider.owner_rates where channel = 'webhook' and owner = $1 and only_lowers and ceiling is null",
+        "update postrider.owner_rates set per_second = ceiling where channel = 'webhook' and owner = $1 and ceiling is not null",
+    ] {
+        sqlx::query(statement).bind(id).execute(&mut *transaction).await?;
+    }
+    Ok(())
+}
+
+/// Gives an endpoint that a customer has just added the rate that it inherits, if any.
+pub(super) async fn inherit(call: &Call, transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+    let Some(customer) = call.customer() else { return Ok(()) };
+    sqlx::query(concat!(
+        "with of_removed as (
+             delete from postrider.owner_rates r where r.channel = 'webhook' and r.left_by = $2 returning r.per_second),
+         given (per_second) as (
+             select o.per_second from of_removed o
+              union all
+             select ",
+        ceiling!(),
+        "
+               from postrider.webhook_endpoints e
+               join postrider.owner_rates r on r.channel = 'webhook' and r.owner = e.id::text
+              where e.owner = $2)
+         insert into postrider.owner_rates (channel, owner, per_second, ceiling, only_lowers)
+         select 'webhook', $1, pg_catalog.min(g.per_second), pg_catalog.min(g.per_second), true
+           from given g
+         having pg_catalog.min(g.per_second) is not null"
+    ))
+    .bind(id)
+    .bind(customer)
+    .execute(transaction)
+    .await
+    .map(drop)
+}
+
+/// The operator's rate of an endpoint that a customer is about to remove.
+pub(super) struct Inheritance<'a>(Option<(&'a str, i32)>);
+
+impl<'a> Inheritance<'a> {
+    pub(super) async fn read(call: &'a Call, transaction: &mut PgConnection, id: &str) -> Result<Self, sqlx::Error> {
+        let Some(customer) = call.customer() else { return Ok(Self(None)) };
+        let read = concat!(
+            "select ",
+            ceiling!(),
+            " from postrider.owner_rates r where r.channel = 'webhook' and r.owner = $1"
+        );
+        let rate: Option<Option<i32>> = sqlx::query_scalar(read).bind(id).fetch_optional(transaction).await?;
+        Ok(Self(rate.flatten().map(|rate| (customer, rate))))
+    }
+
+    /// Stores it for [`inherit`], after the removal has deleted the endpoint's rate.
+    pub(super) async fn leave(self, transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+        let Some((customer, rate)) = self.0 else { return Ok(()) };
+        sqlx::query(
+            "insert into postrider.owner_rates (channel, owner, per_second, left_by) values ('webhook', $1, $2, $3)
+                 on conflict (channel, owner) do nothing",
+        )
+        .bind(id)
+        .bind(rate)
+        .bind(customer)
+        .execute(transaction)
+        .await
+        .map(drop)
+    }
+}

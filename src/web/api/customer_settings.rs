@@ -1,0 +1,58 @@
+//! The settings of an endpoint that a customer's token may choose. A value that the endpoint already has always passes, because
+//! a portal sends back what it has read.
+
+use super::problem::Refusal;
+use crate::channels::webhook::{Endpoint, EndpointSettings};
+
+/// Operators' lists show these texts, and the host's transactions read and copy them. In characters.
+const LONGEST_DESCRIPTION: usize = 1000;
+const LONGEST_URL: usize = 2048;
+const LONGEST_EVENT_TYPE: usize = 255;
+
+/// Checks the settings for the endpoint `current`, or for a new one, and takes out those that only operators write. Returns
+/// the rate that the customer wants, if it is another.
+pub(super) fn restrict(
+    current: Option<&Endpoint>,
+    url: Option<&str>,
+    settings: &mut EndpointSettings,
+) -> Result<Option<u32>, Refusal> {
+    check_length("url", url, current.map(|current| current.url.as_str()), LONGEST_URL)?;
+    let description = current.map(|current| current.description.as_str());
+    check_length("description", settings.description.as_deref(), description, LONGEST_DESCRIPTION)?;
+
+    let is_ordered = current.is_some_and(|current| current.is_ordered);
+    if settings.is_ordered.take().is_some_and(|wanted| wanted != is_ordered) {
+        return Err(Refusal::forbidden(
+            "a customer's token may not change is_ordered, because order makes the sender's transactions wait for each \
+             other; ask an operator",
+        ));
+    }
+    let types = current.map(|current| current.event_types.as_slice()).unwrap_or_default();
+    for added in settings.event_types.iter().flatten().filter(|wanted| !types.contains(wanted)) {
+        check_length("an event type", Some(added), None, LONGEST_EVENT_TYPE)?;
+        // Each further type would make more of the host's transactions lock the key.
+        if is_ordered && !types.iter().any(|known| covers(known, added)) {
+            return Err(Refusal::forbidden(
+                "a customer's token may not add event types to an ordered endpoint; add another endpoint, or ask an operator",
+            ));
+        }
+    }
+    if current.is_some() {
+        // An operator may be giving the endpoint to another customer at this moment.
+        settings.customer = None;
+    }
+    let rate = current.and_then(|current| current.per_second).map_or(0, i32::unsigned_abs);
+    Ok(settings.per_second.take().filter(|wanted| *wanted != rate))
+}
+
+fn check_length(field: &str, text: Option<&str>, current: Option<&str>, longest: usize) -> Result<(), Refusal> {
+    if text != current && text.is_some_and(|text| text.chars().count() > longest) {
+        return Err(Refusal::invalid(format!("{field} has more than {longest} characters; shorten it")));
+    }
+    Ok(())
+}
+
+/// Whether `known` wants every event that `added` wants.
+fn covers(known: &str, added: &str) -> bool {
+    known.strip_suffix('*').is_some_and(|prefix| added.starts_with(prefix))
+}
