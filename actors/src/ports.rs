@@ -136,7 +136,7 @@ pub struct CleanedUp {
     pub deleted: u64,
     /// Ordering keys that were abandoned. Cleanup deletes the key's failed delivery and cancels those behind it.
     pub abandoned_keys: u64,
-    /// Deliveries that were cancelled because their key was abandoned.
+    /// Deliveries that were cancelled because their key, or their owner's backlog, was abandoned.
     pub cancelled: u64,
     /// Whether another pass would find more.
     pub more: bool,

@@ -39,7 +39,9 @@ pub fn error_in_words(error: &str) -> String {
             "this release cannot read the payload; a newer release or another program wrote it"
         }
         Reason::Expired => "it reached its maximum age before it could be sent",
-        Reason::Abandoned => "a failed delivery ahead of it in its ordering key was not handled for 30 days",
+        Reason::Abandoned => {
+            "it waited for 30 days behind a failed delivery of its ordering key, or for a receiver that held it back"
+        }
         Reason::Superseded => "a newer delivery replaced it",
         Reason::Panicked => "the channel's code panicked; the log has the place",
         Reason::InvalidFilter => "the receiver cannot search by the attribute that identifies the resource",

@@ -6,6 +6,7 @@
 //!
 //! Claims only read `delivery_holds` and skip locked lanes, so no claim ever waits for an operator.
 
+pub(super) mod abandon;
 mod answers;
 mod budget;
 pub(super) mod channel_holds;

@@ -33,9 +33,11 @@ pub(in crate::queue) async fn clean_up(
             done.deleted += deleted;
             done.more |= deleted >= BATCH.unsigned_abs();
         }
+        let (cancelled, more) = owners::abandon::abandon_backlogs(&mut *connection, &channel, retention.failed).await?;
+        done.more |= more;
         let abandoned = abandon(&mut *connection, &channel, retention.failed).await?;
         done.abandoned_keys += abandoned.keys;
-        done.cancelled += abandoned.cancelled;
+        done.cancelled += cancelled + abandoned.cancelled;
         if abandoned.more {
             // Abandoning may have taken all the time of one pass.
             done.more = true;

@@ -62,7 +62,10 @@ pub(super) fn routes<K: Resource>() -> Vec<UtoipaMethodRouter> {
             .answers::<TestResult>(200)
             .to(test::<K>),
         one(Post, "/hold", "hold", "Stop sending to the %")
-            .described("Deliveries wait until the release, and do not expire meanwhile.")
+            .described(
+                "Deliveries wait until the release, and do not expire meanwhile. Under a customer's own hold, each is \
+                 cancelled after 30 days, unless the operator has set another time.",
+            )
             .answers::<K::Shown>(200)
             .to(hold::<K>),
         one(Post, "/release", "release", "Send to the held % again")

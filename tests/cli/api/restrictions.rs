@@ -110,3 +110,38 @@ async fn a_replica_keeps_its_limit_against_a_customers_rate_and_the_api_limits_a
     })
     .await;
 }
+
+#[tokio::test]
+async fn cleanup_abandons_the_old_backlog_of_a_customers_own_hold_or_rate_and_keeps_that_of_an_operators() {
+    let site = Site::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];
+    let [operator, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
+    let mut ids = Vec::new();
+    for name in ["own hold", "own rate", "operator's hold", "operator's rate"] {
+        let endpoint =
+            json!({ "customer": "acme", "url": URL, "description": name, "is_ordered": true, "per_second": 2 });
+        ids.push(operator.add("/endpoints", endpoint).await);
+    }
+    for id in &ids[1..3] {
+        acme.send(&format!("PATCH /endpoints/{id}"), json!({ "per_second": 1 })).await.is(200);
+    }
+    acme.ask(&format!("POST /endpoints/{}/hold", ids[0])).await.is(200);
+    operator.ask(&format!("POST /endpoints/{}/hold", ids[2])).await.is(200);
+    site.sql(
+        "select postrider.send_webhook('acme', 'invoice.paid', '{}') from generate_series(1, 2);
+         update postrider.deliveries
+            set status_since = now() - interval '1 day' * (33 - 2 * ordinal),
+                due_at = now() - interval '1 day' * (33 - 2 * ordinal)",
+    )
+    .await;
+
+    // A replica cleans up when it starts.
+    let _next = site.serve_idle(&[]).await;
+    let abandoned = "select string_agg(concat(e.description, ' ', d.ordinal, ' ', d.last_error), ', ' order by e.id)
+                       from postrider.deliveries d join postrider.webhook_endpoints e on e.id::text = d.owner
+                      where d.status <> 'pending'";
+    eventually(PATIENCE, "cleanup has run", async || !site.sql(abandoned).await.is_empty()).await;
+    assert_eq!(site.sql(abandoned).await, "own hold 1 abandoned, own rate 1 abandoned");
+    assert_eq!(site.sql("select count(*) from postrider.deliveries where ordinal = 2 and claimable").await, "2");
+}

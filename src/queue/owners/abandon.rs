@@ -1,0 +1,60 @@
+//! Bounds the backlog of an owner that keeps its own deliveries waiting, by a hold or a rate that no operator chose.
+//!
+//! Only a claim expires a delivery, and such an owner has few claims or none. So cleanup cancels what has waited for as long
+//! as failures are kept. An operator's hold has no such limit.
+
+use std::time::Duration;
+
+use postrider_actors::Reason;
+use sqlx::{Connection, PgConnection};
+
+use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, cancellation};
+use crate::queue::rows::interval;
+
+/// The most deliveries that one call cancels.
+const ROWS: i64 = 1000;
+
+/// Cancels deliveries that have been due for longer than `age` and than the channel's maximum age, the oldest first. Returns
+/// how many, and whether there may be more.
+pub(in crate::queue) async fn abandon_backlogs(
+    connection: &mut PgConnection,
+    channel: &str,
+    age: Duration,
+) -> Result<(u64, bool), sqlx::Error> {
+    // The end of a hold restarts the ages. That does not count while the owner holds itself, or it could renew its hold for ever.
+    let owners: Vec<String> = sqlx::query_scalar(
+        "select h.owner from postrider.delivery_holds h where h.channel = $1 and h.is_soft
+          union
+         select r.owner
+           from postrider.owner_rates r
+           left join postrider.delivery_lanes l on l.channel = r.channel and l.owner = r.owner
+          where r.channel = $1 and coalesce(r.per_second < r.ceiling, r.only_lowers)
+            and not exists (select from postrider.delivery_holds h where h.channel = $1 and h.owner = r.owner)
+            and (l.held or l.released_at > pg_catalog.statement_timestamp() - $2) is not true",
+    )
+    .bind(channel)
+    .bind(interval(age))
+    .fetch_all(&mut *connection)
+    .await?;
+    if owners.is_empty() {
+        return Ok((0, false));
+    }
+    // `is true` keeps the planner from the index by owner, which would read each whole backlog to find nothing.
+    let oldest = cancellation!(
+        Some(Reason::Abandoned),
+        "where d.channel = $2 and d.status = 'pending' and (d.owner = any ($3)) is true
+            and d.status_since < (select pg_catalog.statement_timestamp() - greatest($4, c.max_age)
+                                    from postrider.channels c
+                                   where c.name = $2 and c.held_since is null
+                                     and (c.released_at > pg_catalog.statement_timestamp() - greatest($4, c.max_age)) is not true)
+            and (d.due_at < pg_catalog.statement_timestamp() - $4) is true
+          order by d.status_since
+          limit $5
+            for no key update of d skip locked"
+    );
+    let oldest = oldest.bind(channel).bind(owners).bind(interval(age)).bind(ROWS);
+    let mut transaction = connection.begin().await?;
+    let cancelled = cancel_and_unblock(&mut transaction, oldest, Ages::Continue).await?.len() as u64;
+    transaction.commit().await?;
+    Ok((cancelled, cancelled >= ROWS.unsigned_abs()))
+}
