@@ -178,11 +178,61 @@ async fn beyond_this_machine_nobody_is_let_in_without_a_password() {
         send(&serve, "POST /admin/logout", &[("Cookie", &both)], "").await;
         assert_eq!(send(&serve, &page, &[("Cookie", &both)], "").await.0, 303, "signed out");
     }
-    for _ in 0..5 {
-        send(&serve, "POST /admin/login", &[], "name=ann&password=wrong").await;
-    }
-    assert_eq!(send(&serve, "POST /admin/login", &[], "name=ann&password=correct+horse+battery").await.0, 429);
     serve.terminate().await;
+}
+
+#[tokio::test]
+async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after_a_restart() {
+    let (scratch, database) = (Scratch::new(), support::database().await);
+    let mut hashing = command(&["keys", "hash-password", "--name", "ann", "--role", "operator"]);
+    let mut hashing = hashing.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    hashing.stdin.take().unwrap().write_all(b"correct horse battery\n").await.unwrap();
+    std::fs::write(scratch.path("people"), hashing.wait_with_output().await.unwrap().stdout).unwrap();
+    let flags = ["--database-url", &database.url(), "--admin-credentials", &scratch.arg("people")];
+    let flags = [&flags[..], &["--scim", "--name-server", "127.0.0.1:9"]].concat();
+    let (login, right) = ("POST /admin/login", "name=ann&password=correct+horse+battery");
+    let guess = async |serve: &Serve, name: &str| {
+        let (form, mut stream) =
+            (format!("name={name}&password=wrong"), TcpStream::connect(serve.address()).await.unwrap());
+        let head = format!("Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}", form.len());
+        stream.write_all(format!("{login} HTTP/1.0\r\n{head}\r\n\r\n{form}").as_bytes()).await.unwrap();
+        stream
+    };
+
+    let serve = Serve::start(&scratch, &flags).await;
+    for round in 0..22 {
+        let mut guesses = Vec::new();
+        for name in 0..50 {
+            guesses.push(guess(&serve, &format!("{round}-{name}")).await);
+        }
+        for mut guess in guesses {
+            timeout(PATIENCE, guess.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+        }
+    }
+    for _ in 0..5 {
+        assert_eq!(send(&serve, login, &[], "name=ann&password=wrong").await.0, 403);
+    }
+    let entered = send(&serve, login, &[], right).await;
+    assert_eq!(entered.0, 303);
+    let browser = entered.1.split([' ', ';']).find(|word| word.starts_with("postrider_admin_browser=")).unwrap();
+    serve.terminate().await;
+
+    let serve = Serve::start(&scratch, &flags).await;
+    let mut guesses = Vec::new();
+    for _ in 0..40 {
+        guesses.push(guess(&serve, "ann").await);
+    }
+    let forged = [("Cookie", "postrider_admin_browser=forged")];
+    eventually(PATIENCE, "the line of the name is full", async || {
+        guesses.push(guess(&serve, "ann").await);
+        let answer =
+            timeout(std::time::Duration::from_millis(500), send(&serve, login, &forged, "name=ann&password=wrong"));
+        answer.await.is_ok_and(|answer| answer.0 == 429)
+    })
+    .await;
+    assert_eq!(send(&serve, login, &[("Cookie", browser)], right).await.0, 303);
+    assert_eq!(send(&serve, login, &[("Cookie", browser)], "name=ann&password=wrong").await.0, 403);
+    assert_eq!(send(&serve, "GET /admin", &[("Cookie", browser)], "").await.0, 303, "the cookie is no session");
 }
 
 /// Texts that do something where they are not escaped.

@@ -46,7 +46,7 @@ impl CredentialRole {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Credential {
     pub(super) visitor: Visitor,
-    hash: String,
+    pub(super) hash: String,
 }
 
 /// All logins of a file, one for each name.

@@ -4,52 +4,48 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use axum::Router;
-use axum::extract::{NestedPath, RawForm, Request, State};
-use axum::http::header::{HeaderName, SET_COOKIE};
+use axum::extract::{DefaultBodyLimit, NestedPath, RawForm, Request, State};
+use axum::http::header::SET_COOKIE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::json;
-use tokio::sync::Semaphore;
 use url::form_urlencoded::{Serializer, parse};
 use uuid::Uuid;
 
+use super::guesses::{Guess, Guesses, Refusal, Standing, Verify};
 use super::view::render;
 use super::visit::{cookie, is_from_here};
-use super::{Admin, Visitor, guard};
+use super::{Admin, LARGEST_BODY, Visitor, guard};
 
 const COOKIE: &str = "postrider_admin_session";
 /// From signing in.
 const LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// With one more, the oldest ends.
 const SESSIONS: usize = 1000;
-/// So many wrong passwords for a name within [`WINDOW`], and no more are looked at until it is over.
-const WRONG: u32 = 5;
-const WINDOW: Duration = Duration::from_secs(60);
+/// Shows that a browser has signed in under a name before. It is no session.
+const BROWSER_COOKIE: &str = "postrider_admin_browser";
+const BROWSER_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
 struct Session {
     visitor: Visitor,
     since: Instant,
 }
 
-/// Returns the visitor of a name and a password.
-type Verify = dyn Fn(&str, &str) -> Option<Visitor> + Send + Sync;
+/// Returns the stored hash of a name's password.
+pub(super) type PasswordHashes = dyn Fn(&str) -> Option<String> + Send + Sync;
 
 pub(super) struct Login {
-    verify: Arc<Verify>,
+    guesses: Guesses,
     sessions: Mutex<HashMap<String, Session>>,
-    /// Wrong passwords by name, since when. Bounded as sessions are.
-    wrong: Mutex<HashMap<String, (u32, Instant)>>,
-    /// Passwords are looked at one at a time: each takes memory and a core.
-    looking: Semaphore,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum Refusal {
-    Wrong,
-    TooMany,
+    /// Marks browsers if the host names no password hashes.
+    secret: String,
 }
 
 /// The page, and the login that its forms need.
@@ -63,7 +59,8 @@ struct Door {
 pub(super) fn before(pages: Router, admin: Admin, login: Arc<Login>) -> Router {
     let door = Door { admin, login };
     let forms = Router::new().route("/login", get(form).post(log_in)).route("/logout", post(log_out));
-    let forms = forms.layer(from_fn(guard::headers)).with_state(door.clone());
+    let forms =
+        forms.layer(from_fn(guard::headers)).layer(DefaultBodyLimit::max(LARGEST_BODY)).with_state(door.clone());
     pages.layer(from_fn_with_state(door, only_known)).merge(forms)
 }
 
@@ -71,9 +68,14 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Two UUIDs: 244 random bits.
+fn random_token() -> String {
+    format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
+}
+
 impl Login {
     pub(super) fn new(verify: Arc<Verify>) -> Self {
-        Self { verify, sessions: Mutex::default(), wrong: Mutex::default(), looking: Semaphore::new(1) }
+        Self { guesses: Guesses::new(verify), sessions: Mutex::default(), secret: random_token() }
     }
 
     /// The visitor whose session the request belongs to, and the time at which it began.
@@ -90,36 +92,34 @@ impl Login {
             let oldest = sessions.iter().min_by_key(|(_, session)| session.since).map(|(token, _)| token.clone());
             oldest.and_then(|token| sessions.remove(&token));
         }
-        // Two UUIDs: 244 random bits.
-        let token = format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
+        let token = random_token();
         sessions.insert(token.clone(), Session { visitor, since: Instant::now() });
         token
-    }
-
-    fn may_try(&self, name: &str) -> bool {
-        let mut wrong = locked(&self.wrong);
-        wrong.retain(|_, (_, since)| since.elapsed() < WINDOW);
-        wrong.len() < SESSIONS && wrong.get(name).is_none_or(|(count, _)| *count < WRONG)
-    }
-
-    async fn verify(&self, name: &str, password: String) -> Result<Visitor, Refusal> {
-        // The count is read in turn too, or all guesses that arrive together would pass it.
-        let _turn = self.looking.acquire().await.map_err(|_| Refusal::Wrong)?;
-        let counted: String = name.chars().take(200).collect();
-        if !self.may_try(&counted) {
-            return Err(Refusal::TooMany);
-        }
-        // The guess counts before it is verified, because its sender may hang up meanwhile.
-        locked(&self.wrong).entry(counted.clone()).or_insert((0, Instant::now())).0 += 1;
-        let (verify, asked) = (Arc::clone(&self.verify), name.to_owned());
-        let verified = tokio::task::spawn_blocking(move || verify(&asked, &password)).await;
-        let visitor = verified.ok().flatten().ok_or(Refusal::Wrong)?;
-        locked(&self.wrong).remove(&counted);
-        Ok(visitor)
     }
 }
 
 impl Door {
+    /// The value of [`BROWSER_COOKIE`] for a name, or `None` if there is no such name.
+    ///
+    /// A password's hash is the same in every process, and changes with the password. Its salt keeps the value from helping to
+    /// guess the password.
+    fn browser_mark(&self, name: &str) -> Option<String> {
+        let key =
+            self.admin.0.password_hashes.as_ref().map_or_else(|| Some(self.login.secret.clone()), |of| of(name))?;
+        let mark =
+            hmac::sign(&hmac::Key::new(HMAC_SHA256, key.as_bytes()), format!("{BROWSER_COOKIE} {name}").as_bytes());
+        Some(BASE64_URL_SAFE_NO_PAD.encode(mark))
+    }
+
+    fn standing(&self, mark: Option<&str>, headers: &HeaderMap) -> Standing {
+        let Some(mark) = mark else { return Standing::NoSuchName };
+        match cookie(headers, BROWSER_COOKIE) {
+            Some(shown) if verify_slices_are_equal(shown.as_bytes(), mark.as_bytes()).is_ok() => Standing::KnownBrowser,
+            _ if self.admin.0.password_hashes.is_some() => Standing::KnownName,
+            _ => Standing::AnyName,
+        }
+    }
+
     fn page(&self, base: &str, status: StatusCode, to: &str, wrong: Option<&str>) -> Response {
         render(&self.admin, (base, None), status, "log_in", "Sign in", &json!({ "wrong": wrong, "to": to }))
     }
@@ -159,10 +159,14 @@ async fn log_in(State(door): State<Door>, base: NestedPath, headers: HeaderMap, 
     if !is_from_here(&headers) {
         return refused(StatusCode::FORBIDDEN, "The form did not come from this page. Sign in here.");
     }
-    let visitor = match door.login.verify(&name, password).await {
+    let mark = door.browser_mark(&name);
+    let standing = door.standing(mark.as_deref(), &headers);
+    let guess = Guess { name: &name, password: &password, standing, address: client_address(&headers) };
+    let visitor = match door.login.guesses.verify(&guess).await {
         Ok(visitor) => visitor,
         Err(Refusal::TooMany) => {
-            return refused(StatusCode::TOO_MANY_REQUESTS, "Too many wrong passwords. Try again in a minute.");
+            let why = "Too many sign-ins are waiting. Try again in a minute, or in a browser that you have signed in with before.";
+            return refused(StatusCode::TOO_MANY_REQUESTS, why);
         }
         Err(Refusal::Wrong) => {
             tracing::warn!("failed login to the admin page");
@@ -172,8 +176,18 @@ async fn log_in(State(door): State<Door>, base: NestedPath, headers: HeaderMap, 
     let token = door.login.begin(visitor);
     let secure = if headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https") { "; Secure" } else { "" };
     let (path, age) = (base.as_str(), LIFETIME.as_secs());
-    let cookie = format!("{COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
-    with_cookie(cookie, &format!("{path}{to}"))
+    let session = format!("{COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
+    let age = BROWSER_LIFETIME.as_secs();
+    let browser = mark.map(|mark| {
+        format!("{BROWSER_COOKIE}={mark}; Path={path}/login; Max-Age={age}; SameSite=Strict; HttpOnly{secure}")
+    });
+    with_cookies([session].into_iter().chain(browser), &format!("{path}{to}"))
+}
+
+/// The address that the nearest proxy saw. The client wrote any earlier ones itself.
+fn client_address(headers: &HeaderMap) -> Option<&str> {
+    let last = headers.get_all("x-forwarded-for").iter().next_back()?;
+    last.to_str().ok()?.rsplit(',').next().map(str::trim)
 }
 
 async fn log_out(State(door): State<Door>, base: NestedPath, headers: HeaderMap) -> Response {
@@ -183,18 +197,17 @@ async fn log_out(State(door): State<Door>, base: NestedPath, headers: HeaderMap)
         locked(&door.login.sessions).remove(token);
     }
     let cookie = format!("{COOKIE}=; Path={}; Max-Age=0; SameSite=Strict; HttpOnly", base.as_str());
-    with_cookie(cookie, &format!("{}/login", base.as_str()))
+    with_cookies([cookie], &format!("{}/login", base.as_str()))
 }
 
-fn with_cookie(cookie: String, to: &str) -> Response {
-    let headers: [(HeaderName, String); 1] = [(SET_COOKIE, cookie)];
-    (headers, Redirect::to(to)).into_response()
+fn with_cookies(cookies: impl IntoIterator<Item = String>, to: &str) -> Response {
+    (AppendHeaders(cookies.into_iter().map(|cookie| (SET_COOKIE, cookie))), Redirect::to(to)).into_response()
 }
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use axum::http::header::COOKIE as COOKIE_HEADER;
+    use axum::http::header::{COOKIE as COOKIE_HEADER, HeaderName};
     use axum::http::request::Parts;
     use sqlx::postgres::PgConnectOptions;
 
@@ -223,23 +236,13 @@ mod tests {
         let login = admin.0.login.clone().unwrap();
 
         assert_eq!(admin.0.visitor(&request(colleague, "ada")), Some(visitor("ada")));
-        assert_eq!(login.verify("bob", "wrong".to_owned()).await, Err(Refusal::Wrong));
-        let session = login.begin(login.verify("bob", "right".to_owned()).await.unwrap());
+        let guess = |password| Guess { name: "bob", password, standing: Standing::AnyName, address: None };
+        assert_eq!(login.guesses.verify(&guess("wrong")).await, Err(Refusal::Wrong));
+        let session = login.begin(login.guesses.verify(&guess("right")).await.unwrap());
         let with_session = |session: &str| request(COOKIE_HEADER, &format!("{COOKIE}={session}"));
         assert_eq!(admin.0.visitor(&with_session(&session)), Some(visitor("bob")));
         assert_eq!(admin.0.visitor(&with_session("another")), None);
         let removed = login.begin(visitor("removed"));
         assert_eq!(admin.0.visitor(&with_session(&removed)), None);
-    }
-
-    #[tokio::test]
-    async fn of_many_guesses_at_once_only_five_are_verified() {
-        let (login, mut guesses) =
-            (Arc::new(Login::new(Arc::new(|_: &str, _: &str| None))), tokio::task::JoinSet::new());
-        for guess in 0..50 {
-            let login = Arc::clone(&login);
-            guesses.spawn(async move { login.verify("bob", guess.to_string()).await });
-        }
-        assert_eq!(guesses.join_all().await.iter().filter(|ended| **ended == Err(Refusal::Wrong)).count(), 5);
     }
 }

@@ -30,6 +30,7 @@ mod chart;
 mod delivery;
 mod fields;
 mod guard;
+mod guesses;
 mod history;
 mod holds;
 mod list;
@@ -59,7 +60,7 @@ use postrider_actors::ChannelPolicy;
 use sqlx::PgPool;
 use sqlx::postgres::PgConnectOptions;
 
-use self::login::Login;
+use self::login::{Login, PasswordHashes};
 use self::operations::Operations;
 use crate::host::subsystem::Subsystem;
 use crate::queue::{Operator, connect_options, pool_options};
@@ -110,6 +111,7 @@ struct Inner {
     remark: Option<String>,
     log_out: bool,
     login: Option<Arc<Login>>,
+    password_hashes: Option<Box<PasswordHashes>>,
     session_check: Box<SessionCheck>,
     templates: Handlebars<'static>,
     operations: Operations,
@@ -140,6 +142,7 @@ impl Admin {
             remark: None,
             log_out: false,
             login: None,
+            password_hashes: None,
             session_check: Box::new(|_, _| true),
             templates: view::templates().map_err(|error| BrokenTemplate(Box::new(error)))?,
             operations: Operations::default(),
@@ -174,11 +177,20 @@ impl Admin {
     /// login for its operators. Before the page is cloned or mounted. Nest the page below a path.
     ///
     /// `verify` returns the visitor of a name and a password, or `None`. It may take long, as a good password hash does: it
-    /// runs on a thread for blocking work, one call at a time. After five wrong passwords for a name the page refuses more for
-    /// a minute. Sessions last 12 hours and are kept in memory: they end with the process, and a load balancer has to send
-    /// each visitor to the same process every time.
+    /// runs on a thread for blocking work, one call at a time. After five wrong passwords for a name, the page verifies one
+    /// every two seconds. A browser that has signed in before does not wait behind strangers. Sessions last 12 hours and are
+    /// kept in memory: they end with the process, and a load balancer has to send each visitor to the same process every time.
     pub fn with_login(self, verify: impl Fn(&str, &str) -> Option<Visitor> + Send + Sync + 'static) -> Self {
         self.with(|inner| inner.login = Some(Arc::new(Login::new(Arc::new(verify))))).with_logout()
+    }
+
+    /// Tells [`Admin::with_login`] which names exist. `hash_of` returns the stored, salted hash of a name's password, or `None`.
+    /// It must be quick. Call this before you clone or mount the page.
+    ///
+    /// Wrong names then delay no login, and every process knows the browsers that have signed in before. Without this, a process
+    /// knows only its own, and a flood of wrong names can keep other browsers out.
+    pub fn with_password_hashes(self, hash_of: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> Self {
+        self.with(|inner| inner.password_hashes = Some(Box::new(hash_of)))
     }
 
     /// Ends a session of [`Admin::with_login`] early. `holds` gets its visitor and its beginning, and returns false if,

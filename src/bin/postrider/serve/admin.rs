@@ -81,7 +81,8 @@ impl Access {
         let admin = admin.map_err(|error| Failure::of(Exit::Failed, &error))?.with_subsystem(subsystem);
         Ok(match self {
             Self::Credentials(logins) => {
-                let known = Arc::clone(&logins);
+                let (known, hashes) = (Arc::clone(&logins), Arc::clone(&logins));
+                let admin = admin.with_password_hashes(move |name| hashes.hash_of(name));
                 let admin = admin.with_session_check(move |visitor, began| known.still_holds(visitor, began));
                 router(admin.with_login(move |name, password| logins.verify(name, password)))
             }

@@ -39,6 +39,10 @@ impl Logins {
         credentials.verify(name, password)
     }
 
+    pub(super) fn hash_of(&self, name: &str) -> Option<String> {
+        self.current().credentials.find(name).map(|login| login.hash.clone())
+    }
+
     /// Whether the login of a session is still the one that it began with.
     pub(super) fn still_holds(&self, visitor: &Visitor, session_began: Instant) -> bool {
         let current = self.current();
