@@ -118,6 +118,10 @@ impl Logins {
         self.verdict()
     }
 
+    pub fn seen(&self) -> Seen {
+        self.host.seen.lock().unwrap().clone()
+    }
+
     /// The numbers of the logins whose commit was acknowledged.
     pub fn committed(&self) -> Vec<i64> {
         let seen = self.host.seen.lock().unwrap();

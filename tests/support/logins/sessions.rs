@@ -1,6 +1,7 @@
 //! Runs the host's four sessions, and notes everything that happens to them.
 
 use std::collections::HashMap;
+use std::error::Error;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
@@ -54,7 +55,9 @@ impl Host {
     }
 
     fn note(&self, who: Who, mishap: Mishap, from: Instant, error: &Failure) {
-        let incident = Incident { who, mishap, during: from..Instant::now(), error: error.to_string() };
+        let causes = std::iter::successors(Some(&**error as &dyn Error), |error| (*error).source());
+        let error = causes.last().map(ToString::to_string).unwrap_or_default();
+        let incident = Incident { who, mishap, during: from..Instant::now(), error };
         self.seen.lock().unwrap().incidents.push(incident);
     }
 

@@ -229,26 +229,28 @@ fn blockers(waits: &[&Wait]) -> String {
     names.join(", ")
 }
 
+/// The width sets the indent, which is 12 by default.
 impl Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let indent = f.width().unwrap_or(12);
         let Self { logins, longest_login: longest, longest_undisturbed_login: undisturbed, longest_lock_wait, .. } =
             self;
         writeln!(
             f,
-            "{:<12}{logins} logins; the longest took {longest:.2?}, outside of faults {undisturbed:.2?}",
+            "{:<indent$}{logins} logins; the longest took {longest:.2?}, outside of faults {undisturbed:.2?}",
             "host"
         )?;
         let count = |rule| format!("{} (and {} excused)", self.broken(rule), self.excused.get(&rule).unwrap_or(&0));
         let (ended, failed) = (count(Rule::SessionEnded), count(Rule::TransactionFailed));
-        writeln!(f, "{:<12}sessions ended {ended}; transactions failed {failed}", "")?;
+        writeln!(f, "{:<indent$}sessions ended {ended}; transactions failed {failed}", "")?;
         let waits = count(Rule::WaitedForLock);
         writeln!(
             f,
-            "{:<12}lock waits over a second {waits}; the longest without an excuse {longest_lock_wait:.2?}",
+            "{:<indent$}lock waits over a second {waits}; the longest without an excuse {longest_lock_wait:.2?}",
             ""
         )?;
         for (rule, all) in &self.violations {
-            all.iter().take(PRINTED).try_for_each(|one| writeln!(f, "{:<12}{rule:?}: {one}", ""))?;
+            all.iter().take(PRINTED).try_for_each(|one| writeln!(f, "{:<indent$}{rule:?}: {one}", ""))?;
         }
         Ok(())
     }
