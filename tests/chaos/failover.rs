@@ -1,13 +1,15 @@
 //! The primary dies and its synchronous standby takes over. No commit that a host saw acknowledged is lost, order
-//! holds, and the replicas recover by themselves.
+//! holds, the replicas recover by themselves, and they leave the host's sessions on the new primary alone.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use postrider::local::ca::Ca;
+use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;
 use tokio::task::JoinSet;
 
@@ -16,15 +18,25 @@ use crate::cluster::Cluster;
 use crate::fault::{Fault, FaultKind, Scope};
 use crate::fleet::Fleet;
 use crate::hosts::{Fate, Host};
+use crate::logins::{LoginHost, OTHER_HOST};
 use crate::names::Names;
 use crate::proxy::Proxy;
 use crate::receiver::Receiver;
 use crate::record::Log;
+use crate::roles::{PLAIN, create_roles, role};
 use crate::scratch::Scratch;
 use crate::settings::Size;
-use crate::standby::create_roles;
+use crate::silence::catch_calls;
 use crate::storm::{drain, evidence};
+use crate::support::logins::{APPLICATION, Excuse};
 use crate::{journal, support};
+
+/// The longest time that a replica may need to send again, on a busy machine.
+const RECOVERY: Duration = Duration::from_secs(40);
+
+/// The places whose connections stay open and hear nothing more, as if the primary's machine had lost power. One has a
+/// plain role and one a superuser's. The connections of the third replica are closed.
+const SILENCED: [usize; 2] = [PLAIN, 2];
 
 pub fn run(test: &'static str) {
     let scratch = Scratch::new();
@@ -35,7 +47,7 @@ pub fn run(test: &'static str) {
 fn size() -> Size {
     let seed = Size::from_environment().seed;
     let storm = Duration::from_secs(4);
-    Size { replicas: 2, hosts: 6, transactions_per_host: 160, keys: 60, storm, ..Size::short(seed) }
+    Size { replicas: 3, hosts: 6, transactions_per_host: 130, keys: 60, storm, ..Size::short(seed) }
 }
 
 async fn judged(test: &'static str, scratch: &Scratch) {
@@ -68,38 +80,56 @@ async fn judged(test: &'static str, scratch: &Scratch) {
     let receiver = Receiver::start(&ca, clock, size.seed, &scratch.path().join("received.jsonl")).await;
     let (names, roots, folder) = (Names::start().await, ca.path().to_owned(), scratch.path().to_owned());
     let fleet = Fleet::start(test, roots, folder, clock, names.address(), proxies).await;
-    let options: PgConnectOptions = hosts_way.url().parse().unwrap();
+    let logins_way = Proxy::start(primary.socket()).await;
+    let host = LoginHost::start(logins_way.url().parse().unwrap(), receiver.url(), clock).await;
+    let options = hosts_way.url().parse::<PgConnectOptions>().unwrap().application_name(OTHER_HOST);
     let (places, mut recording) = (Arc::new(AtomicU64::new(0)), JoinSet::new());
     for number in 0..size.hosts {
         let (destination, places, log) = (receiver.url(), Arc::clone(&places), Arc::clone(&log));
         recording.spawn(Host { number, options: options.clone(), destination, clock, places, log }.run(size.clone()));
     }
 
-    // Fail over in the middle of the load.
-    support::eventually(Duration::from_secs(20), "a third is recorded", async || {
-        log.commits().len() as u64 > size.hosts * size.transactions_per_host / 3
+    // Fail over in the middle of the load, after the time that it takes to catch calls.
+    support::eventually(Duration::from_secs(20), "a fifth is recorded", async || {
+        log.commits().len() as u64 > size.hosts * size.transactions_per_host / 5
     })
     .await;
     let from = clock.now();
     // Cut the standby off shortly before. The primary acknowledges no commit that the standby does not have.
     let mut connection = standby.connect().await;
+    let silenced = SILENCED.map(|place| &fleet.proxies[place]);
+    let caught = tokio::join!(catch_calls(silenced[0], 1), catch_calls(silenced[1], 1));
+    assert_eq!(caught, (true, true), "a replica made no call");
+    let cut_off = Instant::now();
     replication.stall(1, true);
     support::eventually(Duration::from_secs(2), "commits wait for the standby", async || {
         let waiting = "select count(*) > 3 from pg_stat_activity where wait_event = 'SyncRep'";
         sqlx::query_scalar::<_, bool>(waiting).fetch_one(&mut on_primary).await.unwrap()
     })
     .await;
+    silenced.into_iter().for_each(Proxy::go_silent);
+    let killed = Instant::now();
+    host.logins.excuse(Excuse::StandbyAway(cut_off..killed));
     primary.kill().await;
     let promoted: bool = sqlx::query_scalar("select pg_promote()").fetch_one(&mut connection).await.unwrap();
     assert!(promoted, "the standby was not promoted");
-    for way in fleet.proxies.iter().chain([&hosts_way]) {
-        way.lead_to(standby.socket());
+    hosts_way.lead_to(standby.socket());
+    let before = log.commits().iter().filter(|commit| commit.fate == Fate::Committed).count();
+    logins_way.lead_to(standby.socket());
+    host.logins.excuse(Excuse::ServerDown(killed..Instant::now()));
+    host.logins.until_all_sessions_work().await;
+    let of_the_host = backend_of_logins(&mut connection).await;
+    for (place, way) in fleet.proxies.iter().enumerate() {
+        if SILENCED.contains(&place) {
+            way.move_to(standby.socket(), of_the_host);
+        } else {
+            way.lead_to(standby.socket());
+        }
     }
     // Replicas look for the database again after 5 s at the latest. Outcomes of that time may be recorded too late.
     let promoted = clock.now();
     let until = promoted + Duration::from_secs(6);
     log.fault(Fault { kind: FaultKind::PostmasterKilled, scope: Scope::Database, from, until });
-    let before = log.commits().iter().filter(|commit| commit.fate == Fate::Committed).count();
     while let Some(ended) = recording.join_next().await {
         ended.unwrap();
     }
@@ -109,12 +139,41 @@ async fn judged(test: &'static str, scratch: &Scratch) {
     assert!(after > before, "nothing was recorded after the failover");
 
     receiver.only_success();
+    support::eventually(RECOVERY, "replicas ask the new primary about a silent session and give it up", async || {
+        let verdict = host.logins.verdict();
+        assert!(verdict.is_clean(), "the host was harmed:\n{verdict}");
+        silenced.iter().all(|way| way.has_given_up_a_silent_session())
+    })
+    .await;
+    // A replica's wait for the standby has no deadline, so it ends only with its connection.
+    silenced.into_iter().for_each(Proxy::cut_silent);
+    support::eventually(RECOVERY, "each replica sends again", async || {
+        let received = receiver.received();
+        let senders = received.iter().filter(|one| one.at > promoted).map(|one| one.replica);
+        senders.collect::<HashSet<_>>().len() == size.replicas
+    })
+    .await;
+    for (place, kind) in
+        SILENCED.into_iter().zip([FaultKind::SilentServerAsPlainRole, FaultKind::SilentServerAsSuperuser])
+    {
+        let scope = Scope::Replica { replica: fleet.replica(place).await };
+        log.fault(Fault { kind, scope, from, until: clock.now() });
+    }
+    let logins = host.stop().await;
     let drained = drain(&log, clock, options, &mut connection).await;
     assert!(fleet.mend().await.is_empty(), "a replica ended by itself");
     assert_eq!(fleet.started() as usize, size.replicas, "the replicas came back by themselves");
-    let mut evidence = evidence(size, &log, &fleet, &receiver, &mut connection, drained).await;
+    let mut evidence = evidence(size, &log, logins, &fleet, &receiver, &mut connection, drained).await;
     evidence.forget_outcomes(from, promoted);
     evidence.judged(scratch);
+}
+
+/// The host's session that logs in with a replica's role. Every replica has the right to end it.
+async fn backend_of_logins(connection: &mut PgConnection) -> i32 {
+    let session = sqlx::query_scalar(
+        "select pid from pg_stat_activity where application_name = $1 and usename = $2 and datname = current_database()",
+    );
+    session.bind(APPLICATION).bind(role(PLAIN)).fetch_one(connection).await.unwrap()
 }
 
 /// Makes a standby that follows the primary. It copies the files of the stopped primary, which takes no program but cp.

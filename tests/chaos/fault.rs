@@ -41,6 +41,12 @@ pub enum FaultKind {
     CommitCutBefore,
     CommitCutAfter,
     Stalled,
+    /// Calls stalled until their replica had asked the server to end a session.
+    LongStallAsSuperuser,
+    LongStallAsPlainRole,
+    /// All open connections of a replica heard nothing more, until it had asked the same.
+    SilentServerAsSuperuser,
+    SilentServerAsPlainRole,
     ReceiverOut,
     DeliveriesLocked,
     KeysLocked,
@@ -67,6 +73,8 @@ impl FaultKind {
             Self::CommitCutBefore => "cut before a commit",
             Self::CommitCutAfter => "cut after a commit",
             Self::Stalled => "connections stalled",
+            Self::LongStallAsSuperuser | Self::LongStallAsPlainRole => "calls stalled past their timeout",
+            Self::SilentServerAsSuperuser | Self::SilentServerAsPlainRole => "server silent",
             Self::ReceiverOut => "receiver out",
             Self::DeliveriesLocked => "deliveries locked by a host",
             Self::KeysLocked => "keys locked by a host",
@@ -95,6 +103,7 @@ pub enum Nemesis {
     Freezes,
     Database,
     Connections,
+    Silence,
     Receiver,
     Locks,
     Standby,
@@ -102,12 +111,13 @@ pub enum Nemesis {
 }
 
 impl Nemesis {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Actors,
         Self::Replicas,
         Self::Freezes,
         Self::Database,
         Self::Connections,
+        Self::Silence,
         Self::Receiver,
         Self::Locks,
         Self::Standby,
@@ -137,6 +147,7 @@ impl Nemesis {
             Self::Connections => {
                 &[FaultKind::ConnectionsCut, FaultKind::CommitCutBefore, FaultKind::CommitCutAfter, FaultKind::Stalled]
             }
+            Self::Silence => &crate::silence::KINDS,
             Self::Receiver => &[FaultKind::ReceiverOut],
             Self::Locks => &[FaultKind::DeliveriesLocked, FaultKind::KeysLocked, FaultKind::LanesLocked],
             Self::Standby => &[FaultKind::StandbyAway],

@@ -13,7 +13,7 @@ use crate::clock::Clock;
 use crate::processes::{Signal, again, send};
 use crate::proxy::Proxy;
 use crate::replica::{ORDERS, Orders};
-use crate::standby::role;
+use crate::roles::role;
 
 struct Place {
     process: Option<Child>,

@@ -36,7 +36,7 @@ pub async fn attach(connection: &mut PgConnection) {
              -- A delivery in its owner's lane is as claimable as before, though another index leads to it.
              $$ select row(d.status, d.claim_token, d.attempt, d.due_at,
                            d.claimable or d.parked or d.claim_token is not null)::chaos.state $$;
-         create function chaos.note() returns trigger language plpgsql as $$
+         create function chaos.note() returns trigger language plpgsql security definer as $$
          declare
              unblocked chaos.state;
          begin

@@ -27,7 +27,7 @@ pub fn judge(seen: &Summary, journal: &[Transition], lines: &[Line], queue_ended
         wanted_faults: Default::default(),
     };
     let history = History {
-        commits: seen.commits.iter().map(commit).collect(),
+        commits: seen.commits.iter().chain(&seen.login_commits).map(commit).collect(),
         receipts: receipts(seen, journal, lines),
         transitions: journal.iter().map(transition).collect(),
         settlements: lines.iter().filter_map(settlement).collect(),

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use sqlx::Connection;
+use sqlx::{ConnectOptions, Connection};
 
 use crate::dice::Dice;
 use crate::fault::{FaultKind, Scope};
+use crate::logins::OTHER_HOST;
 use crate::nemesis::World;
 use crate::settings::LEASE;
 
@@ -68,7 +69,10 @@ async fn lock_rows(world: &World, dice: &mut Dice, rows: Rows) {
     let lease = u64::try_from(LEASE.as_millis()).unwrap();
     let longest = if world.size.long { lease * 3 } else { lease };
     let (lasts, commits) = (dice.millis(1000, longest), dice.percent(50));
-    let mut connection = world.cluster.lock().await.connect().await;
+    let mut connection = {
+        let cluster = world.cluster.lock().await;
+        cluster.options().application_name(OTHER_HOST).connect().await.unwrap()
+    };
     // An error comes from another fault, in the database. It ends the locks, so this fault does not count.
     let Ok(mut host) = connection.begin().await else { return };
     let give_up = world.clock.now() + SEARCH_TIMEOUT;

@@ -1,10 +1,11 @@
 //! Chaos tests with real parts: replicas as processes, a PostgreSQL behind proxies and a TLS receiver. Everything that
 //! can break breaks during a run.
 //!
-//! `make chaos` runs the short form and `make chaos LONG=1` the long one. `SEED=` repeats a script: the same faults at
-//! the same times, but not the same interleaving. The folder `progress` has a run of its own: `make progress`.
+//! `make chaos` runs the short form and `make chaos LONG=1` the long one. `SEED=` repeats the script of faults,
+//! but not the same interleaving. The folder `progress` has a run of its own: `make progress`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod asking;
 mod channel;
 mod clock;
 mod cluster;
@@ -21,6 +22,7 @@ mod hosts;
 mod journal;
 mod judge;
 mod locks;
+mod logins;
 mod logins_tests;
 mod names;
 mod nemesis;
@@ -32,8 +34,10 @@ mod receiver;
 mod record;
 mod replica;
 mod report;
+mod roles;
 mod scratch;
 mod settings;
+mod silence;
 mod standby;
 mod storm;
 #[path = "../support/mod.rs"]

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -14,6 +14,7 @@ use crate::dice::Dice;
 use crate::fault::{Fault, FaultKind, Nemesis, Scope};
 use crate::fleet::Fleet;
 use crate::locks::{lock_deliveries, lock_keys, lock_lanes};
+use crate::logins::LoginHost;
 use crate::names::{Failure, Names};
 use crate::processes::Signal;
 use crate::proxy::{CommitCut, Proxy};
@@ -21,7 +22,9 @@ use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::replica::ENDED;
 use crate::settings::{LEASE, Size};
+use crate::silence::{self, outlast_a_call};
 use crate::standby::lose_the_standby;
+use crate::support::logins::Excuse;
 
 /// Time for a busy machine to carry out an order, and for the fault to show.
 const SETTLING: Duration = Duration::from_millis(500);
@@ -36,10 +39,14 @@ pub struct World {
     pub cluster: Mutex<Cluster>,
     pub fleet: Fleet,
     pub hosts: Proxy,
+    /// It connects directly, so only faults of the server itself reach it.
+    pub host: LoginHost,
     pub receiver: Receiver,
     pub names: Names,
     /// Replicas whose supervisor was killed. Their processes end by themselves.
     pub to_end: std::sync::Mutex<HashSet<u32>>,
+    /// The place that a long silence hits. Kills, freezes and cuts go elsewhere, or they would end most silences early.
+    pub spared: std::sync::Mutex<Option<usize>>,
 }
 
 impl World {
@@ -48,7 +55,11 @@ impl World {
     }
 
     fn place(&self, dice: &mut Dice) -> usize {
-        usize::try_from(dice.below(self.fleet.len() as u64)).unwrap()
+        self.unless_spared(usize::try_from(dice.below(self.fleet.len() as u64)).unwrap())
+    }
+
+    fn unless_spared(&self, place: usize) -> usize {
+        if *self.spared.lock().unwrap() == Some(place) { (place + 1) % self.fleet.len() } else { place }
     }
 }
 
@@ -84,8 +95,12 @@ pub async fn storm(world: &Arc<World>, over: &CancellationToken) {
     every!(18, Locks, size.lock_every, lock_lanes);
     every!(19, Standby, size.standby_away_every, lose_the_standby);
     every!(20, Names, size.names_fail_every, break_the_name_server);
+    every!(21, Silence, size.silence_every, outlast_a_call);
     while let Some(ended) = nemeses.join_next().await {
         ended.unwrap();
+    }
+    if size.nemeses.contains(&Nemesis::Silence) {
+        silence::catch_up(world, &mut Dice::new(size.seed, 22)).await;
     }
 }
 
@@ -158,7 +173,7 @@ async fn freeze_a_replica(world: &World, dice: &mut Dice) {
 
 async fn break_the_database(world: &World, dice: &mut Dice) {
     let mut cluster = world.cluster.lock().await;
-    let from = world.clock.now();
+    let (from, since) = (world.clock.now(), Instant::now());
     // In turn, so that each kind comes even in a short run.
     let kind = match dice.turn() % 4 {
         0 | 2 => {
@@ -180,12 +195,14 @@ async fn break_the_database(world: &World, dice: &mut Dice) {
             FaultKind::SessionsTerminated
         }
     };
+    let excuse = if kind == FaultKind::SessionsTerminated { Excuse::SessionsTerminated } else { Excuse::ServerDown };
+    world.host.logins.excuse(excuse(since..Instant::now()));
     world.fault(kind, Scope::Database, from);
 }
 
 async fn cut_a_connection(world: &World, dice: &mut Dice) {
     // The hosts' proxy counts as one more place.
-    let place = usize::try_from(dice.below(world.fleet.len() as u64 + 1)).unwrap();
+    let place = world.unless_spared(usize::try_from(dice.below(world.fleet.len() as u64 + 1)).unwrap());
     let (proxy, scope) = match world.fleet.proxies.get(place) {
         Some(proxy) => (proxy, Scope::Replica { replica: world.fleet.replica(place).await }),
         None => (&world.hosts, Scope::Harmless),

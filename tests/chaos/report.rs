@@ -11,10 +11,14 @@ use crate::operator::Act;
 use crate::receiver::{Answer, Received};
 use crate::settings::Size;
 use crate::standby::Backends;
+use crate::support::logins::Verdict;
 
 pub struct Summary {
     pub size: Size,
     pub commits: Vec<Commit>,
+    /// The deliveries of the host that logs in.
+    pub login_commits: Vec<Commit>,
+    pub host: Verdict,
     pub acts: Vec<Act>,
     pub faults: Vec<Fault>,
     pub backends: Backends,
@@ -80,6 +84,8 @@ impl Display for Summary {
         let form = if self.size.long { "long" } else { "short" };
         writeln!(f, "chaos, {form} form, seed {}", self.size.seed)?;
         write!(f, "{}", Row("recorded", &counted(self.commits.iter().map(|commit| commit.fate))))?;
+        write!(f, "{}", Row("by logins", &counted(self.login_commits.iter().map(|commit| commit.fate))))?;
+        write!(f, "{}", self.host)?;
         write!(f, "{}", Row("operators", &counted(self.acts.iter().map(|act| (act.kind, act.result)))))?;
         write!(f, "{}", Row("faults", &self.faults()))?;
         writeln!(

@@ -2,7 +2,7 @@
 //! one connection after another meanwhile.
 
 use std::collections::HashSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use sqlx::PgConnection;
@@ -13,6 +13,8 @@ use crate::fault::{FaultKind, Scope};
 use crate::fleet::Fleet;
 use crate::nemesis::World;
 use crate::replica::connections;
+use crate::roles::role;
+use crate::support::logins::Excuse;
 
 /// How long the server may take to end the session of a closed connection: one statement's timeout.
 const CLOSING: Duration = Duration::from_secs(1);
@@ -35,18 +37,6 @@ pub struct Backends {
     pub excess: Vec<Excess>,
 }
 
-/// The database role of the replicas in a place. It tells their backends from those of other places.
-pub fn role(place: usize) -> String {
-    format!("replica_{place}")
-}
-
-pub async fn create_roles(connection: &mut PgConnection, places: usize) {
-    for place in 0..places {
-        let create = sqlx::AssertSqlSafe(format!("create role {} superuser login", role(place)));
-        sqlx::raw_sql(create).execute(&mut *connection).await.unwrap();
-    }
-}
-
 /// Makes commits wait for a standby that does not exist, for some seconds.
 pub async fn lose_the_standby(world: &World, dice: &mut Dice) {
     let (lasts, from) = (dice.millis(2500, 5000), world.clock.now());
@@ -54,6 +44,7 @@ pub async fn lose_the_standby(world: &World, dice: &mut Dice) {
     for place in 0..world.fleet.len() {
         places.push(Place::new(world, place).await);
     }
+    let since = Instant::now();
     wait_for(world, "nobody").await;
     let mut commits_waited = false;
     while world.clock.now() < from + lasts {
@@ -69,6 +60,7 @@ pub async fn lose_the_standby(world: &World, dice: &mut Dice) {
         }
     }
     wait_for(world, "").await;
+    world.host.logins.excuse(Excuse::StandbyAway(since..Instant::now()));
     if commits_waited {
         world.fault(FaultKind::StandbyAway, Scope::Commits, from);
     }
@@ -118,8 +110,9 @@ impl Place {
 
     async fn look(&mut self, world: &World, backends: u64) {
         self.replicas.insert(world.fleet.replica(self.place).await);
-        // A session whose connection was cut may also go on, because its process cannot end it.
-        let cut = world.fleet.proxies[self.place].connections_cut() - self.cut_before;
+        // A session whose connection was cut or is silent may also go on, because the server sees no end of it.
+        let proxy = &world.fleet.proxies[self.place];
+        let cut = proxy.connections_cut() - self.cut_before + proxy.connections_silent();
         let allowed = u64::from(connections(Fleet::is_watched(self.place))) * self.replicas.len() as u64 + cut;
         world.log.backends_seen(backends);
         if backends <= allowed {

@@ -14,8 +14,9 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::fleet::Fleet;
-use crate::hosts::Host;
+use crate::hosts::{Commit, Host};
 use crate::journal::Transition;
+use crate::logins::{LoginHost, OTHER_HOST};
 use crate::names::Names;
 use crate::nemesis::{World, keep_replicas_running, storm};
 use crate::operator::Desk;
@@ -23,9 +24,10 @@ use crate::proxy::Proxy;
 use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::report::Summary;
+use crate::roles::create_roles;
 use crate::scratch::Scratch;
 use crate::settings::{BACKOFF_CAP, LEASE, Size};
-use crate::standby::create_roles;
+use crate::support::logins::Verdict;
 use crate::worker_log::{Came, Line};
 use crate::{gaps, journal, judge, worker_log};
 
@@ -57,16 +59,28 @@ async fn judged(test: &'static str, size: Size, scratch: &Scratch) {
     let receiver = Receiver::start(&ca, clock, size.seed, &scratch.path().join("received.jsonl")).await;
     let (names, roots, folder) = (Names::start().await, ca.path().to_owned(), scratch.path().to_owned());
     let fleet = Fleet::start(test, roots, folder, clock, names.address(), proxies).await;
+    let host = LoginHost::start(cluster.options(), receiver.url(), clock).await;
     let cluster = Mutex::new(cluster);
-    let to_end = std::sync::Mutex::default();
+    let (to_end, spared) = Default::default();
     let (theirs, size_of_all) = (Arc::clone(&log), size.clone());
-    let world =
-        Arc::new(World { size: size_of_all, clock, log: theirs, cluster, fleet, hosts, receiver, names, to_end });
+    let world = Arc::new(World {
+        size: size_of_all,
+        clock,
+        log: theirs,
+        cluster,
+        fleet,
+        hosts,
+        host,
+        receiver,
+        names,
+        to_end,
+        spared,
+    });
 
     let (storm_over, run_over) = (CancellationToken::new(), CancellationToken::new());
     let mut tasks = JoinSet::new();
     tasks.spawn(keep_replicas_running(Arc::clone(&world), run_over.clone()));
-    let through_proxy: PgConnectOptions = world.hosts.url().parse().unwrap();
+    let through_proxy = world.hosts.url().parse::<PgConnectOptions>().unwrap().application_name(OTHER_HOST);
     let mut recording = JoinSet::new();
     let places = Arc::new(AtomicU64::new(0));
     for number in 0..size.hosts {
@@ -95,13 +109,14 @@ async fn judged(test: &'static str, size: Size, scratch: &Scratch) {
 
     // From here on nothing breaks.
     world.receiver.only_success();
+    let logins = world.host.stop().await;
     let mut connection = world.cluster.lock().await.connect().await;
     let drained = drain(&log, clock, through_proxy, &mut connection).await;
     run_over.cancel();
     while let Some(ended) = tasks.join_next().await {
         ended.unwrap();
     }
-    let evidence = evidence(size, &log, &world.fleet, &world.receiver, &mut connection, drained).await;
+    let evidence = evidence(size, &log, logins, &world.fleet, &world.receiver, &mut connection, drained).await;
     let missing = evidence.summary.missing();
     evidence.judged(scratch);
     assert!(missing.is_empty(), "a run without these proves nothing: {missing:?}");
@@ -155,6 +170,7 @@ pub struct Evidence {
 pub async fn evidence(
     size: Size,
     log: &Log,
+    (host, login_commits): (Verdict, Vec<Commit>),
     fleet: &Fleet,
     receiver: &Receiver,
     connection: &mut PgConnection,
@@ -170,6 +186,8 @@ pub async fn evidence(
         gaps: gaps::hits(&journal, &received, &lines),
         size,
         commits: log.commits(),
+        login_commits,
+        host,
         acts: log.acts(),
         faults: log.faults(),
         backends: log.backends(),
@@ -196,11 +214,13 @@ impl Evidence {
     pub fn judged(self, scratch: &Scratch) {
         let Self { summary, journal, lines, queue_ended_at } = self;
         scratch.write("commits.jsonl", &summary.commits);
+        scratch.write("logins.jsonl", &summary.login_commits);
         scratch.write("acts.jsonl", &summary.acts);
         scratch.write("faults.jsonl", &summary.faults);
         scratch.write("journal.jsonl", &journal);
         let report = judge::judge(&summary, &journal, &lines, queue_ended_at, MARGIN);
         println!("{summary}{report}");
+        assert!(summary.host.is_clean(), "the host was harmed");
         assert!(report.is_clean(), "rules were broken: {}", report.violations.len());
         let excess = &summary.backends.excess;
         assert!(excess.is_empty(), "replicas had more backends than connections: {excess:?}");
