@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use crate::support::logins::Verdict;
+
 #[derive(Debug, Clone, Default)]
 pub struct History {
     pub receivers: Vec<Service>,
@@ -18,6 +20,8 @@ pub struct History {
     pub errors: Vec<String>,
     /// Deliveries that became older than their maximum age during a hold.
     pub aged: u64,
+    /// The verdict of the host that logs in.
+    pub host: Verdict,
 }
 
 /// The service that a receiver can expect.

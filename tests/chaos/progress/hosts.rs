@@ -6,7 +6,7 @@ use postrider::channels::webhook;
 use postrider::identity::directory::Notice;
 use postrider::identity::{RevokedBy, Sessions, create_session, issue_code, notify, redeem_code, revoke_sessions};
 use serde_json::json;
-use sqlx::PgConnection;
+use sqlx::{AssertSqlSafe, PgConnection};
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -16,6 +16,7 @@ use super::receivers::{BEFORE_MARK, address};
 use super::replicas::ISSUER;
 use super::world::{Fallible, World};
 use crate::dice::Dice;
+use crate::logins::OTHER_HOST;
 
 /// One transaction of a host.
 struct Request {
@@ -68,7 +69,9 @@ impl Request {
     async fn transact(&self, world: &World) -> Fallible<()> {
         let planned = &world.plan.receivers[self.receiver];
         let mut told = vec![(self.receiver, planned.is_ordered.then_some(0))];
-        let mut transaction = world.pool.begin().await?;
+        // The operator shares the pool, and logins must not wait for its locks.
+        let begin = AssertSqlSafe(format!("begin; set local application_name = '{OTHER_HOST}'"));
+        let mut transaction = world.pool.begin_with(begin).await?;
         let (mark, hint) = match planned.kind {
             Kind::Endpoint => self.send_webhook(world, &mut transaction).await?,
             Kind::Mailbox => self.send_mail(world, &mut transaction).await?,

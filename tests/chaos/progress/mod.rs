@@ -4,6 +4,7 @@
 
 mod history;
 mod hosts;
+mod logins;
 mod operator;
 mod plan;
 mod receivers;

@@ -34,6 +34,10 @@ impl Log {
         self.started.get_or_init(Instant::now).elapsed()
     }
 
+    pub fn at(&self, moment: Instant) -> Duration {
+        moment - *self.started.get_or_init(Instant::now)
+    }
+
     fn keep(&self, receiver: usize, (mark, delivery, is_authentic): Read) {
         self.receipts.lock().unwrap().push(Receipt { receiver, mark, delivery, at: self.now(), is_authentic });
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::history::History;
 use super::plan::Plan;
 use super::rules::{judge, longest_wait};
+use crate::support::logins::Verdict;
 
 #[derive(Default)]
 pub struct Report {
@@ -18,6 +19,7 @@ pub struct Report {
     messages: BTreeMap<&'static str, usize>,
     repeats: usize,
     aged: u64,
+    host: Verdict,
     /// With its seed.
     longest_wait: (Duration, u64),
     violations: Vec<(u64, String)>,
@@ -41,6 +43,11 @@ impl Report {
         self.aged += history.aged;
         self.longest_wait = self.longest_wait.max((longest_wait(&history), plan.seed));
 
+        self.host.add(&history.host);
+        for (rule, all) in &history.host.violations {
+            self.violations.push((plan.seed, format!("{rule:?} x {}; first: {}", all.len(), all[0])));
+        }
+
         let mut alike = BTreeMap::new();
         for violation in judge(&history, self.bound) {
             alike.entry((violation.receiver, violation.rule)).or_insert((0, violation.details)).0 += 1;
@@ -50,7 +57,7 @@ impl Report {
             self.violations
                 .push((plan.seed, format!("{rule:?} x {count}; first: {first}{}", place.unwrap_or_default())));
         }
-        if !alike.is_empty() {
+        if !alike.is_empty() || !history.host.is_clean() {
             self.violations.push((plan.seed, format!("script: {:?}\n    replicas: {:?}", plan.acts, plan.replicas)));
         }
         self.violations.sort_by_key(|(seed, _)| *seed);
@@ -73,6 +80,7 @@ impl Display for Report {
         writeln!(f, "messages      {:?}", self.messages)?;
         writeln!(f, "repeats       {}", self.repeats)?;
         writeln!(f, "aged in holds {}", self.aged)?;
-        writeln!(f, "longest wait  {wait:.1?} in seed {seed}, of at most {:.1?}", self.bound)
+        writeln!(f, "longest wait  {wait:.1?} in seed {seed}, of at most {:.1?}", self.bound)?;
+        write!(f, "{:14}", self.host)
     }
 }

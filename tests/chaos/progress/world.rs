@@ -15,7 +15,7 @@ use postrider::local::ca::Ca;
 use postrider::local::https::Server;
 use postrider::local::mailbox::Mailbox;
 use postrider::receivers::add;
-use sqlx::postgres::PgPoolOptions;
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
 use tokio::net::UdpSocket;
 use tokio::task::{JoinSet, LocalSet};
@@ -25,7 +25,7 @@ use super::history::{History, Row, Service};
 use super::plan::{Kind, Plan, Receiver};
 use super::receivers::{self, Log};
 use super::replicas::{BACKOFF, Shared, Timing, loopback};
-use super::{hosts, operator};
+use super::{hosts, logins, operator};
 use crate::dice::Dice;
 use crate::support::{self, TestDatabase};
 
@@ -39,6 +39,7 @@ pub struct World {
     pub timing: Timing,
     /// Connects as the role with the manual's grants.
     pub pool: PgPool,
+    pub superuser: PgConnectOptions,
     pub receivers: Vec<Registered>,
     /// The accounts that log out.
     pub people: [AccountId; 2],
@@ -60,7 +61,7 @@ pub fn run(plan: Plan, timing: Timing) -> History {
     LocalSet::new().block_on(&runtime, async {
         let database = support::database().await;
         let role = format!("{}_role", database.name());
-        let history = run_as(create_role(&database, &role).await, plan, timing).await;
+        let history = run_as(create_role(&database, &role).await, database.options(), plan, timing).await;
         let drop_role = format!("drop owned by {role}; drop role {role}");
         sqlx::raw_sql(AssertSqlSafe(drop_role)).execute(&mut database.connect().await).await.unwrap();
         database.close().await;
@@ -74,7 +75,7 @@ async fn create_role(database: &TestDatabase, role: &str) -> PgPool {
     PgPoolOptions::new().max_connections(8).connect_lazy_with(database.options().username(role))
 }
 
-async fn run_as(pool: PgPool, plan: Plan, timing: Timing) -> History {
+async fn run_as(pool: PgPool, superuser: PgConnectOptions, plan: Plan, timing: Timing) -> History {
     let (ca, log, mailbox) = (Ca::new(), Arc::<Log>::default(), Mailbox::start(None).await.unwrap());
     mailbox.answer_after(plan.receivers[plan.of_kind(Kind::Mailbox)[0]].answers_after);
     let mut connection = pool.acquire().await.unwrap();
@@ -98,7 +99,7 @@ async fn run_as(pool: PgPool, plan: Plan, timing: Timing) -> History {
 
     let services = plan.receivers.iter().map(|planned| service(&plan, planned, timing)).collect();
     let history = RefCell::new(History { receivers: services, ..History::default() });
-    let world = Rc::new(World { plan, timing, pool, receivers, people, replicas, log, history });
+    let world = Rc::new(World { plan, timing, pool, superuser, receivers, people, replicas, log, history });
     tokio::select! {
         history = play(&world) => history,
         () = receivers::watch(&mailbox, &world.log) => unreachable!(),
@@ -167,7 +168,7 @@ async fn play(world: &Rc<World>) -> History {
         let world = Rc::clone(world);
         tasks.spawn_local(async move { operator::perform(&world, at, act).await });
     }
-    tasks.join_all().await;
+    tokio::join!(tasks.join_all(), logins::log_in(world));
     drain(world).await;
     let rows = rows(world).await;
     // The youngest first, because an unlike replica would take over from an older one.
