@@ -19,6 +19,7 @@ mod dev;
 mod dns;
 mod docs;
 mod doctor;
+mod doctor_privileges;
 mod email;
 mod endpoints;
 mod examples;

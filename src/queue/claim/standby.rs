@@ -23,10 +23,10 @@ const COMMIT: &str =
     "begin; set local synchronous_commit to default; select pg_logical_emit_message(true, 'postrider', ''); commit";
 const SERVER: &str = "select pg_postmaster_start_time()";
 
-/// The standby did not confirm in time.
+/// The standby did not confirm in time. It may be healthy and slow, or the commit may have failed for another reason.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "no standby in synchronous_standby_names confirms commits: start one, or commit without standbys (alter system set synchronous_standby_names = '')"
+    "no standby in synchronous_standby_names confirmed a commit in time: look at pg_stat_replication as a role with pg_monitor, and start the standby if it is missing"
 )]
 pub(in crate::queue) struct StandbyAway;
 

@@ -41,7 +41,14 @@ async fn snapshots(connection: &mut PgConnection) -> Result<Check, sqlx::Error> 
     let slot: Option<String> = sqlx::query_scalar(
         "select s.slot_name::text from pg_replication_slots s where not s.active order by s.slot_name limit 1",
     )
-    .fetch_optional(connection)
+    .fetch_optional(&mut *connection)
+    .await?;
+    let hidden: i64 = sqlx::query_scalar(
+        "select count(*) from pg_stat_activity a
+          where a.datname = current_database() and a.backend_type is null and a.usesysid is not null
+            and (a.backend_xmin is not null or a.backend_xid is not null)",
+    )
+    .fetch_one(connection)
     .await?;
     Ok(match (oldest, slot) {
         (Some(Holder { what, name, minutes, ended_by }), _) => Check::warn(
@@ -57,6 +64,13 @@ async fn snapshots(connection: &mut PgConnection) -> Result<Check, sqlx::Error> 
             format!(
                 "start its reader, or drop the slot in psql: select pg_drop_replication_slot('{}');",
                 slot.replace('\'', "''")
+            ),
+        ),
+        // A busy host always has some, so this is no reason for a warning.
+        (None, None) if hidden > 0 => Check::pass(
+            NAME,
+            format!(
+                "none of this role is older than 5 minutes; without pg_monitor it may not see the age of {hidden} of other roles"
             ),
         ),
         (None, None) => Check::pass(NAME, "none is older than 5 minutes"),
@@ -79,7 +93,10 @@ pub(super) async fn room(connection: &mut PgConnection) -> Result<Check, sqlx::E
     // The connections of one `serve`: see `--actors-pool-size` in docs/cli.md.
     let needed = 6 + 2 * built_in().len() as i64;
     let rooms: Vec<Room> = sqlx::query_as(
-        "with sessions as (select a.datname, a.usename from pg_stat_activity a where a.backend_type = 'client backend')
+        "with sessions as (select a.datname, a.usename from pg_stat_activity a
+                            where a.backend_type = 'client backend'
+                               -- Without pg_monitor, a role does not see the type of other roles' sessions.
+                               or a.backend_type is null and a.datid is not null and a.usesysid is not null)
          select 'the server' as of, (select count(*) from sessions) as used,
                 current_setting('max_connections')::bigint - current_setting('superuser_reserved_connections')::bigint as most,
                 'raise max_connections and restart the server, or use a pooler in session mode (docs/poolers.md)' as raise

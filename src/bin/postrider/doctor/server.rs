@@ -25,9 +25,10 @@ pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>,
             .fetch_all(&mut *connection)
             .await?;
     let standbys: Standbys = sqlx::query_as(
-        "select count(*) as connected, count(*) filter (where r.sync_state in ('sync', 'quorum')) as synchronous
-           from pg_stat_replication r
-          where r.state = 'streaming'",
+        "select count(*) filter (where r.state = 'streaming') as connected,
+                count(*) filter (where r.state = 'streaming' and r.sync_state in ('sync', 'quorum')) as synchronous,
+                count(*) filter (where r.state is null) as hidden
+           from pg_stat_replication r",
     )
     .fetch_one(&mut *connection)
     .await?;
@@ -46,6 +47,8 @@ pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>,
 struct Standbys {
     connected: i64,
     synchronous: i64,
+    /// Every role sees a row for each standby, but its state only with the privileges of `pg_read_all_stats`.
+    hidden: i64,
 }
 
 fn judge(settings: &HashMap<String, String>, standbys: &Standbys, without_vacuum: bool) -> Vec<Check> {
@@ -104,19 +107,24 @@ fn replication<'a>(value: &impl Fn(&str) -> &'a str, standbys: &Standbys) -> Che
     let names = value("synchronous_standby_names");
     let waits = !matches!(value("synchronous_commit"), "off" | "local");
     match standbys {
+        Standbys { hidden: hidden @ 1.., .. } if !names.is_empty() => Check::warn(
+            NAME,
+            format!("this role may not see whether a standby is synchronous; replication connections: {hidden}"),
+            "to check it, connect as a role with pg_monitor, or have a superuser run: grant pg_monitor to ROLE;",
+        ),
         Standbys { synchronous: 0, .. } if !names.is_empty() && waits => Check::fail(
             NAME,
             "every commit waits, because no standby in synchronous_standby_names is connected",
             "start a standby, or commit without one: alter system set synchronous_standby_names = ''; \
              select pg_reload_conf();",
         ),
-        Standbys { connected: 1.., synchronous: 0 } => Check::warn(
+        Standbys { connected, synchronous: 0, hidden } if connected + hidden > 0 => Check::warn(
             NAME,
             "no standby is synchronous: a failover can lose the last commits and their deliveries",
             "to prevent that, name a standby in synchronous_standby_names (docs/guarantees.md, Not promised)",
         ),
-        Standbys { connected: 0, .. } => Check::pass(NAME, "no standby is visible to this role"),
-        Standbys { connected, synchronous } => {
+        Standbys { connected: 0, .. } => Check::pass(NAME, "no standby is connected"),
+        Standbys { connected, synchronous, .. } => {
             Check::pass(NAME, format!("{synchronous} of {connected} standbys are synchronous"))
         }
     }
@@ -170,10 +178,13 @@ mod tests {
 
     #[test]
     fn standbys_that_lose_commits_or_hold_them_up_are_told() {
-        let follows = Standbys { connected: 1, synchronous: 0 };
+        let follows = Standbys { connected: 1, synchronous: 0, hidden: 0 };
         assert_eq!(found("fsync", "on", follows), [("replication", Verdict::Warn)]);
         assert_eq!(found("synchronous_standby_names", "one", follows), [("replication", Verdict::Fail)]);
-        let synchronous = Standbys { connected: 2, synchronous: 1 };
+        let synchronous = Standbys { connected: 2, synchronous: 1, hidden: 0 };
         assert_eq!(found("synchronous_standby_names", "one", synchronous), []);
+        let hidden = Standbys { hidden: 1, ..Standbys::default() };
+        assert_eq!(found("fsync", "on", hidden), [("replication", Verdict::Warn)]);
+        assert_eq!(found("synchronous_standby_names", "one", hidden), [("replication", Verdict::Warn)]);
     }
 }
