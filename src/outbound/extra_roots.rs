@@ -8,7 +8,7 @@ use rustls::pki_types::pem;
 
 use super::tls::TlsSetupError;
 use crate::keys::text_file::pem::{Damaged, sections};
-use crate::keys::text_file::{TextFileError, TextProblem, decode_ascii, read_bytes};
+use crate::keys::text_file::{TextFileError, TextProblem, decode_ascii, read_bytes, shown};
 
 /// The largest file: many times the roots of a system.
 const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
@@ -27,10 +27,10 @@ enum Unusable {
 /// Reads all certificates of a PEM file, or the one of a DER file. Sections of other kinds, such as a key, are left out
 /// with a warning.
 pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsSetupError> {
-    let refused = |error: io::Error| TlsSetupError::ExtraRoots { path: path.to_owned(), source: pem::Error::Io(error) };
+    let refused = |error: io::Error| TlsSetupError::ExtraRoots { path: shown(path), source: pem::Error::Io(error) };
     let bytes = read_bytes(path, MAX_FILE_BYTES).map_err(|problem| {
         let kind = if let TextProblem::Unreadable(kind) = problem { kind } else { io::ErrorKind::InvalidData };
-        refused(io::Error::new(kind, TextFileError { path: path.to_owned(), problem }))
+        refused(io::Error::new(kind, TextFileError { path: shown(path), problem }))
     })?;
     if bytes.starts_with(&DER) {
         return Ok(vec![bytes.into()]);

@@ -16,4 +16,5 @@ mod peer;
 mod python;
 mod rotation;
 mod secrecy;
+mod shown_paths;
 mod support;

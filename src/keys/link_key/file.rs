@@ -8,7 +8,7 @@ use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
 
 use super::LinkKey;
 use crate::keys::signing::write_private;
-use crate::keys::text_file::{self, TextProblem, cause, only_line};
+use crate::keys::text_file::{self, TextProblem, cause, only_line, shown};
 
 /// The longest key file, in bytes.
 const MAX_FILE_BYTES: u64 = 4096;
@@ -49,7 +49,7 @@ pub enum LinkKeyProblem {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("link key {} {problem}", path.display())]
 pub struct LinkKeyError {
-    /// The file.
+    /// The file, as [`shown`] returns it.
     pub path: PathBuf,
     /// The problem with the file.
     pub problem: LinkKeyProblem,
@@ -102,7 +102,7 @@ impl LinkKey {
 }
 
 fn at(path: &Path) -> impl Fn(LinkKeyProblem) -> LinkKeyError {
-    move |problem| LinkKeyError { path: path.to_owned(), problem }
+    move |problem| LinkKeyError { path: shown(path), problem }
 }
 
 fn read(path: &Path) -> Result<String, LinkKeyProblem> {

@@ -14,7 +14,7 @@ use pem::Pem;
 use super::SigningKey;
 use super::keys::PrivateKey;
 use crate::keys::text_file::pem::sections;
-use crate::keys::text_file::{TextProblem, cause, decode_ascii, read_bytes, warn_if_others_can_read};
+use crate::keys::text_file::{TextProblem, cause, decode_ascii, read_bytes, shown, warn_if_others_can_read};
 
 /// The longest key file, in bytes. An RSA key of 8192 bits takes 6.4 KB.
 const MAX_FILE_BYTES: u64 = 64 * 1024;
@@ -79,7 +79,7 @@ pub enum KeyProblem {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("signing key {} {problem}", path.display())]
 pub struct SigningKeyError {
-    /// The file.
+    /// The file, as [`shown`] returns it.
     pub path: PathBuf,
     /// The problem with the file.
     pub problem: KeyProblem,
@@ -131,7 +131,7 @@ impl SigningKey {
 }
 
 fn at(path: &Path) -> impl Fn(KeyProblem) -> SigningKeyError {
-    move |problem| SigningKeyError { path: path.to_owned(), problem }
+    move |problem| SigningKeyError { path: shown(path), problem }
 }
 
 fn unwritable(error: io::Error) -> KeyProblem {

@@ -1,15 +1,23 @@
 //! The file of a signing key, and the key id that a setting names with it.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::keys::check_key_id;
 use super::{InvalidKeyId, SigningKey, SigningKeyError};
+use crate::keys::text_file::shown;
 
 /// A file with a private key, and the `kid` under which the key is published if the file does not say it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct KeyFile {
     path: PathBuf,
     kid: Option<String>,
+}
+
+impl fmt::Debug for KeyFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyFile").field("path", &shown(&self.path)).field("kid", &self.kid).finish()
+    }
 }
 
 impl KeyFile {

@@ -3,13 +3,16 @@
 //!
 //! A byte-order mark is removed, UTF-16 is converted, and each line ends with `\n`, whatever the file had. A file that
 //! cannot be read is an error that names the cause and, where there is one, the line. No error repeats a part of the
-//! file, because it may be a secret.
+//! file, because it may be a secret. The path may be one too, so errors hold it only as [`shown`] returns it.
 
 pub(crate) mod pem;
+mod shown;
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+
+pub use shown::shown;
 
 /// The largest file that [`read`] takes by default: 64 KiB.
 pub const SMALL: u64 = 64 * 1024;
@@ -62,7 +65,7 @@ pub enum TextProblem {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot use {}: {problem}", path.display())]
 pub struct TextFileError {
-    /// The file.
+    /// The file, as [`shown`] returns it.
     pub path: PathBuf,
     /// The problem with the file.
     pub problem: TextProblem,
@@ -93,7 +96,7 @@ pub(crate) fn cause(kind: io::ErrorKind) -> String {
 /// # Errors
 /// The file cannot be read, is too large, or is not text.
 pub fn read(path: &Path, most: u64) -> Result<String, TextFileError> {
-    read_bytes(path, most).and_then(decode).map_err(|problem| TextFileError { path: path.to_owned(), problem })
+    read_bytes(path, most).and_then(decode).map_err(|problem| TextFileError { path: shown(path), problem })
 }
 
 /// Reads the only line of a file, without white space around it.
@@ -102,7 +105,7 @@ pub fn read(path: &Path, most: u64) -> Result<String, TextFileError> {
 /// As [`read`], and if the file is empty, has several lines or a control character.
 pub fn read_line(path: &Path, most: u64) -> Result<String, TextFileError> {
     let text = read(path, most)?;
-    only_line(&text).map(str::to_owned).map_err(|problem| TextFileError { path: path.to_owned(), problem })
+    only_line(&text).map(str::to_owned).map_err(|problem| TextFileError { path: shown(path), problem })
 }
 
 /// Reads the bytes of a file, which may be binary.

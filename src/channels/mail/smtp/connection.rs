@@ -15,6 +15,7 @@ use super::guard::{Fault, Guarded};
 use super::judge::{reason_of, unexpected};
 use super::relay::{Relay, Security};
 use super::resolver::Resolver;
+use crate::keys::text_file;
 use crate::model::tls_fault::TlsFault;
 use crate::outbound::connect::{dial, handshake};
 use crate::outbound::note_tls_fault;
@@ -64,7 +65,7 @@ impl Opener {
         let mut connection = Connection { client, offers };
         if let Some(login) = relay.login() {
             let credentials = login.read().map_err(|error| {
-                let file = login.file().map(|file| file.display().to_string());
+                let file = login.file().map(|file| text_file::shown(file).display().to_string());
                 tracing::warn!(%relay, file, %error, "the login of a mail relay cannot be read from its file");
                 Reason::Secret
             })?;

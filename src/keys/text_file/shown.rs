@@ -1,0 +1,37 @@
+//! Keeps a secret out of messages if it was given in place of the path of its file.
+//!
+//! The packages for Python and Node.js have the same rule. `tests/data/shown_paths.json` has the cases for all three.
+
+use std::path::{Path, PathBuf};
+
+const HIDDEN: &str = "[hidden: give the path of a file, not the secret itself]";
+/// Longer than the words in names of files, and shorter than any key.
+const LONGEST_WORD: usize = 24;
+/// A random text of 43 characters has about 18 switches, and `ed25519_pkcs8.pem` has 2.
+const MOST_SWITCHES: usize = 4;
+
+/// Returns the path as an error or a log line may show it.
+///
+/// The part of the path that exists is no secret, so it stays. The rest stays if it reads like the name of a file, as
+/// `keys/seal.key` does. Otherwise a note replaces it. A single word such as `hunter2` is replaced too, because it may be
+/// a password. Blocks while it looks for the file.
+pub fn shown(path: &Path) -> PathBuf {
+    let existing = path.ancestors().find(|part| part.symlink_metadata().is_ok()).unwrap_or(Path::new(""));
+    let missing = path.strip_prefix(existing).unwrap_or(path).to_string_lossy();
+    let is_one_word = !path.to_string_lossy().contains(['/', '\\', '.']);
+    if missing.is_empty() || !is_one_word && reads_like_a_name(&missing) {
+        return path.to_owned();
+    }
+    existing.join(HIDDEN)
+}
+
+fn reads_like_a_name(text: &str) -> bool {
+    let is_switch = |(one, next): &(char, char)| {
+        one.is_ascii_lowercase() && next.is_ascii_uppercase()
+            || one.is_ascii_alphabetic() && next.is_ascii_digit()
+            || one.is_ascii_digit() && next.is_ascii_alphabetic()
+    };
+    text.chars().all(|c| c.is_alphanumeric() || "/\\._- ~$".contains(c))
+        && text.split(|c: char| !c.is_ascii_alphanumeric()).all(|word| word.len() <= LONGEST_WORD)
+        && text.chars().zip(text.chars().skip(1)).filter(is_switch).count() <= MOST_SWITCHES
+}
