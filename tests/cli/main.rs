@@ -50,6 +50,7 @@ mod receivers;
 mod reload;
 mod replicas;
 mod scim;
+mod secrecy;
 mod serve;
 mod serve_ends;
 mod settings_file;

@@ -7,7 +7,7 @@ use tracing_subscriber::EnvFilter;
 
 use super::arguments::LogFormat;
 use super::failure::{Exit, Failure};
-use super::tell;
+use super::{secrecy, tell};
 
 /// Levels for dependencies that log hosts, requests or statements below WARN. A filter that names one of them overrides
 /// its level here. At WARN, hickory quotes the answers of name servers, and sqlx quotes the parts of a database URL
@@ -39,7 +39,7 @@ pub(super) fn start(filter: &str, format: LogFormat) -> Result<(), Failure> {
     let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
     let dumb = env::var_os("TERM").is_some_and(|term| term == "dumb");
     let colour = io::stderr().is_terminal() && !set("NO_COLOR") && !dumb;
-    let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| secrecy::Stderr);
     // A second call, for example in a test, keeps the first subscriber.
     let _ = match format {
         LogFormat::Text => subscriber.with_ansi(colour).try_init(),

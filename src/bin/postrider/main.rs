@@ -22,6 +22,7 @@ mod memory;
 mod moment;
 mod operator;
 mod progress;
+mod secrecy;
 mod serve;
 mod served;
 mod settings;

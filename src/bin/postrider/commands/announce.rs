@@ -152,5 +152,5 @@ fn read(path: &Path) -> Result<String, Failure> {
 }
 
 fn unusable(path: &Path, problem: TextProblem) -> Failure {
-    Failure::new(Exit::Usage, format!("cannot use --text-file {}", path.display())).because(&problem)
+    Failure::new(Exit::Usage, format!("cannot use --text-file {}", text_file::shown(path).display())).because(&problem)
 }

@@ -21,7 +21,9 @@ use super::arguments::Global;
 use super::connection::{ask, failed};
 use super::failure::{Exit, Failure};
 use super::json::to_json;
+use super::secrecy::hide;
 use super::serve::{ServeArguments, examine};
+use super::settings;
 use super::suggestions::completed;
 use super::tell::tell;
 
@@ -50,6 +52,7 @@ pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<
     let of_settings = examine(&arguments.serve, arguments.jwks_uri.as_deref());
     let (mut checks, of_settings) = tokio::join!(database::examine(global, &arguments.serve), of_settings);
     checks.extend(of_settings);
+    checks.extend(settings::unread_file().map(unread_settings));
     let is_migrated = checks.iter().any(|check| check.name == "migrations" && check.is_well());
     if let Some((keys, with_streams)) = arguments.serve.signing().filter(|_| is_migrated) {
         let checked = ask(global, "run the command again", async |connection| {
@@ -72,7 +75,7 @@ pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<
         tell(format!("{} checks: {failed} failed, {warned} warnings", checks.len()));
         checks.iter().map(line).collect()
     };
-    Ok(Output { text, exit: (failed > 0).then_some(Exit::Found) })
+    Ok(Output { text: hide(&text), exit: (failed > 0).then_some(Exit::Found) })
 }
 
 /// Checks the migrated database at the start of `serve`. A fault that stops every delivery is the error, and all others
@@ -85,6 +88,12 @@ pub(super) async fn before_start(connection: &mut PgConnection, secrets: &dyn Se
         }
     }
     Ok(())
+}
+
+/// The other checks cannot tell a setting in this file from one that is missing.
+fn unread_settings(file: &str) -> Check {
+    let found = format!("this user may not read {file}, so the other checks do not know the settings in it");
+    Check::warn("settings", found, "run this command as root, or as a user who may read the file")
 }
 
 fn line(check: &Check) -> String {

@@ -48,8 +48,8 @@ impl CustomMailArguments {
     pub(super) fn seal_keys(&self) -> Result<Vec<SealKey>, Failure> {
         let read = |file: &PathBuf| {
             SealKey::from_file(file).map_err(|error| {
-                let what = format!("cannot use --seal-key (POSTRIDER_SEAL_KEYS): {} {}", file.display(), error.problem);
-                Failure::new(Exit::Usage, what)
+                let (file, problem) = (error.path.display(), error.problem);
+                Failure::new(Exit::Usage, format!("cannot use --seal-key (POSTRIDER_SEAL_KEYS): {file} {problem}"))
                     .advise("create one with `postrider keys generate-secret FILE`, and give the host the same")
             })
         };
@@ -64,8 +64,10 @@ impl CustomMailArguments {
     ) -> Result<Mailer, Failure> {
         let mailer = if self.allows_any_domain { mailer.with_any_domain() } else { mailer };
         self.mail_domains.iter().try_fold(mailer, |mailer, given| {
+            // The rest may be a key in place of its file.
+            let domain = given.split(':').next().unwrap_or_default();
             let failure =
-                || Failure::new(Exit::Usage, format!("cannot use --mail-domain (POSTRIDER_MAIL_DOMAINS) {given}"));
+                || Failure::new(Exit::Usage, format!("cannot use --mail-domain (POSTRIDER_MAIL_DOMAINS) {domain}"));
             let refused = |error: &dyn std::error::Error| failure().because(error);
             let expected = || failure().advise("write it as shop.example, or as shop.example:SELECTOR:KEYFILE");
             let (domain, dkim) = match given.splitn(3, ':').map(str::trim).collect::<Vec<_>>()[..] {

@@ -9,6 +9,7 @@ use postrider::host::channel::{Channel, Channels};
 use postrider::host::subsystem::SubsystemConfig;
 use postrider::identity::ReferenceDirectory;
 use postrider::keys::signing::SigningKeys;
+use postrider::keys::text_file::shown;
 use postrider::outbound::{AddressPolicy, Destination, HttpsClient, HttpsConfig, HttpsSetupError};
 use url::Url;
 
@@ -161,7 +162,7 @@ pub(super) fn signing_keys(arguments: &ServeArguments) -> Result<SigningKeys, Fa
 fn secrets_folder(arguments: &ServeArguments) -> Result<(), Failure> {
     let Some(folder) = &arguments.secrets else { return Ok(()) };
     std::fs::read_dir(folder).map(drop).map_err(|error| {
-        let what = format!("cannot use --secrets (POSTRIDER_SECRETS) {}", folder.display());
+        let what = format!("cannot use --secrets (POSTRIDER_SECRETS) {}", shown(folder).display());
         Failure::new(Exit::Usage, what)
             .because(&error)
             .advise("create the folder, with one file for each secret, or correct the path")

@@ -54,7 +54,7 @@ pub(super) fn with_settings(
     secrets: Secrets,
 ) -> Result<(Command, Vec<String>), Failure> {
     let refused = || {
-        let what = format!("cannot use the settings file {}", path.display());
+        let what = format!("cannot use the settings file {}", text_file::shown(path).display());
         Failure::new(Exit::Usage, what).advise("write a line such as POSTRIDER_LISTEN=127.0.0.1:8642 for each setting")
     };
     let text = text_file::read(path, SMALL).map_err(|error| refused().because(&error.problem))?;
@@ -116,7 +116,7 @@ fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<Settings, Pro
             return Err(Problem::Unknown(number, name));
         } else if let Some(meant) = known.iter().find(|known| resembles(&name, known)) {
             warn(&format!("which is ignored; did you mean {meant}?"));
-        } else if ["PG", "SSL_CERT_"].iter().any(|start| name.starts_with(start)) && std::env::var_os(&name).is_none() {
+        } else if is_for_libraries(&name) && std::env::var_os(&name).is_none() {
             warn("which counts only in the environment");
         }
     }
@@ -131,6 +131,12 @@ fn variable_name(text: &str) -> Option<String> {
     };
     let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     is_name.then(|| name.to_ascii_uppercase())
+}
+
+/// Whether the database driver or TLS reads this variable. A key in base64 on a line of its own can look like one, with
+/// its padding as the `=`, but it is longer.
+fn is_for_libraries(name: &str) -> bool {
+    name.len() <= 24 && ["PG", "SSL_CERT_"].iter().any(|start| name.starts_with(start))
 }
 
 /// Whether `name` is the setting `known` without its prefix, or with a misspelt one.
@@ -224,6 +230,7 @@ mod tests {
             let found = read(text);
             assert!(found.starts_with(expected) && !found.contains("hunter2"), "{text}: {found}");
         }
+        assert_eq!(read(&format!("pg{}=", "x".repeat(41))), "[unset] ");
         assert!(parse("POSTRIDER_SECRET_OKTA=hunter2", &[], Secrets::Ignored).is_ok());
     }
 }

@@ -3,6 +3,7 @@
 
 mod clean;
 mod file;
+mod guarded;
 mod refusal;
 
 use std::ffi::{OsStr, OsString};
@@ -37,14 +38,16 @@ pub(crate) fn read(command: Command, given: Vec<OsString>) -> Result<Read, Failu
 
 /// Reads the settings of this process again. Never ends it.
 pub(crate) fn read_again(command: Command, given: Vec<OsString>) -> Result<Read, Failure> {
-    let is_closed = File::open(INSTALLED).is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied);
-    if is_closed && settings_file(&given).is_none() {
-        tracing::warn!(
-            file = INSTALLED,
-            "this process may not read the settings file, so changes to it need a restart"
-        );
+    if let Some(file) = unread_file() {
+        tracing::warn!(file, "this process may not read the settings file, so changes to it need a restart");
     }
     parse(command, given)?.map_err(|error| Failure::of(Exit::Usage, &error))
+}
+
+/// The settings file of the installed service, if this process would use it but may not read it.
+pub(crate) fn unread_file() -> Option<&'static str> {
+    let is_closed = File::open(INSTALLED).is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied);
+    (is_closed && settings_file(&Vec::from_iter(std::env::args_os())).is_none()).then_some(INSTALLED)
 }
 
 /// The inner error is one that clap explains by itself.
@@ -65,8 +68,11 @@ fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Er
     };
     let read = with_clean_variables(command).try_get_matches_from(&given);
     match read {
-        Ok(matches) => Ok(Ok(Read { matches, warnings })),
-        Err(error) => refusal::explain(&with_names, &given, &error).map_or(Ok(Err(error)), Err),
+        Ok(matches) => {
+            guarded::values(&with_names, &matches);
+            Ok(Ok(Read { matches, warnings }))
+        }
+        Err(error) => refusal::explain(&with_names, &given, &error).map_or_else(|| Ok(Err(guarded::error(error))), Err),
     }
 }
 
@@ -88,6 +94,9 @@ fn is_trial(command: &Command, given: &[OsString]) -> bool {
 fn with_clean_variables(command: Command) -> Command {
     every_argument(command, &|argument| {
         let Some(raw) = argument.get_env().and_then(std::env::var_os) else { return argument };
+        // Help would show the value, which may be a secret.
+        let takes_value = argument.get_action().takes_values();
+        let argument = argument.hide_env_values(takes_value);
         match value(&argument, &raw) {
             Some(clean) if clean == raw => argument,
             Some(clean) => with_default(argument, [clean]).env(Resettable::Reset),

@@ -8,6 +8,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::clean::find;
 use crate::failure::{Exit, Failure};
+use crate::secrecy;
 
 /// `None` for errors that clap explains by itself, such as an unknown flag.
 pub(super) fn explain(command: &Command, given: &[OsString], error: &clap::Error) -> Option<Failure> {
@@ -26,8 +27,12 @@ pub(super) fn explain(command: &Command, given: &[OsString], error: &clap::Error
         Some(variable) => variable.display().to_string(),
         None => argument.clone(),
     };
-    let what =
-        if value.is_empty() { format!("{source} needs a value") } else { format!("{source} cannot be {value:?}") };
+    secrecy::guard(value);
+    let what = match value.as_str() {
+        "" => format!("{source} needs a value"),
+        _ if is_about_a_secret(argument) => format!("{source} has a value that is not valid"),
+        _ => format!("{source} cannot be {value:?}"),
+    };
     let failure = Failure::new(Exit::Usage, what);
     let failure = match error.source() {
         Some(cause) => failure.because(cause),
@@ -39,4 +44,10 @@ pub(super) fn explain(command: &Command, given: &[OsString], error: &clap::Error
         }
         _ => failure,
     })
+}
+
+/// Whether an argument such as `--secret <REFERENCE>` takes the file or the name of a secret. A wrong value may be the
+/// secret itself.
+fn is_about_a_secret(argument: &str) -> bool {
+    ["file", "secret", "token", "password"].iter().any(|word| argument.to_lowercase().contains(word))
 }

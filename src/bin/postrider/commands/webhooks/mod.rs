@@ -11,6 +11,7 @@ use postrider::channels::webhook::{
     Endpoint, EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, endpoint_secret, reseal,
     rotate_endpoint_secret,
 };
+use postrider::keys::text_file::shown;
 use postrider::queue::{Operator, replicas};
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -138,7 +139,7 @@ impl Flags for EndpointFlags {
     }
 
     fn after_add(&self, id: &str) -> String {
-        let flag = |file: &PathBuf| format!(" --webhook-key {}", quoted(&file.to_string_lossy()));
+        let flag = |file: &PathBuf| format!(" --webhook-key {}", quoted(&shown(file).to_string_lossy()));
         match self.keys.webhook_key.iter().map(flag).collect::<String>().as_str() {
             "" => format!(
                 "with the file that `serve` has, `postrider webhooks secret {id} --webhook-key FILE` prints its secret"
