@@ -48,6 +48,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
     "send_mail",
     "send_webhook",
     "sender_of_mime",
+    "try_call",
     "update_lagging_key",
 };
 

@@ -5,7 +5,7 @@ use postrider::channels::{EmailMessage, EmailPayload, LogoutPayload};
 use postrider::content::Content;
 use postrider::directory::{LogoutOptions, StreamDelivery};
 use postrider::identity::{NewClient, NewStream, StreamOptions, add_stream_with, register_client, set_logout_options};
-use postrider::outbound::AddressPolicy;
+use postrider::outbound::{AddressPolicy, Destination};
 use postrider::signing::SigningAlgorithm;
 use postrider::ssf::{EventType, RiscEvent, SetPayload, SubjectFormat};
 use serde_json::{Value, json};
@@ -101,6 +101,57 @@ async fn a_client_that_the_host_names_is_logged_out_without_a_registry() {
         ("log_out_client('shop', 'https://a.example', 'a', algorithm => 'none')", "ES256, RS256 or EdDSA"),
     ];
     refused(connection, &wrong).await;
+}
+
+#[tokio::test]
+async fn a_logout_to_a_uri_that_no_sender_takes_has_failed_when_the_call_returns() {
+    let database = database().await;
+    let mut connection = database.connect().await;
+    let mut transaction = connection.begin().await.unwrap();
+    let sendable = ["https://a.example", "HTTPS://bücher.example:8443/@?u=http://b:0", "https://[2606:4700::1]:443/"];
+    let for_dev = ["http://localhost:3000/out", "http://shop.localhost/", "http://127.0.0.1?a", "http://[::1]:80"];
+    let refused = [
+        "http://wiki.example/out",
+        "http://localhost:a@wiki.example/",
+        "https://ada:hunter2@a.example/",
+        "https://a.example/#out",
+        "https://a.example:0/",
+        "https://a.example:65536",
+        "https://a.example:https/",
+        r"https://a.example\out",
+    ];
+    let confined = AddressPolicy::default().confined_to_this_machine();
+    for uri in [&sendable[..], &for_dev, &refused].concat() {
+        let id = sqlx::query_scalar("select postrider.log_out_client('shop', $1, 'ada')").bind(uri);
+        let id: Uuid = id.fetch_one(&mut *transaction).await.unwrap();
+        let state = sqlx::query_scalar("select concat_ws(' ', status, last_error) from postrider.results($1)");
+        let state: String = state.bind([id]).fetch_one(&mut *transaction).await.unwrap();
+        let can_be_sent = Destination::parse(uri).is_ok() || Destination::parse_with(uri, &confined).is_ok();
+        assert_eq!(can_be_sent, !refused.contains(&uri), "{uri}");
+        assert_eq!(state, if can_be_sent { "pending" } else { "failed refused_destination" }, "{uri}");
+    }
+    transaction.commit().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_tried_call_returns_its_error_and_records_nothing_but_passes_on_a_deadlock() {
+    let database = database().await;
+    let mut connection = database.connect().await;
+    let mut transaction = connection.begin().await.unwrap();
+    let mut tried = async |statement: &str| {
+        let call = sqlx::query_scalar::<_, Value>("select postrider.try_call($1, '{shop,PS256}')").bind(statement);
+        call.fetch_one(&mut *transaction).await
+    };
+    let twice = "select jsonb_build_array(postrider.log_out_client($1[1], 'https://a.example', 'ada'),
+                                          postrider.log_out_client($1[1], 'https://a.example', 'ada', null, $1[2]))";
+    let error = &tried(twice).await.unwrap()["error"];
+    assert_eq!([&error["code"], &error["hint"]], ["22023", "Use ES256, RS256 or EdDSA."]);
+    assert_eq!(tried("select to_jsonb(count(*)) from postrider.deliveries").await.unwrap(), json!({"value": 0}));
+
+    let fails = "create function pg_temp.f() returns jsonb language plpgsql as 'begin raise deadlock_detected; end'";
+    sqlx::query(fails).execute(&mut *transaction).await.unwrap();
+    let passed_on = call(&mut transaction, "try_call('select pg_temp.f()', '{}')").await.unwrap_err();
+    assert_eq!(passed_on.code(), "40P01");
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use crate::migrations::sources;
 use crate::support;
 
 /// The revision in `src/model/functions.rs`, and the start of a digest of the functions that it stands for.
-const REVISION: (i32, &str) = (4, "3a1136f3");
+const REVISION: (i32, &str) = (4, "6b0379f9");
 
 const REPLACED: &str = "create or replace function postrider.new_id() returns uuid language sql as 'select null::uuid'";
 

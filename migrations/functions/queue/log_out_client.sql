@@ -16,6 +16,7 @@ declare
     sub     text := nullif(subject, '');
     sid     text := nullif(session, '');
     signing text := coalesce(nullif(algorithm, ''), 'ES256');
+    new_id  uuid;
 begin
     if pg_collation_for(client) <> '"default"' then
         return postrider.log_out_client(client collate "default", uri, subject, session, algorithm, traceparent);
@@ -33,13 +34,18 @@ begin
         raise exception 'postrider: cannot sign a logout token with %', signing
             using errcode = 'invalid_parameter_value', hint = 'Use ES256, RS256 or EdDSA.';
     end if;
-    -- The sender judges the address. An error here would keep the session alive because of one client's settings.
-    if uri !~* '^(https://|http://(localhost|127[.][0-9.]+|\[::1\])([:/?]|$))' then
-        raise warning 'postrider: the logout of the client % will fail, because its URI does not use https', client;
-    end if;
-    return postrider.record_delivery(
+    new_id := postrider.record_delivery(
         'backchannel_logout', client, uri,
         jsonb_strip_nulls(jsonb_build_object('client_id', client, 'sub', sub, 'sid', sid, 'algorithm', signing)),
         subject => coalesce(sub, sid), traceparent => traceparent);
+    -- No sender takes such a URI. An error would keep the session alive because of one client's settings, so the delivery
+    -- fails at once instead. The sender judges the address, because its settings say which networks are open.
+    if uri collate "C" !~* '^(https://([^][/?#@:\\]+|\[[0-9a-f:.]+\])|http://(([a-z0-9_-]+[.])*localhost[.]?|127[.][0-9.]+|\[::1\]))(:[0-9]*)?([/?][^#\\]*)?$'
+       or substring(uri collate "C" from '^[^/]+//[^/?]*:([0-9]+)(?:[/?]|$)')::numeric not between 1 and 65535 then
+        update postrider.deliveries d set status = 'failed', last_error = 'refused_destination' where d.id = new_id;
+        raise warning 'postrider: the logout of the client % has failed, because Postrider cannot send to its URI', client
+            using hint = 'Use an https URL without user, password and fragment, or send this logout yourself.';
+    end if;
+    return new_id;
 end
 $$;
