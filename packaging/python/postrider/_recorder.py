@@ -30,7 +30,10 @@ def _awaited(
 
 
 class Recorder(Calls):
-    """Records on a connection of psycopg 3, psycopg2 or Django. It never commits, and its errors are the driver's."""
+    """Records on a connection of psycopg 3, psycopg2 or Django, and never commits.
+
+    A refused call raises the driver's error. It has recorded nothing and leaves the transaction usable.
+    """
 
     send_mail = _blocking(Calls._send_mail)
     send_webhook = _blocking(Calls._send_webhook)

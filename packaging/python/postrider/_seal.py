@@ -13,9 +13,12 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
+from ._shown import shown
+
 _VERSION = b"\x01"
 _NONCE_BYTES = 12
 _MAKE_ONE = "Create a key with `postrider keys generate-secret FILE`."
+_TEXT = "If you have the text of a key, use `SealKey(text)`."
 
 
 class SealError(ValueError):
@@ -41,9 +44,11 @@ class SealKey:
             is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
             return cls(content.decode("utf-16" if is_wide else "utf-8-sig", "replace"))
         except OSError as error:
-            raise SealError(f"Cannot read the seal key {path}: {error.strerror}. {_MAKE_ONE}") from None
+            message = f"Cannot read the seal key {shown(path)}: {error.strerror}. {_MAKE_ONE} {_TEXT}"
         except SealError as error:
-            raise SealError(f"{path}: {error}") from None
+            message = f"{shown(path)}: {error}"
+        # Inside `except`, the new error would keep the old one, whose `filename` may be a key.
+        raise SealError(message)
 
     @property
     def id(self) -> str:

@@ -9,6 +9,8 @@ from decimal import Decimal
 from typing import Any, Generic, Protocol, TypeVar
 from uuid import UUID
 
+from ._errors import driver_of, raise_on
+
 T = TypeVar("T")
 
 
@@ -20,7 +22,10 @@ class Connection(Protocol):
 
 @dataclass(frozen=True)
 class Call(Generic[T]):
-    """A statement that returns one JSON text, and the function that reads its value."""
+    """A statement that returns one `jsonb`, and the function that reads its value.
+
+    The statement runs inside `postrider.try_call`, so that its error leaves the caller's transaction usable.
+    """
 
     statement: str
     parameters: list[str | None]
@@ -29,30 +34,46 @@ class Call(Generic[T]):
     def run(self, connection: Connection) -> T:
         cursor = connection.cursor()
         try:
-            cursor.execute(self.statement, self.parameters)
-            return self._result(cursor.fetchone())
+            cursor.execute(*self._sent(cursor))
+            return self._result(cursor, cursor.fetchone())
         finally:
             cursor.close()
 
     async def run_async(self, connection: Connection) -> T:
         async with connection.cursor() as cursor:
-            await cursor.execute(self.statement, self.parameters)
-            return self._result(await cursor.fetchone())
+            await cursor.execute(*self._sent(cursor))
+            return self._result(cursor, await cursor.fetchone())
 
-    def _result(self, row: Any) -> T:
-        return self.read(json.loads(row["result"] if isinstance(row, Mapping) else row[0]))
+    def _sent(self, cursor: Any) -> tuple[str, list[str | None]]:
+        # The errors of an unknown driver cannot be rebuilt, so the server must raise them.
+        if driver_of(cursor) is None:
+            return f"select jsonb_build_object('value', ({self.statement}))::text as result", self.parameters
+        inner = self.statement % tuple(f"$1[{index + 1}]" for index in range(len(self.parameters)))
+        array = ", ".join("%s::text" for _ in self.parameters)
+        return f"select postrider.try_call(%s::text, array[{array}]::text[])::text as result", [inner, *self.parameters]
+
+    def _result(self, cursor: Any, row: Any) -> T:
+        # The call has recorded by now, so the connection's row factory must not make it fail.
+        if isinstance(row, Mapping):
+            row = row["result"]
+        elif not isinstance(row, str):
+            row = row.result if hasattr(row, "result") else row[0]
+        tried = json.loads(row)
+        if "error" in tried:
+            raise_on(cursor, tried["error"])
+        return self.read(tried["value"])
 
 
 def value_of(function: str, read: Callable[[Any], T], /, **arguments: tuple[str, Any]) -> Call[T]:
     """Calls a function that returns one value. Each argument is its SQL type and its value."""
     call, parameters = _invocation(function, arguments)
-    return Call(f"select coalesce(to_jsonb({call}), 'null')::text as result", parameters, read)
+    return Call(f"select to_jsonb({call})", parameters, read)
 
 
 def rows_of(function: str, read: Callable[[Any], T], /, **arguments: tuple[str, Any]) -> Call[list[T]]:
     """Calls a function that returns a table."""
     call, parameters = _invocation(function, arguments)
-    statement = f"select coalesce(jsonb_agg(r), '[]')::text as result from {call} r"
+    statement = f"select coalesce(jsonb_agg(r), '[]') from {call} r"
     return Call(statement, parameters, lambda rows: [read(row) for row in rows])
 
 

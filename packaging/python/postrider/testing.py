@@ -16,7 +16,7 @@ from ._sql import Call, Connection
 __all__ = ["RecordedMail", "recorded_mail", "recorded_mail_async"]
 
 _WAITING = """
-    select coalesce(jsonb_agg(payload -> 'message' || jsonb_build_object('id', id) order by id), '[]')::text as result
+    select coalesce(jsonb_agg(payload -> 'message' || jsonb_build_object('id', id) order by id), '[]')
       from postrider.deliveries
      where channel = 'email' and status = 'pending' and payload #>> '{message,kind}' = 'mail'
        and payload #>> '{message,address}' = coalesce(%s::text, payload #>> '{message,address}')

@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 from django.contrib.auth import get_user
 from django.contrib.auth.models import Group, User
 from django.core import checks
-from django.core.mail import EmailMultiAlternatives, send_mail
+from django.core.mail import EmailMultiAlternatives, send_mail, send_mass_mail
 from django.core.mail.utils import DNS_NAME
 from django.core.management import call_command
 from django.db import DataError, connection, transaction
@@ -54,6 +54,24 @@ class Backend(TestCase):
         self.assertRaises(DataError, send_mail, "a", "b", None, ["ada"])
         self.assertEqual(send_mail("a", "b", None, ["ada"], fail_silently=True), 0)
         self.assertEqual(send_mail("a", "b", None, ["ada@club.test"]), 1)
+
+    def test_a_call_that_raises_records_none_of_its_messages_and_a_silent_one_all_that_it_can(self) -> None:
+        messages = [("a", "b", None, [to]) for to in ("ada@club.test", "eve", "bob@club.test")]
+        self.assertRaises(DataError, send_mass_mail, messages)
+        self.assertEqual(recorded_mail(connection, seal_key()), [])
+        self.assertEqual(send_mass_mail(messages, fail_silently=True), 2)
+        self.assertEqual(len(recorded_mail(connection, seal_key())), 2)
+
+    def test_a_secret_in_the_wrong_setting_is_in_no_check_and_no_error(self) -> None:
+        for name, value, part in (
+            ("POSTRIDER_SEAL_KEY", "5eca" * 16, "5eca"),
+            ("POSTRIDER_DATABASE", "postgresql://app:hunter2@db.example/app", "hunter2"),
+        ):
+            with override_settings(**{name: value}), self.assertRaisesRegex(Exception, name) as refused:
+                [found] = checks.run_checks()
+                send_mail("a", "b", None, ["ada@club.test"])
+            self.assertIn(name, found.msg)
+            self.assertNotIn(part, f"{found} {refused.exception!r} {refused.exception.__context__!r}")
 
     def test_the_triggers_of_the_example_copy_djangos_users_groups_and_members(self) -> None:
         def copied(query: str) -> list[tuple[object, ...]]:

@@ -1,5 +1,6 @@
 """The recorder on psycopg 3, psycopg2 and Django's connection, and the seal."""
 
+import asyncio
 import base64
 import json
 from datetime import date, timedelta
@@ -12,13 +13,14 @@ from uuid import UUID, uuid4
 import psycopg
 import psycopg2
 import psycopg2.extras
+from django.db import DataError
 from django.db import connection as django_connection
 from django.test import SimpleTestCase, TestCase
 from postrider import AsyncRecorder, Erasure, Recorder, Result, SealError, SealKey
 from postrider.testing import recorded_mail, recorded_mail_async
-from psycopg.rows import dict_row
+from psycopg.rows import dict_row, scalar_row
 from python_django import django_database
-from stage import SEAL_KEY, VECTORS, printed
+from stage import SEAL_KEY, SHOWN_PATHS, VECTORS, printed
 
 KEY = SealKey.from_file(SEAL_KEY)
 MIME = b"From: post@shop.example\r\nSubject: Hi\r\n\r\n100% \\x00\r\n"
@@ -103,6 +105,37 @@ class Drivers(TestCase):
             self.assertEqual(await recorder.send_webhook(42, "a.b", []), 1)
             await connection.rollback()
 
+    def test_a_refused_call_raises_the_drivers_error_and_leaves_the_transaction_usable(self) -> None:
+        url = django_database().url
+        for connection, kind in (
+            (self.connected(psycopg.connect(url, row_factory=scalar_row)), psycopg.errors.InvalidParameterValue),
+            (self.connected(psycopg2.connect(url)), psycopg2.errors.InvalidParameterValue),
+            (django_connection, DataError),
+        ):
+            recorder = Recorder(connection, seal_key=KEY)
+            recorder.send_mail("ada@club.test", mime=MIME)
+            with self.assertRaisesRegex(kind, "HINT") as refused:
+                recorder.send_mail(["eve@club.test", "eve"], mime=MIME)
+            diag = (refused.exception.__cause__ or refused.exception).diag
+            self.assertEqual((diag.sqlstate, "ada@example.com" in diag.message_hint), ("22023", True))
+            self.assertEqual([mail.to for mail in recorded_mail(connection, KEY)], ["ada@club.test"])
+
+    async def test_a_refused_call_undoes_no_other_task_on_its_connection(self) -> None:
+        async with await psycopg.AsyncConnection.connect(django_database().url) as connection:
+            recorder = AsyncRecorder(connection, seal_key=KEY)
+            calls = (recorder.send_mail(to, mime=MIME) for to in ("ada@club.test", "eve", "bob@club.test"))
+            self.assertIsInstance((await asyncio.gather(*calls, return_exceptions=True))[1], psycopg.DataError)
+            self.assertEqual(len(await recorded_mail_async(connection, KEY)), 2)
+            await connection.rollback()
+
+    def test_another_driver_records_and_raises_its_own_errors(self) -> None:
+        connection = self.connected(psycopg.connect(django_database().url))
+        cursor = connection.cursor()
+        other = mock.Mock(cursor=lambda: mock.Mock(execute=cursor.execute, fetchone=cursor.fetchone))
+        ids = Recorder(other, seal_key=KEY).send_mail("ada@club.test", mime=MIME)
+        self.assertEqual([mail.id for mail in recorded_mail(other, KEY)], ids)
+        self.assertRaises(psycopg.DataError, Recorder(other, seal_key=KEY).send_mail, "eve", mime=MIME)
+
     def test_the_example_of_the_readme_records_a_mail(self) -> None:
         [example] = printed("packaging/python/README.md", "python")
         uncommitted, shown = mock.Mock(cursor=django_connection.cursor), mock.Mock()
@@ -143,3 +176,12 @@ class Seal(SimpleTestCase):
             file.write_text(text)
             self.assertRaisesRegex(SealError, "saved.key.*generate-secret", SealKey.from_file, file)
         self.assertRaisesRegex(SealError, "missing.key", SealKey.from_file, "missing.key")
+
+    def test_a_key_in_place_of_its_path_is_in_no_error_and_a_mistyped_path_is(self) -> None:
+        cases, hidden = json.loads(SHOWN_PATHS.read_text()), "[hidden: give the path of a file, not the secret itself]"
+        names = {path: path for path in cases["shown"]} | dict.fromkeys(cases["hidden"], hidden)
+        for path, name in (names | {Path.cwd() / cases["hidden"][0]: Path.cwd() / hidden}).items():
+            with self.assertRaises(SealError) as refused:
+                SealKey.from_file(path)
+            self.assertIn(f"Cannot read the seal key {name}: ", str(refused.exception))
+            self.assertIsNone(refused.exception.__context__)

@@ -24,6 +24,7 @@ T = TypeVar("T")
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 VECTORS = ROOT / "tests/data/sealed_mail.json"
+SHOWN_PATHS = ROOT / "tests/data/shown_paths.json"
 PROGRAM = os.environ["TEST_PROGRAM"]
 ROOTS = os.environ["TEST_ROOTS"]
 LOOPBACK = ("--allow-network-for-tests-and-demos", "127.0.0.0/8")

@@ -1,6 +1,7 @@
 from collections.abc import Sequence
 from email.generator import BytesGenerator
 from io import BytesIO
+from uuid import UUID
 
 from django.core.mail import EmailMessage
 from django.core.mail.backends.base import BaseEmailBackend
@@ -18,24 +19,31 @@ class EmailBackend(BaseEmailBackend):
     """
 
     def send_messages(self, email_messages: Sequence[EmailMessage]) -> int:
+        messages = [message for message in email_messages if message.recipients()]
+        # A call that raises has recorded nothing, so the caller can repeat it. A silent one keeps what it can.
+        groups = [[message] for message in messages] if self.fail_silently else [messages]
         recorded = 0
-        for message in email_messages:
-            if not message.recipients():
-                continue
+        for group in filter(None, groups):
             try:
-                _record(message)
-                recorded += 1
+                _record_all(group)
+                recorded += len(group)
             except (Error, SealError):
                 if not self.fail_silently:
                     raise
         return recorded
 
 
-def _record(message: EmailMessage) -> None:
+def _record_all(messages: Sequence[EmailMessage]) -> None:
+    # Callers catch the errors of mail and go on, as Django's password reset does. The savepoint lets them, even if
+    # Postrider's schema is missing.
+    with transaction.atomic(using=database()):
+        recorded = [_record(message) for message in messages]
+    for message, ids in zip(messages, recorded, strict=True):
+        vars(message)["postrider_ids"] = ids
+
+
+def _record(message: EmailMessage) -> list[UUID]:
     mime = BytesIO()
     BytesGenerator(mime, mangle_from_=False).flatten(message.message(), linesep="\r\n")
     arguments = {"sender": str(message.from_email), **getattr(message, "postrider", {})}
-    # Callers catch the errors of mail and go on, as Django's password reset does. The savepoint lets them.
-    with transaction.atomic(using=database()):
-        ids = recorder().send_mail(message.recipients(), mime=mime.getvalue(), **arguments)
-    vars(message)["postrider_ids"] = ids
+    return recorder().send_mail(message.recipients(), mime=mime.getvalue(), **arguments)

@@ -5,19 +5,29 @@ from typing import Any
 from django.conf import settings
 from django.core import checks
 from django.db import DEFAULT_DB_ALIAS, connections
+from django.utils.connection import ConnectionDoesNotExist
 
 from .. import Recorder, SealError, SealKey
 
 
 def database() -> str:
     """The alias of the database that has Postrider's schema."""
-    return str(getattr(settings, "POSTRIDER_DATABASE", DEFAULT_DB_ALIAS))
+    alias = str(getattr(settings, "POSTRIDER_DATABASE", DEFAULT_DB_ALIAS))
+    if alias not in connections:
+        # The value may be a URL with a password, which Django's own error would repeat.
+        raise ConnectionDoesNotExist(
+            f"POSTRIDER_DATABASE is none of the aliases in DATABASES: {', '.join(connections)}."
+        )
+    return alias
 
 
 def seal_key() -> SealKey | None:
     """The key of POSTRIDER_SEAL_KEY, a path or a `SealKey`. A file is read each time, so it can be replaced."""
     key = getattr(settings, "POSTRIDER_SEAL_KEY", None)
-    return key if key is None or isinstance(key, SealKey) else SealKey.from_file(key)
+    try:
+        return key if key is None or isinstance(key, SealKey) else SealKey.from_file(key)
+    except SealError as error:
+        raise SealError(f"Cannot use POSTRIDER_SEAL_KEY. {error}") from None
 
 
 def recorder() -> Recorder:
@@ -28,9 +38,12 @@ def recorder() -> Recorder:
 def check_settings(**_: Any) -> list[checks.CheckMessage]:
     """Finds at the start what would otherwise fail the first mail."""
     found: list[checks.CheckMessage] = []
-    if database() not in connections or connections[database()].vendor != "postgresql":
-        hint = "Change DATABASES, or name another alias in POSTRIDER_DATABASE."
-        found.append(checks.Error(f"The database {database()!r} is not PostgreSQL.", hint, id="postrider.E001"))
+    hint = "Change DATABASES, or name another alias in POSTRIDER_DATABASE."
+    try:
+        if connections[database()].vendor != "postgresql":
+            found.append(checks.Error(f"The database {database()!r} is not PostgreSQL.", hint, id="postrider.E001"))
+    except ConnectionDoesNotExist as error:
+        found.append(checks.Error(str(error), hint, id="postrider.E001"))
     # Only warnings, because commands such as collectstatic run where there are no secrets.
     try:
         if seal_key() is None and getattr(settings, "EMAIL_BACKEND", None) == "postrider.django.EmailBackend":
