@@ -49,37 +49,23 @@ export async function transaction<C extends Connection>(pool: C, work: Work<C>):
   const ignore = (): void => {};
   client.on("error", ignore);
   try {
-    await between(client, "begin", work, "commit", "rollback");
+    await query(client, "begin");
+    await work(client);
+    await query(client, "commit");
+  } catch (error) {
+    // If the rollback fails too, the connection is gone, and the first error says why.
+    await query(client, "rollback").catch(() => {});
+    throw error;
   } finally {
     client.off("error", ignore);
     client.release();
   }
 }
 
-/** Runs `work` so that its error leaves the transaction usable. Calls on one transaction must not overlap. */
-export async function savepoint<C extends Connection>(transaction: C, work: Work<C>): Promise<void> {
-  if (has<{ savepoint(work: Work<C>): Promise<void> }>(transaction, "savepoint")) {
-    return transaction.savepoint(work);
-  }
-  return between(transaction, "savepoint postrider", work, "release postrider", "rollback to postrider");
-}
-
-async function between<C extends Connection>(
-  connection: C,
-  begin: string,
-  work: Work<C>,
-  commit: string,
-  rollback: string,
-): Promise<void> {
-  await query(connection, begin);
-  try {
-    await work(connection);
-  } catch (error) {
-    // If the rollback fails too, the connection is gone, and the first error says why.
-    await query(connection, rollback).catch(() => {});
-    throw error;
-  }
-  await query(connection, commit);
+/** Whether each statement on this connection is a transaction of its own. False if that is not certain. */
+export function isPool(connection: Connection): boolean {
+  const hasAll = (...names: string[]): boolean => names.every((name) => name in Object(connection));
+  return hasAll("totalCount", "connect") || hasAll("unsafe", "begin", "end") || hasAll("$queryRawUnsafe", "$connect");
 }
 
 function has<T>(value: unknown, method: keyof T): value is T {

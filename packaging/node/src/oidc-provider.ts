@@ -1,8 +1,9 @@
 /** Back-channel logout for oidc-provider, recorded in the transaction that ends the session. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { type Connection, savepoint, transaction } from "./drivers.js";
+import type { Connection } from "./drivers.js";
 import { Recorder } from "./recorder.js";
+import { RequestTransaction } from "./request-transaction.js";
 
 interface Client {
   readonly clientId: string;
@@ -19,53 +20,13 @@ interface Claims {
 
 /** The parts of a `Provider` that are used here. */
 export interface Provider {
-  readonly Client: { prototype: Client };
+  readonly Client: { prototype: Client; find?(id: string): Promise<unknown> };
   readonly Claims: new (available: { sub: string }, context: never) => Claims;
   use(middleware: (context: { status: number }, next: () => Promise<unknown>) => Promise<void>): unknown;
 }
 
 type Logout = (this: Client, sub: string, sid: string) => Promise<void>;
-
-/** The transaction of one request. Its first logout begins it, so that other requests hold no connection. */
-class RequestTransaction<C extends Connection> {
-  connection: C | undefined;
-  #last: Promise<unknown> | undefined;
-  #ended: Promise<void> | undefined;
-  #decide: ((commit: boolean) => void) | undefined;
-
-  constructor(private readonly pool: C) {}
-
-  /** Runs `work` after all earlier work, in a savepoint. */
-  run(work: (connection: C) => Promise<void>): Promise<void> {
-    this.#last ??= this.#begin();
-    const done = this.#last.then(() => savepoint(this.connection as C, work));
-    this.#last = this.#last.then(() => done.catch(() => {}));
-    // A failed begin is reported by `done` and by `end`.
-    this.#last.catch(() => {});
-    return done;
-  }
-
-  async end(commit: boolean): Promise<void> {
-    // A caller may not have waited for its logout.
-    await this.#last?.catch(() => {});
-    this.connection = undefined;
-    this.#decide?.(commit);
-    await (commit ? this.#ended : this.#ended?.catch(() => {}));
-  }
-
-  #begin(): Promise<void> {
-    return new Promise((begun, failed) => {
-      this.#ended = transaction(this.pool, (connection) => {
-        this.connection = connection;
-        begun();
-        return new Promise((commit, rollBack) => {
-          this.#decide = (succeeded) => (succeeded ? commit() : rollBack(new Error("The request failed.")));
-        });
-      });
-      this.#ended.catch(failed);
-    });
-  }
-}
+type Arguments = Parameters<Recorder["logOutClient"]>[0];
 
 /** Shares one transaction between the logouts and your adapter. */
 export class Logouts<C extends Connection> {
@@ -76,13 +37,20 @@ export class Logouts<C extends Connection> {
     this.#pool = pool;
   }
 
-  /** The connection for each statement of your adapter: the transaction during a logout, and otherwise the pool. */
+  /**
+   * The connection for each statement of your adapter: the transaction during a logout, and otherwise the pool. Read it
+   * anew for each statement.
+   */
   get connection(): C {
-    return this.#requests.getStore()?.transaction?.connection ?? this.#pool;
+    return this.#transaction?.connection ?? this.#pool;
+  }
+
+  get #transaction(): RequestTransaction<C> | undefined {
+    return this.#requests.getStore()?.transaction;
   }
 
   /**
-   * Makes the provider record its logouts instead of sending them. If one cannot be recorded, for example
+   * Makes the provider record its logouts instead of sending them. If Postrider cannot send or record one, for example
    * because of the client's algorithm, the provider sends it as before. So no client keeps a session alive.
    */
   attach(provider: Provider): void {
@@ -100,34 +68,71 @@ export class Logouts<C extends Connection> {
       }
     });
 
+    // The provider looks up the next client without waiting for the logout of the last one.
+    const first = <T>(work: Promise<T>): Promise<T> => this.#transaction?.beginsAfter(work) ?? work;
+    const { find } = provider.Client;
+    if (find) {
+      provider.Client.find = (...given) => first(find.apply(provider.Client, given));
+    }
+
     const prototype = provider.Client.prototype as Client & { backchannelLogout: Logout };
     const sendDirectly = prototype.backchannelLogout;
-    const record = this.#record.bind(this, provider);
+    const record = this.#record.bind(this);
     prototype.backchannelLogout = async function (sub, sid) {
       try {
-        await record(this, sub, sid);
+        await record(first(argumentsOf(provider, this, sub, sid, uriOf(this))));
       } catch (error) {
         process.emitWarning(`The logout of the client ${this.clientId} is sent without Postrider: ${error}`);
-        await sendDirectly.call(this, sub, sid);
+        await first(sendDirectly.call(this, sub, sid));
       }
     };
   }
 
-  async #record(provider: Provider, client: Client, sub: string, sid: string): Promise<void> {
-    if (client.idTokenEncryptedResponseAlg) {
-      throw new Error("Postrider does not encrypt tokens.");
-    }
-    // The provider derives a pairwise subject here, as it does for ID tokens.
-    const claims = new provider.Claims({ sub }, { client } as never);
-    claims.mask({ sub: null });
-    const logout = {
-      client: client.clientId,
-      uri: client.backchannelLogoutUri as string,
-      subject: (await claims.result()).sub as string | undefined,
-      session: client.backchannelLogoutSessionRequired ? sid : undefined,
-      algorithm: client.idTokenSignedResponseAlg,
-    };
-    const work = async (connection: C): Promise<void> => void (await new Recorder(connection).logOutClient(logout));
-    await (this.#requests.getStore()?.transaction?.run(work) ?? work(this.#pool));
+  #record(logout: Promise<Arguments>): Promise<void> {
+    const work = async (connection: C): Promise<void> =>
+      void (await new Recorder(connection).logOutClient(await logout));
+    return this.#transaction?.run(work) ?? work(this.#pool);
   }
+}
+
+/**
+ * The client's logout URI. Throws if Postrider cannot send to this client. The database would say so too, but only while
+ * the request holds a connection, which the provider's own send would then keep from other requests.
+ */
+function uriOf(client: Client): string {
+  if (client.idTokenEncryptedResponseAlg) {
+    throw new Error("Postrider does not encrypt tokens.");
+  }
+  if (!["ES256", "RS256", "EdDSA"].includes(client.idTokenSignedResponseAlg ?? "ES256")) {
+    throw new Error(`Postrider cannot sign with ${client.idTokenSignedResponseAlg}.`);
+  }
+  const { protocol, hostname, username, password, href } = new URL(client.backchannelLogoutUri as string);
+  // `postrider dev` sends to this machine without TLS.
+  const isLocal = /(^|\.)localhost\.?$|^127\.[\d.]+$|^\[::1\]$/.test(hostname);
+  if (protocol !== "https:" && !(protocol === "http:" && isLocal)) {
+    throw new Error("Its logout URI does not use https.");
+  }
+  if (username || password || /[#\\]/.test(href) || href.length > 8192) {
+    throw new Error("Its logout URI has a login, a fragment or a backslash, or is longer than 8192 bytes.");
+  }
+  return href;
+}
+
+async function argumentsOf(
+  provider: Provider,
+  client: Client,
+  sub: string,
+  sid: string,
+  uri: string,
+): Promise<Arguments> {
+  // The provider derives a pairwise subject here, as it does for ID tokens.
+  const claims = new provider.Claims({ sub }, { client } as never);
+  claims.mask({ sub: null });
+  return {
+    client: client.clientId,
+    uri,
+    subject: (await claims.result()).sub as string | undefined,
+    session: client.backchannelLogoutSessionRequired ? sid : undefined,
+    algorithm: client.idTokenSignedResponseAlg,
+  };
 }

@@ -67,7 +67,10 @@ type ResultRow = Omit<Result, "lastError" | "createdAt" | "endedAt"> & {
   ended_at: string | null;
 };
 
-/** Records on the connection that it is given. It never commits, and its errors are the driver's. */
+/**
+ * Records on the connection that it is given, and never commits. A call that the database refuses has recorded nothing
+ * and leaves the transaction usable. Its error has `code`, `detail` and `hint`.
+ */
 export class Recorder {
   readonly #connection: Connection;
   readonly #sealKey: SealKey | undefined;

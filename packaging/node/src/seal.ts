@@ -2,11 +2,13 @@
 
 import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject, randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { shown } from "./shown.js";
 
 const VERSION = 1;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const MAKE_ONE = "Create a key with `postrider keys generate-secret FILE`.";
+const TEXT = "If you have the text of a key, use `new SealKey(text)`.";
 
 /** A key is missing or unusable, or does not open a mail. The message never repeats a part of the key. */
 export class SealError extends Error {
@@ -37,7 +39,10 @@ export class SealKey {
       return new SealKey(new TextDecoder(encoding).decode(content));
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException;
-      throw new SealError(code ? `Cannot read the seal key ${path}: ${code}. ${MAKE_ONE}` : `${path}: ${message}`);
+      const name = shown(path instanceof URL ? path.pathname : String(path));
+      throw new SealError(
+        code ? `Cannot read the seal key ${name}: ${code}. ${MAKE_ONE} ${TEXT}` : `${name}: ${message}`,
+      );
     }
   }
 

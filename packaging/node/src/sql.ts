@@ -1,35 +1,73 @@
 /** Builds the statements. Every argument travels as text and the result as JSON, because drivers differ in all else. */
 
-import { type Connection, query } from "./drivers.js";
+import { type Connection, isPool, query } from "./drivers.js";
 
 type Type = "text" | "boolean" | "text[]" | "uuid[]" | "jsonb" | "bytea" | "interval";
 
 /** The SQL type and the value of each argument. One that is undefined is left out, so that its default applies. */
 export type Arguments = Record<string, [Type, unknown]>;
 
+/** SQL that yields one value. `parameter` spells each of its parameters, counted from 0. */
+export type Statement = (parameter: (index: number) => string) => string;
+
+interface Tried<T> {
+  value: T;
+  error?: { code: string; message: string; detail: string; hint: string };
+}
+
 /** Calls a function that returns one value. */
 export function valueFrom<T>(connection: Connection, name: string, all: Arguments): Promise<T> {
   const [call, parameters] = invocation(name, all);
-  return json(connection, `select coalesce(to_jsonb(${call}), 'null')::text as result`, parameters);
+  return json(connection, (parameter) => `select to_jsonb(${call(parameter)})`, parameters);
 }
 
 /** Calls a function that returns a table. */
 export function rowsFrom<T>(connection: Connection, name: string, all: Arguments): Promise<T[]> {
   const [call, parameters] = invocation(name, all);
-  return json(connection, `select coalesce(jsonb_agg(r), '[]')::text as result from ${call} r`, parameters);
+  return json(connection, (parameter) => `select coalesce(jsonb_agg(r), '[]') from ${call(parameter)} r`, parameters);
 }
 
-/** Runs a statement that returns one JSON text in the column `result`. */
-export async function json<T>(connection: Connection, statement: string, parameters: (string | null)[]): Promise<T> {
-  const [row] = await query(connection, statement, parameters);
-  return JSON.parse(row?.result ?? "null");
+/**
+ * Runs a statement so that its error leaves the caller's transaction usable. It is sent at once and as one statement,
+ * so it keeps its place among the caller's own.
+ */
+export async function json<T>(connection: Connection, statement: Statement, parameters: (string | null)[]): Promise<T> {
+  // PostgreSQL would refuse it before `try_call` runs.
+  if (parameters.some((parameter) => parameter?.includes("\0"))) {
+    throw databaseError("22021", "postrider: a text has the character U+0000", "", "Remove it.");
+  }
+  const read = async (sent: string, values: (string | null)[]) =>
+    JSON.parse((await query(connection, `select (${sent})::text as result`, values))[0]?.result ?? "null");
+  if (isPool(connection)) {
+    return read(
+      statement((index) => `$${index + 1}::text`),
+      parameters,
+    );
+  }
+  const array = parameters.map((_, index) => `$${index + 2}::text`).join(", ");
+  const { value, error }: Tried<T> = await read(`postrider.try_call($1::text, array[${array}]::text[])`, [
+    statement((index) => `$1[${index + 1}]`),
+    ...parameters,
+  ]);
+  if (error) {
+    throw databaseError(error.code, error.message, error.detail, error.hint);
+  }
+  return value;
 }
 
-function invocation(name: string, all: Arguments): [string, (string | null)[]] {
+/** An error with the fields that those of pg and postgres.js have. */
+function databaseError(code: string, message: string, detail: string, hint: string): Error {
+  const fields = { severity: "ERROR", code, detail: detail || undefined, hint: hint || undefined };
+  return Object.assign(new Error(message), fields);
+}
+
+function invocation(name: string, all: Arguments): [Statement, (string | null)[]] {
   const given = Object.entries(all).filter(([, [, value]]) => value !== undefined);
-  const named = given.map(([argument, [type]], index) => `${argument} => $${index + 1}::text::${type}`);
-  const parameters = given.map(([, [type, value]]) => (value === null ? null : asText(type, value)));
-  return [`postrider.${name}(${named.join(", ")})`, parameters];
+  const call: Statement = (parameter) => {
+    const named = given.map(([argument, [type]], index) => `${argument} => ${parameter(index)}::${type}`);
+    return `postrider.${name}(${named.join(", ")})`;
+  };
+  return [call, given.map(([, [type, value]]) => (value === null ? null : asText(type, value)))];
 }
 
 function asText(type: Type, value: unknown): string {

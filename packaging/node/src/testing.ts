@@ -3,7 +3,7 @@
 import type { Connection } from "./drivers.js";
 import type { Content } from "./recorder.js";
 import { SealError, type SealKey } from "./seal.js";
-import { json } from "./sql.js";
+import { json, type Statement } from "./sql.js";
 
 /** One delivery, opened. A template is not rendered, and a MIME message is not parsed. */
 export interface RecordedMail extends Content {
@@ -25,18 +25,18 @@ interface Stored extends Omit<Content, "replyTo" | "mime"> {
   recipients?: string[];
 }
 
-const WAITING = `
-  select coalesce(jsonb_agg(payload -> 'message' || jsonb_build_object('id', id) order by id), '[]')::text as result
+const waiting: Statement = (parameter) => `
+  select coalesce(jsonb_agg(payload -> 'message' || jsonb_build_object('id', id) order by id), '[]')
     from postrider.deliveries
    where channel = 'email' and status = 'pending' and payload #>> '{message,kind}' = 'mail'
-     and payload #>> '{message,address}' = coalesce($1::text, payload #>> '{message,address}')`;
+     and payload #>> '{message,address}' = coalesce(${parameter(0)}, payload #>> '{message,address}')`;
 
 /** The mail that waits, oldest first. Pass the transaction that recorded it, if that has not committed. */
 export async function recordedMail(
   connection: Connection,
   options: { sealKey?: SealKey; to?: string } = {},
 ): Promise<RecordedMail[]> {
-  const messages = await json<Stored[]>(connection, WAITING, [options.to ?? null]);
+  const messages = await json<Stored[]>(connection, waiting, [options.to ?? null]);
   return messages.map((message) => opened(message, options.sealKey));
 }
 

@@ -26,6 +26,7 @@ from stage import (  # noqa: E402
     PROGRAM,
     ROOTS,
     SEAL_KEY,
+    SHOWN_PATHS,
     VECTORS,
     Postrider,
     build,
@@ -50,6 +51,9 @@ def setUpModule() -> None:
 
     settings, logouts = printed("docs/node.md", "ts")
     assert len(settings.splitlines()) <= 15
+    # With one connection, a hook that waited for a second one would hang.
+    assert "DATABASE_URL })" in settings
+    settings = settings.replace("DATABASE_URL })", "DATABASE_URL, max: 1 })")
     Path("auth.ts").write_text(settings)
     plain = f'SealKey.fromFile("{SEAL_KEY}") }})'
     Path("auth-with-templates.ts").write_text(settings.replace(plain, plain + ", { templates: true }"))
@@ -99,7 +103,7 @@ def application(*arguments: str) -> Iterator[str]:
 class Drivers(unittest.TestCase):
     def test_the_recorder_and_the_seal_pass_their_tests(self) -> None:
         postrider.add_receivers()
-        run("node", "recorder.test.js", TEST_VECTORS=str(VECTORS))
+        run("node", "recorder.test.js", TEST_VECTORS=str(VECTORS), TEST_SHOWN_PATHS=str(SHOWN_PATHS))
 
 
 class BetterAuth(unittest.TestCase):
@@ -198,6 +202,9 @@ class OidcProvider(unittest.TestCase):
     def sign_out(self, browser: Browser) -> int:
         xsrf = browser.open("/session/end")[1].split('name="xsrf" value="')[1].split('"')[0]
         return browser.open("/session/end/confirm", form={"xsrf": xsrf, "logout": "yes"})[0]
+
+    def test_sign_outs_from_stored_clients_need_only_one_connection(self) -> None:
+        run("node", "--no-warnings", "sign-outs.test.js")
 
     def test_pairwise_clients_are_logged_out_in_the_transaction_that_ends_the_session(self) -> None:
         run(PROGRAM, "keys", "generate", "signing.pem")

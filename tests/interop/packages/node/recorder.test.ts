@@ -124,6 +124,44 @@ test("a mistake records nothing and says what to do", async () => {
   assert.deepEqual(await recordedMail(pool), []);
 });
 
+/** Records two mails around refused calls, all at once with a statement of the host. */
+async function survivesMistakes(connection: Connection, run: (query: string) => PromiseLike<unknown>): Promise<void> {
+  const send = (to: string, dedupKey?: string) => recorder.on(connection).sendMail({ to, mime: MIME, dedupKey });
+  await run("create temporary table of_the_host (n int) on commit drop");
+  const [first, refused, , withNull, last] = await Promise.allSettled([
+    send("ada@club.test"),
+    recorder.on(connection).sendMail({ to: ["eve@club.test", "eve"], mime: MIME }),
+    run("insert into of_the_host values (1)"),
+    send("eve@club.test", "a\0"),
+    send("bob@club.test"),
+  ]);
+  assert.ok(first.status === "fulfilled" && last.status === "fulfilled");
+  assert.ok(refused.status === "rejected" && withNull.status === "rejected");
+  assert.deepEqual([refused.reason.code, withNull.reason.code], ["22023", "22021"]);
+  assert.match(refused.reason.hint, /ada@example.com/);
+  await run("select 1 / count(*) from of_the_host");
+  const recorded = await recordedMail(connection, { sealKey });
+  assert.deepEqual(recorded.map(({ to }) => to).sort(), ["ada@club.test", "bob@club.test"]);
+}
+
+test("a refused call leaves the transaction usable and undoes no other statement", async () => {
+  await rolledBack((client) => survivesMistakes(client, (query) => client.query(query)));
+  const recording = sql.begin(async (transaction) => {
+    await survivesMistakes(transaction, (query) => transaction.unsafe(query));
+    throw new Error("roll back");
+  });
+  await assert.rejects(recording, /roll back/);
+});
+
+test("calls that the host has not waited for are rolled back with its transaction", async () => {
+  const calls: Promise<unknown>[] = [];
+  await rolledBack(async (client) => {
+    calls.push(...["ada", "bob"].map((name) => recorder.on(client).sendMail({ to: `${name}@club.test`, mime: MIME })));
+  });
+  await Promise.all(calls);
+  assert.deepEqual(await recordedMail(pool), []);
+});
+
 test("the option customize replaces arguments of a hook's mail", () =>
   rolledBack(async (client) => {
     const hooks = mailHooks(recorder.on(client), {
@@ -200,4 +238,20 @@ test("a key is read however it was saved, and a damaged one is refused", () => {
     assert.throws(() => SealKey.fromFile("saved.key"), /saved.key.*generate-secret/);
   }
   assert.throws(() => SealKey.fromFile("missing.key"), /missing.key/);
+});
+
+test("a key in place of its path is in no error, and a mistyped path is", () => {
+  const { shown, hidden } = JSON.parse(readFileSync(process.env.TEST_SHOWN_PATHS as string, "utf8"));
+  const failsWith = (path: string, name: string): void => {
+    const isRight = (error: Error): boolean =>
+      error.message.startsWith(`Cannot read the seal key ${name}`) && error.cause === undefined;
+    assert.throws(() => SealKey.fromFile(path), isRight);
+  };
+  for (const path of shown) {
+    failsWith(path, `${path}: `);
+  }
+  for (const secret of hidden) {
+    failsWith(secret, "[hidden: give the path of a file, not the secret itself]: ");
+  }
+  failsWith(`${process.cwd()}/${hidden[0]}`, `${process.cwd()}/[hidden: `);
 });
