@@ -148,9 +148,8 @@ pub async fn send_announcement(
     Ok(Acted::new(reach, vec![recorded]))
 }
 
-/// Writes the announcement to all inboxes in one statement. The SQL builds UUIDs of version 7 itself. It does not call
-/// `postrider_identity.uuid_v7`, because that function makes calls of its own, which the search path of a host's
-/// connection could redirect.
+/// Writes the announcement to all inboxes in one statement. The SQL builds UUIDs of version 7 itself, which saves a call of
+/// `postrider_identity.uuid_v7` for each account.
 async fn write_to_inboxes(connection: &mut PgConnection, announcement: AnnouncementId) -> Result<(), sqlx::Error> {
     statement::query(
         "with recipients as materialized (
