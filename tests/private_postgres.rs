@@ -1,7 +1,4 @@
 //! The private PostgreSQL keeps its data, shares its folder with no other process, and does not outlive its owner.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod support;
 
 use std::env;
 use std::ffi::OsString;
@@ -68,7 +65,7 @@ struct Owner {
 impl Owner {
     fn start(data: &Path) -> Self {
         let mut command = Command::new(env::current_exe().unwrap());
-        let test = "a_folder_in_use_is_refused_with_its_owners_pid";
+        let test = "private_postgres::a_folder_in_use_is_refused_with_its_owners_pid";
         command.args(["--exact", test, "--nocapture"]).env("POSTRIDER_TEST_DATA", data);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines().map(Result::unwrap);

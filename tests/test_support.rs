@@ -1,7 +1,4 @@
 //! Tests of the helpers that the other tests share.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use crate::pgbench::{self, Until};
 use crate::report::Report;
 use crate::rows::{self, PAYLOAD};
 use crate::settings::Settings;
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
 
 const BATCH: i64 = 250;
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 use sqlx::{ConnectOptions, PgConnection};
 
 use crate::process::{cpu_time, cpu_time_of_ended_children};
-use crate::support::TestDatabase;
+use support::TestDatabase;
 
 /// Ends the program if PostgreSQL may lose committed data, because its figures would then be too good.
 pub async fn require_durability() {
-    let database = crate::support::empty_database().await;
+    let database = support::empty_database().await;
     let mut connection = database.connect().await;
     for setting in ["fsync", "synchronous_commit", "full_page_writes"] {
         let value: String =

@@ -8,8 +8,8 @@ use crate::process::{self, Process};
 use crate::report::Report;
 use crate::rows::{self, Rows};
 use crate::settings::Settings;
-use crate::support::TestDatabase;
 use crate::worker::{Order, Orders};
+use support::TestDatabase;
 
 /// The figures of a run until every outcome was recorded.
 #[derive(Debug, Clone, Copy)]

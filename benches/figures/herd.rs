@@ -4,8 +4,8 @@ use crate::process::Process;
 use crate::report::Report;
 use crate::rows::{self, Rows};
 use crate::settings::Settings;
-use crate::support::TestDatabase;
 use crate::worker::{Orders, Sending};
+use support::TestDatabase;
 
 pub async fn run(settings: &Settings, report: &mut Report) {
     let count = settings.rows(100_000);

@@ -7,8 +7,8 @@ use crate::process::{self, Process};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use crate::support::TestDatabase;
 use crate::worker::Orders;
+use support::TestDatabase;
 
 /// Long enough to include one count of the gauge and half of a cleanup's interval.
 const SECONDS: f64 = 30.0;

@@ -11,9 +11,6 @@ mod ceiling;
 mod channels;
 mod clients;
 mod costs;
-#[path = "../../tests/outbound/support/dns.rs"]
-#[allow(dead_code)] // Tests use more of it.
-mod dns;
 mod drain;
 mod fairness;
 mod features;
@@ -29,9 +26,6 @@ mod peers;
 mod pgbench;
 mod pickup;
 mod process;
-#[path = "../../tests/cli/program.rs"]
-#[allow(dead_code)]
-mod program;
 mod receiver;
 mod record;
 mod report;
@@ -44,8 +38,6 @@ mod silent;
 mod site;
 mod small;
 mod soak;
-#[path = "../../tests/support/mod.rs"]
-mod support;
 mod table;
 mod wal;
 mod worker;

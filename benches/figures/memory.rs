@@ -8,7 +8,7 @@ use crate::receiver::{Kind, Order};
 use crate::report::Report;
 use crate::settings::Settings;
 use crate::site::{Message, Site};
-use crate::support::eventually;
+use support::eventually;
 
 const SLOTS: i64 = 512;
 

@@ -1,12 +1,12 @@
 //! Measures deliveries with ordering keys: many keys beside a drain without order, and one key beside bare commits.
 
 use crate::drain::{once, once_with};
+use crate::growth;
 use crate::pgbench::{self, Until};
 use crate::report::Report;
 use crate::rows::Rows;
 use crate::settings::Settings;
 use crate::worker::Orders;
-use crate::{growth, support};
 
 pub async fn run(settings: &Settings, report: &mut Report) {
     let (many, fewer, few) = (settings.rows(100_000), settings.rows(30_000), settings.rows(2_000));

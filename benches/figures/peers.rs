@@ -13,7 +13,7 @@ use crate::process::Process;
 use crate::report::Report;
 use crate::rows::{self, PAYLOAD, Rows};
 use crate::settings::Settings;
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
 
 /// The least ratio of Postrider's rate to the rate of each peer.
 pub const GOAL: f64 = 1.5;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tokio::process::Command;
 
-use crate::support::TestDatabase;
+use support::TestDatabase;
 
 /// The end of a run.
 pub enum Until {

@@ -22,8 +22,8 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio_rustls::TlsAcceptor;
 use uuid::Uuid;
 
-use crate::dns::{Dns, Found};
 use crate::process::{Moments, Part, Process, now, tell};
+use support::outbound::dns::{Dns, Found};
 
 /// The behaviour of a client's logout URI.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

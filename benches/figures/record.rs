@@ -8,8 +8,8 @@ use crate::pgbench::{self, Until};
 use crate::report::Report;
 use crate::rows::{self, PAYLOAD, Rows, State};
 use crate::settings::Settings;
-use crate::support::TestDatabase;
 use crate::worker::{Order, Orders, Sending};
+use support::TestDatabase;
 
 const WRITERS: usize = 16;
 const SECONDS: u64 = 4;

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::settings::Settings;
-use crate::{support, table};
+use crate::table;
 
 #[derive(Default)]
 pub struct Report {

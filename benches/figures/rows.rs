@@ -5,8 +5,8 @@ use std::time::Duration;
 use postrider_actors::{AuditPolicy, ChannelPolicy};
 use sqlx::PgConnection;
 
-use crate::support::{self, TestDatabase};
 use crate::{costs, worker};
+use support::TestDatabase;
 
 /// The payload of a logout token. It has some 210 bytes, which give rows of about 500. Peers and bare SQL use it too.
 pub const PAYLOAD: &str = r#"{"client_id":"https://application-0017.example/oauth/client-metadata.json","sub":"5d0f3b1c9a7e42d68b1f0c3e7a9d5b2468ace13579bdf02468ace13579bdf024","sid":"08a5019c-17e1-4977-8f42-65a12843ea02","algorithm":"ES256"}"#;

@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::pickup::Latency;
 use crate::process::{Moments, Process, now};
-use crate::program::{Scratch, Serve, run};
 use crate::receiver::{self, Accepted, Kind, Listening, Order};
 use crate::rows::{self, PAYLOAD};
-use crate::support::TestDatabase;
+use support::TestDatabase;
+use support::program::{Scratch, Serve, run};
 
 const LOOPBACK: &str = "127.0.0.0/8";
 

@@ -67,7 +67,13 @@ impl Cluster {
         self.server.take().unwrap().stop().await.unwrap();
     }
 
+    /// Tries twice. A start fails while backends of a killed server are left, and their last log lines can hide that
+    /// cause from [`PrivatePostgres::start`].
     pub async fn start_again(&mut self) {
-        self.server = Some(PrivatePostgres::start(self.options.clone()).await.unwrap());
+        let start = || PrivatePostgres::start(self.options.clone());
+        self.server = Some(match start().await {
+            Ok(server) => server,
+            Err(_) => start().await.unwrap(),
+        });
     }
 }

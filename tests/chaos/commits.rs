@@ -11,7 +11,7 @@ use sqlx::{Connection, PgConnection};
 use crate::channel::{Happened, name, recording};
 use crate::cluster::Cluster;
 use crate::scratch::Scratch;
-use crate::support::eventually;
+use support::eventually;
 
 const LEASE: Duration = Duration::from_secs(60);
 const SOON: Duration = Duration::from_secs(10);

@@ -18,6 +18,7 @@ use crate::cluster::Cluster;
 use crate::fault::{Fault, FaultKind, Scope};
 use crate::fleet::Fleet;
 use crate::hosts::{Fate, Host};
+use crate::journal;
 use crate::logins::{LoginHost, OTHER_HOST};
 use crate::names::Names;
 use crate::proxy::Proxy;
@@ -28,8 +29,7 @@ use crate::scratch::Scratch;
 use crate::settings::Size;
 use crate::silence::catch_calls;
 use crate::storm::{drain, evidence};
-use crate::support::logins::{APPLICATION, Excuse};
-use crate::{journal, support};
+use support::logins::{APPLICATION, Excuse};
 
 /// The longest time that a replica may need to send again, on a busy machine.
 const RECOVERY: Duration = Duration::from_secs(40);

@@ -13,9 +13,9 @@ use uuid::Uuid;
 
 use crate::channel::{Happened, recording};
 use crate::clock::Clock;
-use crate::dice::Dice;
 use crate::record::Log;
 use crate::settings::Size;
+use support::dice::Dice;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub enum Fate {
@@ -70,7 +70,7 @@ impl Host {
             let keys = if dice.percent(20) { size.keys / 50 } else { size.keys };
             let key = dice.percent(75).then(|| format!("k{}", dice.below(keys.max(1))));
             let unordered = key.is_none() || dice.percent(20);
-            let happened = Happened { key, unordered, text: dice.next(), destination: self.destination.clone() };
+            let happened = Happened { key, unordered, text: dice.roll(), destination: self.destination.clone() };
             let rolls_back = dice.percent(5);
             connection = self.transaction(connection, &recorder, &happened, rolls_back).await;
         }

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use sqlx::{ConnectOptions, Connection};
 
-use crate::dice::Dice;
 use crate::fault::{FaultKind, Scope};
 use crate::logins::OTHER_HOST;
 use crate::nemesis::World;
 use crate::settings::LEASE;
+use support::dice::Dice;
 
 /// How long to look for rows to lock. There is not always a delivery in flight, nor an owner with a lane.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);

@@ -14,7 +14,7 @@ use crate::channel::{Happened, recording};
 use crate::clock::Clock;
 use crate::hosts::{Commit, Fate};
 use crate::roles::{PLAIN, role};
-use crate::support::logins::{Excuse, Failure, Logins, Records, Settings, Verdict};
+use support::logins::{Excuse, Failure, Logins, Records, Settings, Verdict};
 
 /// The `application_name` of the run's other hosts and of its operator. Logins may wait for their locks.
 pub const OTHER_HOST: &str = "other host";

@@ -7,10 +7,8 @@ use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 
 use crate::cluster::Cluster;
 use crate::scratch::Scratch;
-use crate::support::eventually;
-use crate::support::logins::{
-    Blocker, Excuse, Incident, Login, Logins, Mishap, Rule, Seen, Settings, Verdict, Wait, Who,
-};
+use support::eventually;
+use support::logins::{Blocker, Excuse, Incident, Login, Logins, Mishap, Rule, Seen, Settings, Verdict, Wait, Who};
 
 const SOON: Duration = Duration::from_secs(30);
 

@@ -10,10 +10,6 @@ mod channel;
 mod clock;
 mod cluster;
 mod commits;
-mod dice;
-#[allow(dead_code)] // tests/outbound uses the rest of it
-#[path = "../outbound/support/dns.rs"]
-mod dns;
 mod failover;
 mod fault;
 mod fleet;
@@ -40,8 +36,6 @@ mod settings;
 mod silence;
 mod standby;
 mod storm;
-#[path = "../support/mod.rs"]
-mod support;
 mod worker_log;
 
 /// The main run. The replicas are this test again, each in a process of its own.

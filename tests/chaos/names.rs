@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::RecordType;
 
-use crate::dns::{Dns, Found};
+use support::outbound::dns::{Dns, Found};
 
 /// The receiver's host name.
 pub const RECEIVER: &str = "receiver.example";

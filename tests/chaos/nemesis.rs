@@ -10,7 +10,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::Clock;
 use crate::cluster::Cluster;
-use crate::dice::Dice;
 use crate::fault::{Fault, FaultKind, Nemesis, Scope};
 use crate::fleet::Fleet;
 use crate::locks::{lock_deliveries, lock_keys, lock_lanes};
@@ -24,7 +23,8 @@ use crate::replica::ENDED;
 use crate::settings::{LEASE, Size};
 use crate::silence::{self, outlast_a_call};
 use crate::standby::lose_the_standby;
-use crate::support::logins::Excuse;
+use support::dice::Dice;
+use support::logins::Excuse;
 
 /// Time for a busy machine to carry out an order, and for the fault to show.
 const SETTLING: Duration = Duration::from_millis(500);

@@ -19,8 +19,8 @@ use uuid::Uuid;
 
 use crate::channel::Message;
 use crate::clock::Clock;
-use crate::dice::Dice;
 use crate::names::RECEIVER;
+use support::dice::Dice;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub enum Answer {

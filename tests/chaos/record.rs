@@ -2,11 +2,11 @@
 
 use std::sync::Mutex;
 
-use crate::dice::Dice;
 use crate::fault::Fault;
 use crate::hosts::Commit;
 use crate::operator::Act;
 use crate::standby::{Backends, Excess};
+use support::dice::Dice;
 
 #[derive(Default)]
 pub struct Log {

@@ -11,7 +11,7 @@ use crate::operator::Act;
 use crate::receiver::{Answer, Received};
 use crate::settings::Size;
 use crate::standby::Backends;
-use crate::support::logins::Verdict;
+use support::logins::Verdict;
 
 pub struct Summary {
     pub size: Size,

@@ -2,7 +2,7 @@
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use crate::support::role::grants_of_the_manual;
+use support::role::grants_of_the_manual;
 
 /// The place whose replicas have only the manual's grants. The host that logs in shares their role.
 pub const PLAIN: usize = 0;

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use crate::dice::Dice;
 use crate::fault::{FaultKind, Scope};
 use crate::nemesis::World;
 use crate::proxy::Proxy;
 use crate::roles;
+use support::dice::Dice;
 
 /// The longest wait for a call. The replica may be frozen, or the server down.
 const UNTIL_A_CALL: Duration = Duration::from_secs(1);
@@ -15,7 +15,7 @@ const UNTIL_A_CALL: Duration = Duration::from_secs(1);
 const CATCHING: Duration = Duration::from_millis(500);
 /// The longest wait for a replica's request: a call's timeout, its two seconds, and time for a busy machine.
 const UNTIL_ASKED: Duration = Duration::from_millis(4500);
-/// The same behind a silent server. The first request can take a silent connection, and the next comes 7 s later.
+/// The longest wait if the server is silent. The first request can take a silent connection; the next comes 7 s later.
 const UNTIL_ASKED_AGAIN: Duration = Duration::from_secs(12);
 /// How often a fault is tried after the storm, if other faults have spoilt every try during it.
 const LATE_TRIES: usize = 3;
@@ -32,13 +32,13 @@ fn count(world: &World, kind: FaultKind) -> usize {
     world.log.faults().iter().filter(|fault| fault.kind == kind).count()
 }
 
-/// Tries the missing kinds in turn. Once every kind has happened, it skips most turns, because each silence takes a
-/// replica out for seconds.
+/// Tries the missing kinds in turn. Once every kind has happened, only a long run goes on, and skips most turns,
+/// because each silence takes a replica out for seconds.
 pub async fn outlast_a_call(world: &World, dice: &mut Dice) {
     let (turn, mut kinds) = (usize::try_from(dice.turn()).unwrap(), KINDS);
     kinds.rotate_left(turn % KINDS.len());
     let rarest = kinds.into_iter().min_by_key(|kind| count(world, *kind)).unwrap();
-    if count(world, rarest) == 0 || turn % 6 == 5 {
+    if count(world, rarest) == 0 || (world.size.long && turn % 6 == 5) {
         cause(world, dice, rarest).await;
     }
 }

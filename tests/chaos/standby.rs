@@ -8,13 +8,13 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use crate::commits::commits_wait_for;
-use crate::dice::Dice;
 use crate::fault::{FaultKind, Scope};
 use crate::fleet::Fleet;
 use crate::nemesis::World;
 use crate::replica::connections;
 use crate::roles::role;
-use crate::support::logins::Excuse;
+use support::dice::Dice;
+use support::logins::Excuse;
 
 /// How long the server may take to end the session of a closed connection: one statement's timeout.
 const CLOSING: Duration = Duration::from_secs(1);

@@ -27,9 +27,9 @@ use crate::report::Summary;
 use crate::roles::create_roles;
 use crate::scratch::Scratch;
 use crate::settings::{BACKOFF_CAP, LEASE, Size};
-use crate::support::logins::Verdict;
 use crate::worker_log::{Came, Line};
 use crate::{gaps, journal, judge, worker_log};
+use support::logins::Verdict;
 
 /// Extra time for a busy machine, and for keys whose deliveries go out one by one.
 const MARGIN: Duration = Duration::from_secs(20);

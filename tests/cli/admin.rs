@@ -10,11 +10,11 @@ use tokio::process::Command;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::peer;
-use crate::program::{PATIENCE, Scratch, Serve, command, run};
-use crate::receiver::{Step, http};
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::{Receiving, sign_out, status, waiting};
+use crate::cli::world::{Receiving, sign_out, status, waiting};
+use support::outbound::receiver::{Step, http};
+use support::peer;
+use support::program::{PATIENCE, Scratch, Serve, command, run};
+use support::{TestDatabase, eventually};
 
 /// Status, head and body.
 type Answer = (u16, String, String);
@@ -73,7 +73,7 @@ async fn quiet(scratch: &Scratch, database: &TestDatabase, further: &[&str]) -> 
 
 #[tokio::test]
 async fn nothing_changes_but_by_a_form_of_the_page_itself() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let id = waiting(&database).await;
     fail_all(&database).await;
     let serve = quiet(&scratch, &database, &[]).await;
@@ -109,7 +109,7 @@ async fn nothing_changes_but_by_a_form_of_the_page_itself() {
 
 #[tokio::test]
 async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     for _ in 0..3 {
         waiting(&database).await;
     }
@@ -134,10 +134,10 @@ async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
 
 #[tokio::test]
 async fn beyond_this_machine_nobody_is_let_in_without_a_password() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (id, url) = (waiting(&database).await, database.url());
     fail_all(&database).await;
-    let key = crate::program::key(&scratch).await;
+    let key = support::program::key(&scratch).await;
     let open = [
         "serve",
         "--issuer",
@@ -183,7 +183,7 @@ async fn beyond_this_machine_nobody_is_let_in_without_a_password() {
 
 #[tokio::test]
 async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after_a_restart() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let mut hashing = command(&["keys", "hash-password", "--name", "ann", "--role", "operator"]);
     let mut hashing = hashing.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     hashing.stdin.take().unwrap().write_all(b"correct horse battery\n").await.unwrap();
@@ -240,7 +240,7 @@ const HOSTILE: &str = r#""'><script>window.hit=1</script><img src=x onerror=wind
 
 #[tokio::test]
 async fn in_a_browser_by_keyboard_alone_a_failure_is_found_understood_retried_and_seen_to_succeed() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let answer = |status| vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))];
     let receiving = Receiving::scripted(&scratch, vec![answer("410 Gone"), answer("200 OK")]).await;
     let hostile = waiting(&database).await;
@@ -283,20 +283,20 @@ async fn browse(serve: &Serve, id: Uuid, hostile: Uuid, owner: String) {
 
 #[tokio::test]
 async fn without_its_database_the_page_says_so_and_what_to_do() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let serve = quiet(&scratch, &database, &[]).await;
-    crate::serve::set_reachable(&database, false).await;
+    crate::cli::serve::set_reachable(&database, false).await;
     let (code, _, body) = serve.get("/admin/deliveries").await;
     assert_eq!(code, 503);
     assert!(body.contains("The database does not answer") && body.contains("Nothing is lost"), "{body}");
-    crate::serve::set_reachable(&database, true).await;
+    crate::cli::serve::set_reachable(&database, true).await;
     eventually(PATIENCE, "it is there again", async || serve.get("/admin/deliveries").await.0 == 200).await;
     serve.terminate().await;
 }
 
 #[tokio::test]
 async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
@@ -351,7 +351,7 @@ fn link(page: &str, start: &str) -> String {
 
 #[tokio::test]
 async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_and_again() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let answer = |status| vec![Step::Send(http(status, &["content-length: 6", "connection: close"], "Sorry!"))];
     let receiving = Receiving::scripted(&scratch, vec![answer("503 Busy"), answer("202 Accepted")]).await;
     let (url, key, pool) = (database.url(), scratch.arg("webhook.key"), database.pool());

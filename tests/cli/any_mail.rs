@@ -12,8 +12,8 @@ use serde_json::Value;
 use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection};
 
-use crate::program::{PATIENCE, Scratch, Serve, run};
-use crate::support::{self, TestDatabase, eventually};
+use support::program::{PATIENCE, Scratch, Serve, run};
+use support::{TestDatabase, eventually};
 
 /// A `serve` that has only a relay and a sender, on a database without the identity schema.
 pub struct Post {
@@ -26,7 +26,7 @@ pub struct Post {
 impl Post {
     /// `settings` are the lines of its settings file.
     pub async fn start(scratch: Scratch, settings: &str) -> Self {
-        let (database, mailbox) = (support::empty_database().await, Mailbox::start(None).await.unwrap());
+        let (database, mailbox) = (support::empty_granted_database().await, Mailbox::start(None).await.unwrap());
         std::fs::write(scratch.path("settings"), settings).unwrap();
         let flags = [
             ["--database-url", &database.url()],
@@ -224,7 +224,7 @@ async fn sealed_mail_opens_only_as_it_was_sealed_and_waits_for_its_key() {
 
 #[tokio::test]
 async fn a_sealed_body_is_erased_when_it_can_no_longer_be_sent() {
-    let (database, (_, key)) = (support::database().await, seal_key(1));
+    let (database, (_, key)) = (support::granted_database().await, seal_key(1));
     let (connection, url) = (&mut database.connect().await, database.url());
     let mail = ["sent", "cancelled", "expired", "refused", "old", "waits"].into_iter();
     let mail = mail.fold(Mail::new("s", "t"), |mail, name| mail.to(format!("{name}@rcpt.example")));
@@ -254,7 +254,7 @@ async fn a_sealed_body_is_erased_when_it_can_no_longer_be_sent() {
 
 #[tokio::test]
 async fn bad_arguments_are_refused_at_the_call_with_a_hint() {
-    let (database, (_, key)) = (support::database().await, seal_key(1));
+    let (database, (_, key)) = (support::granted_database().await, seal_key(1));
     for (recipients, words) in [("'{}'", "1 to 100"), ("array['a@b.example', 'a@b.example, c@d.example']", "number 2")]
     {
         assert!(refusal(&database, &format!("{recipients}, 's', 't'")).await.contains(words), "{recipients}");
@@ -302,7 +302,8 @@ async fn bad_arguments_are_refused_at_the_call_with_a_hint() {
 
 #[tokio::test]
 async fn a_relay_without_starttls_is_named_at_the_start_and_no_certificate_is_blamed() {
-    let (scratch, database, mailbox) = (Scratch::new(), support::database().await, Mailbox::start(None).await.unwrap());
+    let (scratch, database, mailbox) =
+        (Scratch::new(), support::granted_database().await, Mailbox::start(None).await.unwrap());
     let (url, relay) = (database.url(), format!("smtp://{}", mailbox.address()));
     let flags = ["--database-url", &url, "--name-server", "127.0.0.1:9", "--smtp-url", &relay];
     run(&[&["serve"], &flags[..]].concat()).await.failed(2, &["e-mail needs --mail-from"]);

@@ -5,9 +5,9 @@ use std::process::Stdio;
 
 use sqlx::AssertSqlSafe;
 
-use crate::program::{PATIENCE, command, run};
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::{status, waiting};
+use crate::cli::world::{status, waiting};
+use support::program::{PATIENCE, command, run};
+use support::{TestDatabase, eventually};
 
 async fn execute(database: &TestDatabase, statement: &str) {
     sqlx::raw_sql(AssertSqlSafe(statement.to_owned())).execute(database.pool()).await.unwrap();
@@ -18,7 +18,7 @@ const LATE: &str =
 
 #[tokio::test]
 async fn exit_0_and_an_empty_stdout_where_nothing_is_found() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     waiting(&database).await;
     let done = run(&["audit", "--database-url", &database.url()]).await;
     assert_eq!(done.stderr, "no problem found\n");
@@ -29,7 +29,7 @@ async fn exit_0_and_an_empty_stdout_where_nothing_is_found() {
 
 #[tokio::test]
 async fn exit_8_names_what_was_found_and_says_what_to_do() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let id = waiting(&database).await;
     execute(&database, LATE).await;
     let done = run(&["audit", "--database-url", &database.url()]).await;
@@ -46,7 +46,7 @@ async fn exit_8_names_what_was_found_and_says_what_to_do() {
 
 #[tokio::test]
 async fn an_audit_tells_ids_and_nothing_of_whom_or_where() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     waiting(&database).await;
     execute(
         &database,
@@ -64,7 +64,7 @@ async fn an_audit_tells_ids_and_nothing_of_whom_or_where() {
 
 #[tokio::test]
 async fn a_part_is_called_a_part() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     for _ in 0..3 {
         waiting(&database).await;
     }
@@ -78,7 +78,7 @@ async fn a_part_is_called_a_part() {
 
 #[tokio::test]
 async fn its_json_has_the_documented_fields_and_kinds() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let id = waiting(&database).await;
     execute(&database, LATE).await;
     let done = run(&["audit", "--json", "--database-url", &database.url()]).await;
@@ -101,7 +101,7 @@ async fn its_json_has_the_documented_fields_and_kinds() {
 
 #[tokio::test]
 async fn its_json_suggests_the_same_whole_command_as_its_text() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     waiting(&database).await;
     execute(&database, &format!("{LATE}, channel = 'sms'")).await;
     let text = run(&["audit", "--database-url", &database.url()]).await.stdout;
@@ -116,7 +116,7 @@ async fn its_json_suggests_the_same_whole_command_as_its_text() {
 async fn exit_7_is_an_audit_without_a_database() {
     let nobody = "postgresql://someone@127.0.0.1:1/somewhere";
     run(&["audit", "--database-url", nobody]).await.failed(7, &["cannot connect"]);
-    let database = support::empty_database().await;
+    let database = support::empty_granted_database().await;
     run(&["audit", "--database-url", &database.url()]).await.failed(2, &["postrider migrate"]);
 }
 
@@ -124,7 +124,7 @@ async fn exit_7_is_an_audit_without_a_database() {
 #[tokio::test]
 async fn who_retries_or_cancels_a_failure_that_is_being_abandoned_finds_it_gone() {
     for wish in ["retry", "cancel"] {
-        let database = support::database().await;
+        let database = support::granted_database().await;
         let id = waiting(&database).await;
         execute(&database, "update postrider.deliveries set status = 'failed'").await;
         let mut cleanup = database.pool().begin().await.unwrap();

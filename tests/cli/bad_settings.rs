@@ -2,13 +2,12 @@
 
 use tokio::net::TcpListener;
 
-use crate::migrate::has_schema;
-use crate::program::{Scratch, key, run};
-use crate::support;
+use crate::cli::migrate::has_schema;
+use support::program::{Scratch, key, run};
 
 /// Runs `serve --migrate` on an empty database, which must stay as it is.
 async fn refused(arguments: &[&str], code: i32, words: &[&str]) {
-    let database = support::empty_database().await;
+    let database = support::empty_granted_database().await;
     let url = database.url();
     let mut all = vec!["serve", "--migrate", "--database-url", &url];
     all.extend(arguments);
@@ -171,7 +170,7 @@ async fn a_port_that_is_taken_is_named() {
 
 #[tokio::test]
 async fn an_unmigrated_database_is_refused_by_what_does_not_migrate() {
-    let database = support::empty_database().await;
+    let database = support::empty_granted_database().await;
     let scratch = Scratch::new();
     let key = key(&scratch).await;
     let serve = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", "127.0.0.1:0"];

@@ -6,10 +6,10 @@ use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 use tokio::net::{TcpListener, UnixStream};
 use tokio::task::JoinSet;
 
-use crate::dns::{Dns, Found};
-use crate::program::{PATIENCE, Scratch, Serve, run};
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::{Receiving, sign_out};
+use crate::cli::world::{Receiving, sign_out};
+use support::outbound::dns::{Dns, Found};
+use support::program::{PATIENCE, Scratch, Serve, run};
+use support::{TestDatabase, eventually};
 
 /// How often each outage is looked at: the default would make the tests slow.
 const QUICK: [&str; 4] = ["--poll-interval", "100ms", "--queue-timeout", "2s"];
@@ -62,7 +62,7 @@ async fn administer(database: &TestDatabase, statements: &[String]) {
 /// As after a change that was made by hand.
 #[tokio::test]
 async fn a_database_that_refuses_is_not_called_unreachable() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let url = database.url();
     let serve = receiving.serve(&scratch, &[&["--database-url", &url][..], &QUICK].concat()).await;
@@ -107,7 +107,7 @@ async fn drop_role(database: &TestDatabase, role: &str) {
 
 #[tokio::test]
 async fn a_role_without_privileges_learns_what_to_grant() {
-    let (migrated, empty) = (support::database().await, support::empty_database().await);
+    let (migrated, empty) = (support::granted_database().await, support::empty_granted_database().await);
     let (role, url) = role(&migrated).await;
     let revoke = format!("revoke usage on schema postrider from {role}");
     sqlx::raw_sql(AssertSqlSafe(revoke)).execute(migrated.pool()).await.unwrap();
@@ -124,7 +124,7 @@ async fn a_role_without_privileges_learns_what_to_grant() {
 /// The channels keep two connections each, and all need more to read what they send.
 #[tokio::test]
 async fn a_role_with_few_connections_sends_everything_with_those_that_it_gets() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let (role, url) = role(&database).await;
     administer(&database, &[format!("alter role {role} connection limit 6")]).await;
@@ -147,7 +147,7 @@ async fn a_role_with_few_connections_sends_everything_with_those_that_it_gets() 
 
 #[tokio::test]
 async fn a_missing_right_and_exhausted_connections_are_named() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let (role, url) = role(&database).await;
     let mut connection = database.connect().await;
@@ -193,7 +193,7 @@ fn carry(listener: TcpListener, socket: PathBuf) -> JoinSet<()> {
 
 #[tokio::test]
 async fn a_stopped_server_and_one_that_is_frozen_are_told_apart() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let options = database.options();
     let folder = options.get_socket().expect("the test server listens on a socket");

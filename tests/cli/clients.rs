@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::program::{Scratch, key, run};
-use crate::support;
+use support::program::{Scratch, key, run};
 
 /// Every field of a client, as documented in docs/cli.md. Fields may be added; none goes and none changes.
 const FIELDS: [&str; 9] = [
@@ -20,11 +19,11 @@ const FIELDS: [&str; 9] = [
 
 #[tokio::test]
 async fn a_clients_options_are_set_and_shown() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let url = database.url();
     let clients = async |arguments: &[&str]| run(&[&["clients"], arguments, &["--database-url", &url]].concat()).await;
     assert_eq!(clients(&["list", "--json"]).await.json(), json!([]));
-    crate::world::waiting(&database).await;
+    crate::cli::world::waiting(&database).await;
     let listed = clients(&["list", "--json"]).await.json();
     let fields: Vec<&str> = listed[0].as_object().unwrap().keys().map(String::as_str).collect();
     assert_eq!(fields, FIELDS);
@@ -56,7 +55,7 @@ async fn a_clients_options_are_set_and_shown() {
 
 #[tokio::test]
 async fn doctor_names_a_client_that_no_signing_key_fits() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (url, key) = (database.url(), key(&scratch).await);
     let add = ["clients", "add", "shop", "--url", "https://shop.example/logout", "--database-url", &url];
     for (algorithm, result) in [("RS256", "fail"), ("ES256", "pass")] {

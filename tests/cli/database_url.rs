@@ -8,9 +8,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
-use crate::program::{command, run, run_command};
-use crate::support::relay::Relay;
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
+use support::program::{command, run, run_command};
+use support::relay::Relay;
 
 fn url(database: &TestDatabase, ports: &[u16], query: &str) -> String {
     let hosts: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
@@ -33,7 +33,7 @@ async fn listen<F: Future<Output = ()> + Send + 'static>(
 
 #[tokio::test]
 async fn ssl_true_never_connects_in_plain_text() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let relay = Relay::start(&database.options()).await;
     let list = async |query| {
         run(&["deliveries", "list", "--database-url", &url(&database, &[relay.options().get_port()], query)]).await
@@ -44,7 +44,7 @@ async fn ssl_true_never_connects_in_plain_text() {
 
 #[tokio::test]
 async fn the_server_is_checked_against_the_roots_that_the_url_names() {
-    let (database, ca, other) = (support::database().await, Ca::new(), Ca::new());
+    let (database, ca, other) = (support::granted_database().await, Ca::new(), Ca::new());
     let relay = Relay::start(&database.options()).await;
     let behind = relay.options().get_port();
     let tls = TlsAcceptor::from(Arc::new(ca.certify(&["127.0.0.1"]).server_config()));
@@ -78,7 +78,7 @@ async fn the_server_is_checked_against_the_roots_that_the_url_names() {
 
 #[tokio::test]
 async fn of_several_hosts_the_one_that_answers_is_used() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let relay = Relay::start(&database.options()).await;
     let (broken, _listening) = listen(async |_| ()).await;
     let list = async |ports: [u16; 2]| {

@@ -4,9 +4,9 @@ use serde_json::Value;
 use sqlx::AssertSqlSafe;
 use uuid::Uuid;
 
-use crate::program::{command, run, run_command};
-use crate::support::{self, TestDatabase};
-use crate::world::{status, waiting};
+use crate::cli::world::{status, waiting};
+use support::TestDatabase;
+use support::program::{command, run, run_command};
 
 /// Every field of a delivery, as documented in docs/cli.md. Fields may be added; none goes and none changes.
 const FIELDS: [&str; 18] = [
@@ -36,7 +36,7 @@ async fn execute(database: &TestDatabase, statement: &str) {
 
 #[tokio::test]
 async fn an_owner_is_held_listed_and_released() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let url = database.url();
     let id = waiting(&database).await.to_string();
     let shown = run(&["deliveries", "show", &id, "--json", "--database-url", &url]).await.json();
@@ -69,7 +69,7 @@ async fn an_owner_is_held_listed_and_released() {
 
 #[tokio::test]
 async fn json_is_an_array_of_objects_with_the_documented_fields() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let url = database.url();
     assert_eq!(run(&["deliveries", "list", "--json", "--database-url", &url]).await.json(), Value::Array(Vec::new()));
     let id = waiting(&database).await;
@@ -100,7 +100,7 @@ async fn json_is_an_array_of_objects_with_the_documented_fields() {
 
 #[tokio::test]
 async fn deliveries_are_found_by_an_error_kind_of_a_hosts_own_channel() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let url = database.url();
     let id = waiting(&database).await;
     execute(&database, "update postrider.deliveries set last_error = 'card_declined'").await;
@@ -115,7 +115,7 @@ async fn deliveries_are_found_by_an_error_kind_of_a_hosts_own_channel() {
 
 #[tokio::test]
 async fn the_table_says_in_words_where_each_delivery_stands() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     for _ in 0..6 {
         waiting(&database).await;
     }
@@ -158,7 +158,7 @@ async fn the_table_says_in_words_where_each_delivery_stands() {
 
 #[tokio::test]
 async fn a_channel_is_known_by_registration_or_by_its_rows() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let url = database.url();
     let of = async |channel: &str| run(&["deliveries", "list", "--channel", channel, "--database-url", &url]).await;
     assert_eq!(of("backchannel_logout").await.ok(), "");
@@ -184,7 +184,7 @@ async fn recorded(database: &TestDatabase) -> Vec<(String, String, String)> {
 
 #[tokio::test]
 async fn retry_and_cancel_do_it_and_record_who_did() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let (url, id) = (database.url(), waiting(&database).await);
     execute(&database, "update postrider.deliveries set status = 'failed', attempt = 3, last_error = '404'").await;
     let retried = run(&["deliveries", "retry", &id.to_string(), "--by", "Ada", "--database-url", &url]).await;
@@ -206,7 +206,7 @@ async fn retry_and_cancel_do_it_and_record_who_did() {
 
 #[tokio::test]
 async fn cancelling_an_attempt_under_way_says_that_it_may_still_arrive() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let id = waiting(&database).await;
     let claim = "update postrider.deliveries set claim_token = gen_random_uuid(), due_at = now() + interval '1 minute'";
     execute(&database, claim).await;
@@ -217,7 +217,7 @@ async fn cancelling_an_attempt_under_way_says_that_it_may_still_arrive() {
 
 #[tokio::test]
 async fn what_third_parties_named_cannot_steer_a_terminal() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let id: Uuid = waiting(&database).await;
     execute(&database, "update postrider.deliveries set owner = E'\\x1b]0;owned\\x07'").await;
     let url = database.url();

@@ -3,8 +3,8 @@
 use postrider::queue::{Listing, list};
 use sqlx::Executor;
 
-use crate::program::{Done, PATIENCE, Scratch, command, run};
-use crate::support::{self, TestDatabase, eventually};
+use support::program::{Done, PATIENCE, Scratch, command, run};
+use support::{TestDatabase, eventually};
 
 async fn demo(database: &TestDatabase) -> Done {
     run(&["demo", "--database-url", &database.url()]).await
@@ -27,7 +27,7 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
 
 #[tokio::test]
 async fn a_second_demo_is_refused_while_the_first_runs_and_clears_what_that_left_when_it_was_interrupted() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let mut first = command(&["demo", "--database-url", &database.url()]);
     let first = first.stdout(std::process::Stdio::null()).spawn().unwrap();
     let mut connection = database.connect().await;
@@ -57,7 +57,7 @@ async fn a_second_demo_is_refused_while_the_first_runs_and_clears_what_that_left
 
 #[tokio::test]
 async fn an_unexpected_result_is_marked_and_the_exit_code_is_1() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let spoil = "create function public.spoil() returns trigger language plpgsql as
                      'begin new.destination = ''http://127.0.0.1/''; return new; end';
                  create trigger spoil before insert on postrider.deliveries
@@ -85,7 +85,7 @@ async fn a_database_of_another_program_is_refused() {
              values (gen_random_uuid(), 'acme', 'https://127.0.0.2/', '{*}')",
         ),
     ] {
-        let database = support::database().await;
+        let database = support::granted_database().await;
         database.pool().execute(insert).await.unwrap();
         demo(&database).await.failed(1, &[what, "use another database"]);
     }

@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 use tokio::process::Command;
 
-use crate::dns::{Dns, Found};
-use crate::http::request;
-use crate::program::{PATIENCE, Scratch, Serve, command, key, run, run_command};
-use crate::support::{self, eventually};
+use crate::cli::http::request;
+use support::eventually;
+use support::outbound::dns::{Dns, Found};
+use support::program::{PATIENCE, Scratch, Serve, command, key, run, run_command};
 
 const WITH_IMAGE: &str = "From: webmaster@localhost\r\nSubject: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\nMIME-Version: 1.0\r\n\
     Content-Type: multipart/related; boundary=b\r\n\r\n--b\r\nContent-Type: text/html\r\n\r\n\
@@ -151,7 +151,7 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
 
 #[tokio::test]
 async fn it_gives_way_to_a_real_service_which_stays_strict_on_the_same_database() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let url = database.url();
     let here = ["--database-url", url.as_str()];
     let postrider = async |arguments: &[&str]| run(&[arguments, &here].concat()).await;

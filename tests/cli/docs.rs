@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::program::run;
+use support::program::run;
 
 #[tokio::test]
 async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
@@ -83,7 +83,7 @@ async fn shells_complete_what_the_program_has_and_each_command_has_a_manual_page
         let script = run(&["completions", shell]).await.ok();
         assert!(script.contains("deliveries") && script.contains("slots-per-sender"), "{shell}");
     }
-    let scratch = crate::program::Scratch::new();
+    let scratch = support::program::Scratch::new();
     let folder = scratch.arg("man/man1");
     run(&["man", "--out", &folder]).await.ok();
     let page = std::fs::read_to_string(scratch.path("man/man1/postrider-deliveries-retry.1")).unwrap();

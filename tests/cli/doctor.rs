@@ -6,10 +6,10 @@ use postrider::local::mailbox::Mailbox;
 use postrider::queue::{Operator, hold};
 use serde_json::Value;
 
-use crate::issuer::Issuer;
-use crate::program::{Done, Scratch, key, run};
-use crate::support::{self, TestDatabase};
-use crate::world::Receiving;
+use crate::cli::issuer::Issuer;
+use crate::cli::world::Receiving;
+use support::TestDatabase;
+use support::program::{Done, Scratch, key, run};
 
 /// Returns the results by name. Every check that did not pass must say how to fix it.
 fn results(done: &Done) -> BTreeMap<String, String> {
@@ -51,8 +51,8 @@ async fn a_sound_set_up_passes_every_check() {
 
 #[tokio::test]
 async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
-    crate::world::waiting(&database).await;
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    crate::cli::world::waiting(&database).await;
     execute(
         &database,
         "update postrider.deliveries set due_at = now() - interval '1 hour', ready_at = now() - interval '1 hour';
@@ -94,7 +94,7 @@ async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
 
 #[tokio::test]
 async fn a_database_that_is_away_or_not_migrated_is_one_failed_check_and_not_the_end() {
-    let database = support::empty_database().await;
+    let database = support::empty_granted_database().await;
     for (url, check) in [("postgresql://someone@127.0.0.1:1/x", "database"), (&database.url(), "migrations")] {
         let done = run(&["doctor", "--json", "--database-url", url, "--name-server", "127.0.0.1:9"]).await;
         assert_eq!(done.code, Some(8), "{done:?}");
@@ -186,10 +186,10 @@ async fn a_key_set_that_cannot_be_read_is_a_warning_with_the_next_step() {
 
 #[tokio::test]
 async fn a_proxy_in_the_environment_is_named_as_unused_without_its_password() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let mut doctor =
-        crate::program::command(&["doctor", "--database-url", &database.url(), "--name-server", "127.0.0.1:9"]);
+        support::program::command(&["doctor", "--database-url", &database.url(), "--name-server", "127.0.0.1:9"]);
     doctor.env("https_proxy", "http://kim:hunter2@127.0.0.1:9");
-    let told = crate::program::run_command(doctor).await.stdout;
+    let told = support::program::run_command(doctor).await.stdout;
     assert!(told.contains("https_proxy is set, but Postrider uses no proxy") && !told.contains("hunter2"), "{told}");
 }

@@ -5,9 +5,9 @@ use serde_json::Value;
 use sqlx::{ConnectOptions, Connection};
 use tokio::process::Command;
 
-use crate::dns::{Dns, Found};
-use crate::program::{PATIENCE, Scratch, Serve, run};
-use crate::support::{self, eventually, role};
+use support::outbound::dns::{Dns, Found};
+use support::program::{PATIENCE, Scratch, Serve, run};
+use support::{eventually, role};
 
 /// A check of `doctor`, as `result: found mend`.
 async fn checked(url: &str, name: &str) -> String {
@@ -72,7 +72,7 @@ async fn a_synchronous_standby_that_the_role_may_not_see_is_not_called_absent() 
 
 #[tokio::test]
 async fn the_sessions_of_other_roles_count_and_their_transactions_are_said_to_be_hidden() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let mut sessions = Vec::new();
     for _ in 0..3 {
         sessions.push(database.connect().await);

@@ -15,8 +15,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use uuid::Uuid;
 
-use crate::program::{PATIENCE, Scratch, Serve, command, key, run};
-use crate::support::{self, TestDatabase, eventually};
+use support::program::{PATIENCE, Scratch, Serve, command, key, run};
+use support::{TestDatabase, eventually};
 
 async fn account_at(database: &TestDatabase, address: &str) -> AccountId {
     let account = create_account(&mut database.connect().await, address).await.unwrap();
@@ -64,7 +64,7 @@ async fn credentials(scratch: &Scratch, database: &TestDatabase, mailbox: &Mailb
 
 #[tokio::test]
 async fn it_sends_mail_and_who_posts_to_the_link_in_it_gets_no_more() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let mailbox = Mailbox::start(None).await.unwrap();
     mailbox.require_login("idp", "hunter2");
     let mut serving = command(&["serve", "--listen", "127.0.0.1:0", "--issuer", "https://id.example"]);
@@ -107,7 +107,7 @@ async fn it_sends_mail_and_who_posts_to_the_link_in_it_gets_no_more() {
 /// Without a relay it drops mail, and says so when it starts.
 #[tokio::test]
 async fn without_a_relay_it_says_that_mail_is_dropped_and_drops_it() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let key = key(&scratch).await;
     let url = database.url();
     let serve = ["--database-url", &url, "--issuer", "https://127.0.0.1", "--signing-key", &key];

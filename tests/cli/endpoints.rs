@@ -9,10 +9,10 @@ use postrider::testing;
 use serde_json::{Value, json};
 use standardwebhooks::Webhook;
 
-use crate::program::{Done, PATIENCE, Serve, command, run, run_command};
-use crate::receiver::Receiver;
-use crate::support::eventually;
-use crate::webhooks::{LOOPBACK, Site, accepted};
+use crate::cli::webhooks::{LOOPBACK, Site, accepted};
+use support::eventually;
+use support::outbound::receiver::Receiver;
+use support::program::{Done, PATIENCE, Serve, command, run, run_command};
 
 const BROUGHT: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 

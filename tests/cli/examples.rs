@@ -6,12 +6,11 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::program::{PATIENCE, Scratch};
-use crate::support;
+use support::program::{PATIENCE, Scratch};
 
 #[tokio::test]
 async fn the_witness_of_the_example_has_each_committed_checkpoint_once_and_in_order() {
-    let database = support::empty_database().await;
+    let database = support::empty_granted_database().await;
     let scratch = Scratch::new();
     // As its own documentation says; it has been built with the tests.
     let mut command = Command::new(env!("CARGO"));
@@ -29,8 +28,8 @@ async fn the_witness_of_the_example_has_each_committed_checkpoint_once_and_in_or
 
 #[tokio::test]
 async fn the_service_of_the_example_ends_a_session_and_records_who_is_to_hear_of_it() {
-    let (database, scratch) = (support::empty_database().await, Scratch::new());
-    let key = crate::program::key(&scratch).await;
+    let (database, scratch) = (support::empty_granted_database().await, Scratch::new());
+    let key = support::program::key(&scratch).await;
     let mut command = Command::new(env!("CARGO"));
     command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["run", "--quiet", "--example", "axum_service", "--", &key]);
     command.env("DATABASE_URL", database.url()).env("LISTEN", "127.0.0.1:0");

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
 
-use crate::program::{Scratch, command, key, run, run_command, signal};
-use crate::{support, world};
+use crate::cli::world;
+use support::program::{Scratch, command, key, run, run_command, signal};
 
 const ABSENT: &str = "0190b5a4-8c7e-7c3a-9d52-3f1e6a7b8c9d";
 
@@ -14,7 +14,7 @@ const ABSENT: &str = "0190b5a4-8c7e-7c3a-9d52-3f1e6a7b8c9d";
 async fn exit_0_says_what_it_was_asked_for_on_stdout() {
     assert!(run(&["--help"]).await.ok().contains("Exit codes"));
     assert!(run(&["--version"]).await.ok().starts_with("postrider 0."));
-    let database = support::database().await;
+    let database = support::granted_database().await;
     run(&["deliveries", "list", "--database-url", &database.url()]).await.ok();
 }
 
@@ -36,14 +36,14 @@ async fn exit_2_is_what_is_wrong_with_arguments_and_settings() {
     run(&["deliveries", "list", "--status", "done"]).await.failed(2, &["--status", "pending, succeeded, failed or"]);
     run(&["deliveries", "list", "--limit", "0"]).await.failed(2, &["--limit"]);
     run(&["deliveries", "list", "--log", "a=b=c"]).await.failed(2, &["--log (POSTRIDER_LOG)"]);
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let by_nobody = ["deliveries", "retry", ABSENT, "--by", "", "--database-url", &database.url()];
     run(&by_nobody).await.failed(2, &["--by (POSTRIDER_OPERATOR)"]);
 }
 
 #[tokio::test]
 async fn exit_3_is_a_delivery_that_is_not_there() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     for command in ["show", "retry", "cancel"] {
         let done = run(&["deliveries", command, ABSENT, "--database-url", &database.url()]).await;
         done.failed(3, &["there is no delivery", ABSENT]);
@@ -52,7 +52,7 @@ async fn exit_3_is_a_delivery_that_is_not_there() {
 
 #[tokio::test]
 async fn exit_5_is_a_status_that_does_not_allow_it() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let delivery = world::waiting(&database).await;
     let id = delivery.to_string();
     let retried = run(&["deliveries", "retry", &id, "--database-url", &database.url()]).await;

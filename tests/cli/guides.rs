@@ -20,8 +20,7 @@ use serde_json::json;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{PgConnection, PgPool};
 
-use crate::program::Scratch;
-use crate::support;
+use support::program::Scratch;
 
 type Anything<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -56,7 +55,7 @@ async fn sign_out(connection: &mut PgConnection, recorder: &Recorder, session: S
 
 #[tokio::test]
 async fn the_test_of_a_sign_out_in_the_guide_finds_the_delivery() -> Anything<()> {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let pool = database.pool();
     let session = session_with_the_shop(&mut database.connect().await).await?;
     let channels = channels()?;
@@ -92,7 +91,7 @@ async fn the_test_of_a_sign_out_in_the_guide_finds_the_delivery() -> Anything<()
 
 #[tokio::test]
 async fn the_test_with_a_receiver_that_is_down_makes_the_attempts_that_the_guide_counts() -> Anything<()> {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let (pool, channels) = (database.pool().clone(), channels()?);
     let mut connection = database.connect().await;
     let session = session_with_the_shop(&mut connection).await?;
@@ -155,7 +154,7 @@ async fn a_host_that_sends_webhooks(pool: PgPool) -> Anything<()> {
 
 #[tokio::test]
 async fn the_host_of_the_guide_about_webhooks_records_what_its_endpoint_wants() -> Anything<()> {
-    let (scratch, database) = (Scratch::new(), support::empty_database().await);
+    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let (pool, key) = (database.pool(), scratch.path("webhook.key"));
     LinkKey::generate()?.write_file(&key)?;
     let config = HttpsConfig { name_server: Some("127.0.0.1:9".parse()?), ..HttpsConfig::default() };

@@ -4,14 +4,14 @@ use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::process::Command;
 
-use crate::peer::{python, script};
-use crate::program::{PATIENCE, Scratch, Serve, command, key, run};
-use crate::support::{self, eventually};
-use crate::world::Receiving;
+use crate::cli::world::Receiving;
+use support::eventually;
+use support::peer::{python, script};
+use support::program::{PATIENCE, Scratch, Serve, command, key, run};
 
 #[tokio::test]
 async fn health_asks_a_running_serve_and_exits_by_its_answer() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let text = run(&["health", "--listen", serve.address()]).await.ok();
@@ -22,7 +22,7 @@ async fn health_asks_a_running_serve_and_exits_by_its_answer() {
     let port = serve.address().rsplit(':').next().unwrap().to_owned();
     let mut asked = command(&["health"]);
     asked.env("POSTRIDER_LISTEN", format!("0.0.0.0:{port}"));
-    crate::program::run_command(asked).await.ok();
+    support::program::run_command(asked).await.ok();
     let address = serve.address().to_owned();
     serve.terminate().await;
     run(&["health", "--listen", &address]).await.failed(7, &["no `postrider serve` answers on", &address, "--listen"]);
@@ -48,7 +48,7 @@ async fn while_it_starts_it_is_alive_and_not_ready() {
 
 #[tokio::test]
 async fn top_shows_the_tree_and_gives_the_terminal_back() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let once = run(&["top", "--listen", serve.address()]).await.ok();

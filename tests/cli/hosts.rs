@@ -8,10 +8,10 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::peer::{installed, python};
-use crate::program::{PATIENCE, Scratch, Serve, run, run_command};
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::Receiving;
+use crate::cli::world::Receiving;
+use support::peer::{installed, python};
+use support::program::{PATIENCE, Scratch, Serve, run, run_command};
+use support::{TestDatabase, eventually};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
@@ -30,7 +30,7 @@ struct Login {
 
 impl Login {
     async fn new() -> Self {
-        let (scratch, database) = (Scratch::new(), support::database().await);
+        let (scratch, database) = (Scratch::new(), support::granted_database().await);
         let (receiving, mailbox) = (Receiving::content(&scratch).await, Mailbox::start(None).await.unwrap());
         let (url, key) = (database.url(), scratch.arg("link.key"));
         run(&["keys", "generate-link-key", &key]).await.ok();
@@ -82,7 +82,7 @@ print([c.delete('/sessions/s1').status_code for _ in range(2)])";
 #[tokio::test]
 async fn a_service_in_node_tells_everyone_in_its_own_transaction() {
     let login = Login::new().await;
-    let mut service = Command::new("node");
+    let mut service = Command::from(support::peer::command("node"));
     service.arg(example("login.js")).env("NODE_PATH", installed().join("node_modules")).env("PORT", "0");
     service.env("DATABASE_URL", login.database.url()).stdout(std::process::Stdio::piped()).kill_on_drop(true);
     let mut service = service.spawn().unwrap();

@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::program::PATIENCE;
+use support::program::PATIENCE;
 
 #[derive(Debug)]
 pub struct Answer {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use postrider::local::ca::Ca;
 use serde_json::{Value, json};
 
-use crate::dns::{Dns, Found};
-use crate::receiver::{Receiver, Step, http};
+use support::outbound::dns::{Dns, Found};
+use support::outbound::receiver::{Receiver, Step, http};
 
 pub struct Issuer {
     pub url: String,

@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use crate::program::{Scratch, run};
+use support::program::{Scratch, run};
 
 #[tokio::test]
 async fn a_key_is_its_owners_alone_and_never_overwritten() {

@@ -5,7 +5,7 @@ use std::fs;
 
 use postrider::content::{Content, Letterhead, Renderer};
 
-use crate::program::{Scratch, Serve, command, run};
+use support::program::{Scratch, Serve, command, run};
 
 #[tokio::test]
 async fn the_names_of_all_contents_are_listed_and_an_unknown_one_is_refused() {

@@ -6,9 +6,9 @@ use postrider::channels::mail::Mail;
 use postrider::channels::mail::content::{Letterhead, Renderer};
 use serde_json::{Value, json};
 
-use crate::any_mail::{Post, read, refusal};
-use crate::program::{PATIENCE, Scratch, run};
-use crate::support::eventually;
+use crate::cli::any_mail::{Post, read, refusal};
+use support::eventually;
+use support::program::{PATIENCE, Scratch, run};
 
 const FILES: [(&str, &str); 9] = [
     ("invitation.json", r#"{"team": "Mill", "token": "abc", "members": [{"name": "Ada"}]}"#),

@@ -7,12 +7,12 @@ use serde_json::Value;
 use sqlx::AssertSqlSafe;
 use tokio::process::Command;
 
-use crate::program::{Done, PATIENCE, command, run, signal};
-use crate::support::{self, TestDatabase, eventually};
+use support::program::{Done, PATIENCE, command, run, signal};
+use support::{TestDatabase, eventually};
 
 /// `count` deliveries of the channel e-mail for each of two owners, failed with 503; and one for a third that waits.
 async fn failed(count: u32) -> TestDatabase {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let fill = format!(
         "insert into postrider.deliveries (id, event_id, channel, owner, subject, destination, payload, status, attempt, last_error, status_since, due_at)
          select gen_random_uuid(), gen_random_uuid(), 'email', o.owner, 'subject-' || n % 3, 'destination', '{{}}'::jsonb, 'failed', 3, '503',

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use crate::program::{Scratch, run};
-use crate::support;
-use crate::support::rewriting::Rewriting;
+use support::program::{Scratch, run};
+use support::rewriting::Rewriting;
 
 /// The newest migration in the repository.
 fn newest(which: &str) -> usize {
@@ -15,7 +14,7 @@ fn newest(which: &str) -> usize {
 
 #[tokio::test]
 async fn ten_migrate_an_empty_database_at_once() {
-    let database = support::empty_database().await;
+    let database = support::empty_granted_database().await;
     let url = database.url();
     let mut running = tokio::task::JoinSet::new();
     for _ in 0..10 {
@@ -38,14 +37,14 @@ async fn ten_migrate_an_empty_database_at_once() {
 
 #[tokio::test]
 async fn a_schema_newer_than_the_program_is_refused_by_every_command() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     // A newer release that took something away which this one needs.
     let newer = "update postrider.queue_migrations set version = 999
                   where version = (select max(version) from postrider.queue_migrations);
                  update postrider.compatibility set oldest_migration = 999";
     sqlx::raw_sql(newer).execute(database.pool()).await.unwrap();
     let scratch = Scratch::new();
-    let key = crate::program::key(&scratch).await;
+    let key = support::program::key(&scratch).await;
     let serve = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", "127.0.0.1:0"];
     let migrating = [serve.as_slice(), &["--migrate"]].concat();
     for command in [&["migrate"][..], &["deliveries", "list"], &serve, &migrating] {
@@ -57,7 +56,7 @@ async fn a_schema_newer_than_the_program_is_refused_by_every_command() {
 /// While a newer release replaces this one, replicas of this one may still start; they just do not migrate.
 #[tokio::test]
 async fn a_schema_that_a_newer_release_only_added_to_is_worked_with_and_not_migrated() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let newer = "update postrider.queue_migrations set version = 999
                   where version = (select max(version) from postrider.queue_migrations)";
     sqlx::query(newer).execute(database.pool()).await.unwrap();
@@ -67,7 +66,7 @@ async fn a_schema_that_a_newer_release_only_added_to_is_worked_with_and_not_migr
 
 #[tokio::test]
 async fn too_old_a_server_is_refused_and_nothing_is_made_in_it() {
-    let database = support::empty_database().await;
+    let database = support::empty_granted_database().await;
     let version: String = sqlx::query_scalar("show server_version").fetch_one(database.pool()).await.unwrap();
     let (major, _) = version.split_once('.').unwrap();
     let older = Rewriting::start(&database.options(), (&format!("{major}."), "13.")).await;

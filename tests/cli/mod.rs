@@ -1,5 +1,4 @@
 //! The `postrider` program, run as operators run it.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod admin;
 mod announce;
@@ -14,9 +13,6 @@ mod database_url;
 mod deliveries;
 mod demo;
 mod dev;
-#[path = "../outbound/support/dns.rs"]
-#[allow(dead_code)]
-mod dns;
 mod docs;
 mod doctor;
 mod doctor_privileges;
@@ -38,14 +34,8 @@ mod monitoring;
 mod night;
 mod packages;
 mod parts;
-#[path = "../support/peer.rs"]
-mod peer;
 mod private_database;
-mod program;
 mod quick_starts;
-#[path = "../outbound/support/receiver.rs"]
-#[allow(dead_code)]
-mod receiver;
 mod receivers;
 mod reload;
 mod replicas;
@@ -57,8 +47,6 @@ mod settings_file;
 mod stream_management;
 mod streams;
 mod suggestions;
-#[path = "../support/mod.rs"]
-mod support;
 mod test_messages;
 mod tls_faults;
 mod variants;

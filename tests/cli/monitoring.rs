@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 
-use crate::program::{PATIENCE, Scratch, Serve, run};
-use crate::support::{self, eventually};
-use crate::world::{Receiving, sign_out, status};
+use crate::cli::world::{Receiving, sign_out, status};
+use support::eventually;
+use support::program::{PATIENCE, Scratch, Serve, run};
 
 fn file(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
@@ -20,7 +20,7 @@ fn read(path: &str) -> String {
 }
 
 fn promtool(arguments: &[&str]) {
-    let mut promtool = Command::new("promtool");
+    let mut promtool = support::peer::command("promtool");
     let output = promtool.args(arguments).current_dir(file("ops/prometheus")).output();
     let output = output.expect("promtool is missing: run scripts/install-test-peers.sh");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
@@ -109,7 +109,7 @@ impl Prometheus {
         std::fs::write(scratch.path("prometheus.yml"), config).unwrap();
         // Free a moment ago, as Prometheus does not say which port it was given.
         let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-        let mut prometheus = Command::new("prometheus");
+        let mut prometheus = support::peer::command("prometheus");
         prometheus.arg(format!("--config.file={}", scratch.arg("prometheus.yml")));
         prometheus.arg(format!("--storage.tsdb.path={}", scratch.arg("prometheus")));
         prometheus.arg(format!("--web.listen-address={address}")).stdout(Stdio::null()).stderr(Stdio::null());
@@ -140,7 +140,7 @@ impl Drop for Prometheus {
 
 #[tokio::test]
 async fn a_prometheus_that_scrapes_a_run_has_every_metric_that_rules_panels_and_docs_name() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let (mailbox, link) = (Mailbox::start(None).await.unwrap(), scratch.arg("link.key"));
     run(&["keys", "generate-link-key", &link]).await.ok();
@@ -200,7 +200,7 @@ fn series(metrics: &str) -> BTreeSet<String> {
 
 #[tokio::test]
 async fn metrics_are_named_by_convention_and_no_more_with_more_receivers() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let mut connection = database.connect().await;
@@ -237,7 +237,7 @@ async fn metrics_are_named_by_convention_and_no_more_with_more_receivers() {
             assert!(labels.contains(&label.split('=').next().unwrap()), "{series}");
         }
     }
-    let mut check = Command::new("promtool");
+    let mut check = support::peer::command("promtool");
     let mut check = check.args(["check", "metrics"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     std::io::Write::write_all(check.stdin.as_mut().unwrap(), metrics.as_bytes()).unwrap();
     let checked = check.wait_with_output().unwrap();

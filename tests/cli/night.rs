@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 
-use crate::program::{PATIENCE, Scratch, run};
-use crate::receiver::Step;
-use crate::serve::set_reachable;
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::{Receiving, empty_answer, sign_out, status};
+use crate::cli::serve::set_reachable;
+use crate::cli::world::{Receiving, empty_answer, sign_out, status};
+use support::outbound::receiver::Step;
+use support::program::{PATIENCE, Scratch, run};
+use support::{TestDatabase, eventually};
 
 /// Within this time, an operator sees each fault.
 const SEEN_WITHIN: Duration = Duration::from_secs(30);
@@ -26,7 +26,7 @@ async fn from_sql(database: &TestDatabase, call: &'static str) {
 
 #[tokio::test]
 async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_it() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let url = database.url();
     let deliveries = async |words: &[&str]| run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await;
     let healthy = Receiving::content(&scratch).await;
@@ -117,7 +117,7 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
 
 #[tokio::test]
 async fn a_whole_channel_is_held_and_a_period_is_searched() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let url = database.url();
     let deliveries = async |words: &[&str]| run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await;
     let receiving = Receiving::content(&scratch).await;

@@ -5,14 +5,14 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::program::{PATIENCE, Scratch, Serve, run, run_command};
-use crate::support::relay::Relay;
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::{Receiving, sign_out, status};
+use crate::cli::world::{Receiving, sign_out, status};
+use support::program::{PATIENCE, Scratch, Serve, run, run_command};
+use support::relay::Relay;
+use support::{TestDatabase, eventually};
 
 /// Packs the program under test; returns the file.
 fn package(kind: &str, scratch: &Scratch) -> String {
-    let mut pack = Command::new("scripts/package.sh");
+    let mut pack = support::peer::command("scripts/package.sh");
     pack.args([kind, env!("CARGO_BIN_EXE_postrider"), &scratch.arg("packed")]).current_dir(env!("CARGO_MANIFEST_DIR"));
     did(&mut pack).lines().last().unwrap().to_owned()
 }
@@ -31,7 +31,7 @@ async fn delivers(database: &TestDatabase, receiving: &Receiving) {
 
 #[tokio::test]
 async fn the_package_installs_a_service_whose_settings_every_command_reads() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let file = package("deb", &scratch);
     let root = scratch.path("root");
     // A machine without any package.
@@ -79,13 +79,13 @@ async fn the_package_installs_a_service_whose_settings_every_command_reads() {
 
 #[tokio::test]
 async fn the_image_delivers_with_nothing_else_in_its_root() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let file = package("image", &scratch);
     let (layout, bundle) = (scratch.path("layout"), scratch.path("bundle"));
     std::fs::create_dir(&layout).unwrap();
     did(Command::new("tar").arg("-xf").arg(&file).arg("-C").arg(&layout));
     let image = format!("{}:latest", layout.display());
-    did(Command::new("umoci").args(["unpack", "--rootless", "--image", &image]).arg(&bundle));
+    did(support::peer::command("umoci").args(["unpack", "--rootless", "--image", &image]).arg(&bundle));
     let config: Value = serde_json::from_slice(&std::fs::read(bundle.join("config.json")).unwrap()).unwrap();
     let words = |list: &Value| -> Vec<String> {
         list.as_array().unwrap().iter().map(|word| word.as_str().unwrap().to_owned()).collect()
@@ -99,7 +99,7 @@ async fn the_image_delivers_with_nothing_else_in_its_root() {
     let relay = Relay::start(&database.options()).await;
     let port = relay.options().get_port();
     let url = format!("postgresql://{}@127.0.0.1:{port}/{}", database.options().get_username(), database.name());
-    let key = crate::program::key(&scratch).await;
+    let key = support::program::key(&scratch).await;
     for (from, to) in [(key.as_str(), "tmp/key.pem"), (receiving.roots(), "tmp/roots.pem")] {
         std::fs::copy(from, root.join(to)).unwrap();
         readable(&root.join(to));

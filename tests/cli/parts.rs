@@ -2,17 +2,17 @@
 
 use postrider::local::mailbox::Mailbox;
 
-use crate::dns::{Dns, Found};
-use crate::program::{PATIENCE, Scratch, Serve, run};
-use crate::support::{self, eventually};
-use crate::world::Receiving;
+use crate::cli::world::Receiving;
+use support::eventually;
+use support::outbound::dns::{Dns, Found};
+use support::program::{PATIENCE, Scratch, Serve, run};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 const ON_THIS_MACHINE: [&str; 2] = ["--name-server", "127.0.0.1:9"];
 
 #[tokio::test]
 async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
-    let (scratch, database) = (Scratch::new(), support::empty_database().await);
+    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let (url, key, receiving) = (database.url(), scratch.arg("webhook.key"), Receiving::content(&scratch).await);
     let postrider = async |words: &[&str]| run(&[words, &["--database-url", &url]].concat()).await;
     run(&["keys", "generate-link-key", &key]).await.ok();
@@ -53,7 +53,7 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
         assert!(checked.stdout.contains(line), "{checked:?}");
     }
     assert!(["signing keys", "mail relay", "secrets"].iter().all(|name| !checked.stdout.contains(name)), "{checked:?}");
-    let signing = ["--issuer", "https://127.0.0.1:1", "--signing-key", &crate::program::key(&scratch).await];
+    let signing = ["--issuer", "https://127.0.0.1:1", "--signing-key", &support::program::key(&scratch).await];
     let checked = postrider(&[&["doctor", "--name-server", &names.address().to_string()][..], &signing].concat()).await;
     assert!(checked.stdout.contains("pass  signing keys") && !checked.stdout.contains("algorithms"), "{checked:?}");
 
@@ -76,7 +76,7 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
 
 #[tokio::test]
 async fn mail_and_provisioning_need_no_issuer_and_no_signing_key() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (url, key, mailbox) = (database.url(), scratch.arg("link.key"), Mailbox::start(None).await.unwrap());
     run(&["keys", "generate-link-key", &key]).await.ok();
     let relay = format!("smtp+plain://{}", mailbox.address());

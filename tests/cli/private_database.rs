@@ -6,9 +6,9 @@ use postrider::private_postgres::{Found, look};
 use sqlx::{ConnectOptions, PgConnection};
 use uuid::Uuid;
 
-use crate::program::{PATIENCE, Scratch, run, signal};
-use crate::support::eventually;
-use crate::world::{Receiving, sign_out};
+use crate::cli::world::{Receiving, sign_out};
+use support::eventually;
+use support::program::{PATIENCE, Scratch, run, signal};
 
 async fn connect(data: &Path) -> PgConnection {
     let Found::Running(attached) = look(data).unwrap() else { panic!("it does not run") };
@@ -80,7 +80,7 @@ async fn only_serve_makes_one_and_a_foreign_folder_is_left_alone() {
 
     std::fs::create_dir(scratch.path("mine")).unwrap();
     std::fs::write(scratch.path("mine/thesis.txt"), "years of work").unwrap();
-    let (mine, key) = (scratch.arg("mine"), crate::program::key(&scratch).await);
+    let (mine, key) = (scratch.arg("mine"), support::program::key(&scratch).await);
     let serve = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", "127.0.0.1:0"];
     let done = run(&[&serve[..], &["--data", &mine]].concat()).await;
     done.failed(2, &["was not made by Postrider", "--data"]);

@@ -5,8 +5,7 @@ use std::path::Path;
 use tokio::net::UdpSocket;
 use tokio::process::Command;
 
-use crate::program::{Scratch, Serve, command, run_command};
-use crate::support;
+use support::program::{Scratch, Serve, command, run_command};
 
 /// The id in the manual. A reader puts in the one that an earlier command printed.
 const EXAMPLE_ID: &str = "0190b5a4-8c7e-7c3a-9d52-3f1e6a7b8c9d";
@@ -36,7 +35,8 @@ async fn name_server() -> String {
 }
 
 async fn follow(page: &str) {
-    let (scratch, database, name_server) = (Scratch::new(), support::empty_database().await, name_server().await);
+    let (scratch, database, name_server) =
+        (Scratch::new(), support::empty_granted_database().await, name_server().await);
     let (program, url) = (command(&[]), database.url());
     let folder = Path::new(program.as_std().get_program()).parent().unwrap();
     let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap());
@@ -53,7 +53,7 @@ async fn follow(page: &str) {
         if line.starts_with("postrider serve") {
             let started = Serve::of(&scratch, shell(&format!("exec {line}"))).await;
             let is_ready = async || started.try_get("/health/ready").await.is_some_and(|(status, ..)| status == 200);
-            support::eventually(crate::program::PATIENCE, &line, is_ready).await;
+            support::eventually(support::program::PATIENCE, &line, is_ready).await;
             serve = Some(started);
             continue;
         }

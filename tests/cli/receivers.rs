@@ -9,10 +9,10 @@ use postrider::{Channels, Recorder};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::program::{Done, PATIENCE, Scratch, Serve, run};
-use crate::receiver::{Step, http};
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::Receiving;
+use crate::cli::world::Receiving;
+use support::outbound::receiver::{Step, http};
+use support::program::{Done, PATIENCE, Scratch, Serve, run};
+use support::{TestDatabase, eventually};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
@@ -75,7 +75,7 @@ struct Site {
 impl Site {
     async fn new(kind: Kind) -> Self {
         let (scratch, database, is_down) =
-            (Scratch::new(), support::database().await, Arc::new(AtomicBool::new(false)));
+            (Scratch::new(), support::granted_database().await, Arc::new(AtomicBool::new(false)));
         let down = Arc::clone(&is_down);
         let answer = move |request: &str| {
             let status = if down.load(Ordering::SeqCst) { "503 Unavailable" } else { "200 OK" };

@@ -2,15 +2,15 @@
 
 use serde_json::Value;
 
-use crate::program::{PATIENCE, Scratch, Serve, command, key, run};
-use crate::receiver::Step;
-use crate::support::relay::Relay;
-use crate::support::{self, eventually};
-use crate::world::{ISSUER, Receiving, empty_answer, sign_out, status};
+use crate::cli::world::{ISSUER, Receiving, empty_answer, sign_out, status};
+use support::eventually;
+use support::outbound::receiver::Step;
+use support::program::{PATIENCE, Scratch, Serve, command, key, run};
+use support::relay::Relay;
 
 #[tokio::test]
 async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.path("settings"));
     run(&["keys", "generate", &new]).await.ok();
     // The first answer comes slowly, so that an attempt is under way while the settings are read.
@@ -58,7 +58,7 @@ async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
 /// systemd puts each line of the file into the environment, once.
 #[tokio::test]
 async fn under_systemd_a_hangup_applies_the_changed_file_with_its_new_database_url() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.path("settings"));
     run(&["keys", "generate", &new]).await.ok();
     let relay = Relay::start(&database.options()).await;

@@ -3,9 +3,9 @@
 use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 
-use crate::program::{PATIENCE, Scratch, Serve, key, run};
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::{ISSUER, Receiving, sign_out};
+use crate::cli::world::{ISSUER, Receiving, sign_out};
+use support::program::{PATIENCE, Scratch, Serve, key, run};
+use support::{TestDatabase, eventually};
 
 struct Site {
     scratch: Scratch,
@@ -15,7 +15,7 @@ struct Site {
 
 impl Site {
     async fn new() -> Self {
-        let (scratch, database) = (Scratch::new(), support::database().await);
+        let (scratch, database) = (Scratch::new(), support::granted_database().await);
         for name in ["one.key", "other.key"] {
             run(&["keys", "generate-link-key", &scratch.arg(name)]).await.ok();
         }
@@ -39,7 +39,7 @@ impl Site {
         Serve::start(&self.scratch, &[&own[..], &local, &["--poll-interval", "10ms"]].concat()).await
     }
 
-    async fn run(&self, words: &[&str]) -> crate::program::Done {
+    async fn run(&self, words: &[&str]) -> support::program::Done {
         run(&[words, &["--database-url", &self.database.url()]].concat()).await
     }
 

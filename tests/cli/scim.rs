@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::program::{PATIENCE, Scratch, run};
-use crate::receiver::{Step, http};
-use crate::support::{self, eventually};
-use crate::world::Receiving;
+use crate::cli::world::Receiving;
+use support::eventually;
+use support::outbound::receiver::{Step, http};
+use support::program::{PATIENCE, Scratch, run};
 
 /// Every field of a destination, as documented in docs/cli.md. Fields may be added; none goes and none changes.
 const FIELDS: [&str; 15] = [
@@ -28,7 +28,7 @@ const FIELDS: [&str; 15] = [
 
 #[tokio::test]
 async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let url = database.url();
     let scim = async |arguments: &[&str]| run(&[&["scim"], arguments, &["--database-url", &url]].concat()).await;
     let listed = async || scim(&["destinations", "list", "--json"]).await.json();

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::dns::{Dns, Found};
-use crate::program::{Scratch, command, run, run_command};
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
+use support::outbound::dns::{Dns, Found};
+use support::program::{Scratch, command, run, run_command};
 
 /// Each secret, and the part of it that no output may have.
 type Secret = (&'static str, &'static str);
@@ -77,7 +77,7 @@ impl Stage {
     async fn new() -> Self {
         let scratch = Scratch::new();
         run(&["keys", "generate", "--algorithm", "EdDSA", &scratch.arg("key.pem")]).await.ok();
-        Self(scratch, support::database().await)
+        Self(scratch, support::granted_database().await)
     }
 
     /// Gives the secret to the flag, checks that the output does not repeat it, and returns the output.

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::program::{PATIENCE, Scratch};
-use crate::receiver::Step;
-use crate::support::{self, eventually};
-use crate::world::{Receiving, empty_answer, sign_out, status};
+use crate::cli::world::{Receiving, empty_answer, sign_out, status};
+use support::eventually;
+use support::outbound::receiver::Step;
+use support::program::{PATIENCE, Scratch};
 
 /// An answer that takes some seconds, and less than a send may take.
 fn slow_answer() -> Vec<Step> {
@@ -17,7 +17,7 @@ fn slow_answer() -> Vec<Step> {
 #[tokio::test]
 async fn sigterm_lets_attempts_finish_and_records_them() {
     for signal in ["TERM", "INT"] {
-        let (scratch, database) = (Scratch::new(), support::database().await);
+        let (scratch, database) = (Scratch::new(), support::granted_database().await);
         let receiving = Receiving::answering(&scratch, slow_answer()).await;
         let mut serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
         let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
@@ -41,7 +41,7 @@ async fn sigterm_lets_attempts_finish_and_records_them() {
 
 #[tokio::test]
 async fn attempts_that_outlast_the_shutdown_deadline_are_aborted_and_stay_pending() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::answering(&scratch, vec![Step::AwaitClose]).await;
     let url = database.url();
     let quick = ["--database-url", &url, "--send-timeout", "2s", "--shutdown-deadline", "2s"];
@@ -57,7 +57,7 @@ async fn attempts_that_outlast_the_shutdown_deadline_are_aborted_and_stay_pendin
 
 #[tokio::test]
 async fn a_second_signal_ends_it_at_once() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::answering(&scratch, vec![Step::AwaitClose]).await;
     let mut serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
@@ -74,7 +74,7 @@ async fn a_second_signal_ends_it_at_once() {
 #[tokio::test]
 async fn a_database_that_is_away_does_not_hold_up_the_end() {
     let scratch = Scratch::new();
-    let database = support::database().await;
+    let database = support::granted_database().await;
     let receiving = Receiving::content(&scratch).await;
     let mut serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     database.close().await;

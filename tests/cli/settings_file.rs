@@ -1,11 +1,10 @@
 //! Every command reads the settings file and the credentials beside it.
 
-use crate::program::{Scratch, run};
-use crate::support;
+use support::program::{Scratch, run};
 
 #[tokio::test]
 async fn a_required_key_is_found_in_the_settings_file_and_among_the_credentials() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (settings, key) = (scratch.arg("settings"), scratch.arg("key"));
     run(&["keys", "generate-link-key", &key]).await.ok();
     let add = "insert into postrider.webhook_endpoints (id, owner, url, event_types)

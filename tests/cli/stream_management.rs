@@ -15,9 +15,9 @@ use postrider::local::https::{self, Receiver, Server};
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use serde_json::{Value, json};
 
-use crate::http::{Answer, request};
-use crate::program::{PATIENCE, Scratch, Serve, key, run};
-use crate::support::{self, TestDatabase, eventually};
+use crate::cli::http::{Answer, request};
+use support::program::{PATIENCE, Scratch, Serve, key, run};
+use support::{TestDatabase, eventually};
 
 const URL: &str = "https://signals.example";
 const PUSH: &str = "urn:ietf:rfc:8935";
@@ -73,7 +73,7 @@ struct Transmitter {
 
 impl Transmitter {
     async fn start(further: &[&str]) -> Self {
-        let (scratch, database) = (Scratch::new(), support::database().await);
+        let (scratch, database) = (Scratch::new(), support::granted_database().await);
         let issuer = Issuer::start("/tenant/.well-known/openid-configuration").await;
         let (signing_key, ssf_key, url) = (scratch.arg("rsa.pem"), scratch.arg("ssf.key"), database.url());
         run(&["keys", "generate", "--algorithm", "RS256", &signing_key]).await.ok();

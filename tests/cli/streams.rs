@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::program::{PATIENCE, Scratch, run};
-use crate::support::{self, eventually};
-use crate::world::Receiving;
+use crate::cli::world::Receiving;
+use support::eventually;
+use support::program::{PATIENCE, Scratch, run};
 
 /// Every field of a stream, as documented in docs/cli.md. Fields may be added; none goes and none changes.
 const FIELDS: [&str; 15] = [
@@ -27,7 +27,7 @@ const FIELDS: [&str; 15] = [
 
 #[tokio::test]
 async fn a_stream_is_registered_verified_paused_and_removed() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let url = database.url();
     let streams = async |arguments: &[&str]| run(&[&["streams"], arguments, &["--database-url", &url]].concat()).await;
     assert_eq!(streams(&["list", "--json"]).await.json(), json!([]));

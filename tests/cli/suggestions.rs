@@ -9,12 +9,12 @@ use sqlx::AssertSqlSafe;
 use tokio::process::Command;
 use uuid::Uuid;
 
-use crate::dns::{Dns, Found};
-use crate::program::{Done, PATIENCE, Scratch, Serve, command, run, run_command};
-use crate::receiver::Step;
-use crate::support::{self, TestDatabase, eventually};
-use crate::webhooks::LOOPBACK;
-use crate::world::{ISSUER, Receiving, empty_answer, sign_out, status};
+use crate::cli::webhooks::LOOPBACK;
+use crate::cli::world::{ISSUER, Receiving, empty_answer, sign_out, status};
+use support::outbound::dns::{Dns, Found};
+use support::outbound::receiver::Step;
+use support::program::{Done, PATIENCE, Scratch, Serve, command, run, run_command};
+use support::{TestDatabase, eventually};
 
 /// The commands in a text, without the program's name. Quick starts try `serve` and `dev`.
 fn commands(text: &str) -> Vec<String> {
@@ -219,7 +219,7 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
 
 #[tokio::test]
 async fn each_command_that_a_message_suggests_works_as_printed() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (receiving, names) = (Receiving::content(&scratch).await, Dns::saying(Found::at(&["127.0.0.1"])).await);
     let (url, key) = (database.url(), scratch.arg("webhook.key"));
     run(&["keys", "generate-secret", &key]).await.ok();
@@ -254,7 +254,7 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
 
 #[tokio::test]
 async fn the_suggested_migration_goes_to_the_database_of_the_flag_and_never_shows_its_password() {
-    let (scratch, database) = (Scratch::new(), support::empty_database().await);
+    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     std::fs::write(scratch.path("settings"), format!("DATABASE_URL={}\n", database.superuser_url())).unwrap();
     let mut operator = Operator { scratch, database, followed: BTreeSet::new() };
     let with_password = format!("{}&password=hunter2", operator.database.superuser_url());

@@ -2,13 +2,12 @@
 
 use postrider::local::mailbox::Mailbox;
 
-use crate::program::{Scratch, run};
-use crate::support;
-use crate::world::{Receiving, sign_out};
+use crate::cli::world::{Receiving, sign_out};
+use support::program::{Scratch, run};
 
 #[tokio::test]
 async fn a_test_message_tells_whether_mail_and_logouts_work_and_an_announcement_is_seen_first() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let url = database.url();
     let receiving = Receiving::content(&scratch).await;
     let mailbox = Mailbox::start(None).await.unwrap();
@@ -56,7 +55,7 @@ async fn a_test_message_tells_whether_mail_and_logouts_work_and_an_announcement_
 
 #[tokio::test]
 async fn a_test_message_says_that_there_is_no_relay() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let url = database.url();
     let serve = Receiving::content(&scratch).await.serve(&scratch, &["--database-url", &url]).await;
     run(&["test", "email", "--to", "ada@rcpt.example", "--database-url", &url])
@@ -67,7 +66,7 @@ async fn a_test_message_says_that_there_is_no_relay() {
 
 #[tokio::test]
 async fn without_a_running_service_a_test_message_says_so() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     run(&["test", "email", "--to", "ada@rcpt.example", "--database-url", &database.url()])
         .await
         .failed(2, &["no process has served the channel email", "start `postrider serve`"]);

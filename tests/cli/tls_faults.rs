@@ -9,11 +9,11 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use uuid::Uuid;
 
-use crate::program::{Serve, key, run};
-use crate::receiver::Receiver;
-use crate::support::eventually;
-use crate::webhooks::{LOOPBACK, Site, accepted};
-use crate::world::ISSUER;
+use crate::cli::webhooks::{LOOPBACK, Site, accepted};
+use crate::cli::world::ISSUER;
+use support::eventually;
+use support::outbound::receiver::Receiver;
+use support::program::{Serve, key, run};
 
 /// The regular look for problems, twice a minute, waited for a minute of failures.
 const SOONER_THAN_A_MINUTE: Duration = Duration::from_secs(55);

@@ -14,8 +14,8 @@ use postrider::local::ca::Ca;
 use postrider::secrets::{LocalSecrets, Secrets};
 use tokio::io::AsyncWriteExt;
 
-use crate::program::{Done, Scratch, command, key, run, run_command};
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
+use support::program::{Done, Scratch, command, key, run, run_command};
 
 type Save = fn(&str) -> Vec<u8>;
 
@@ -137,7 +137,7 @@ async fn result(of: &Result, scratch: &Scratch, database: &TestDatabase, saved: 
 
 #[tokio::test]
 async fn a_file_gives_the_same_result_however_it_was_saved() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
     key(&scratch).await;
     for (name, clean, of) in files(&scratch).await {
         let expected = result(&of, &scratch, &database, clean.clone().into_bytes()).await;

@@ -1,7 +1,7 @@
 //! Webhooks, recorded in SQL as a service in any language records them.
 
 use std::collections::HashMap;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use hyper::HeaderMap;
@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 use sqlx::Connection;
 use standardwebhooks::Webhook;
 
-use crate::peer::{Peer, installed, script};
-use crate::program::{Done, PATIENCE, Scratch, Serve, run};
-use crate::receiver::Step;
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::{Receiving, empty_answer};
+use crate::cli::world::{Receiving, empty_answer};
+use support::outbound::receiver::Step;
+use support::peer::{Peer, installed, script};
+use support::program::{Done, PATIENCE, Scratch, Serve, run};
+use support::{TestDatabase, eventually};
 
 pub const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
@@ -29,7 +29,7 @@ pub struct Site {
 
 impl Site {
     pub async fn new(steps: Vec<Step>) -> Self {
-        let (scratch, database) = (Scratch::new(), support::database().await);
+        let (scratch, database) = (Scratch::new(), support::granted_database().await);
         let receiving = Receiving::answering(&scratch, steps).await;
         let key = scratch.arg("webhook.key");
         run(&["keys", "generate-link-key", &key]).await.ok();
@@ -92,7 +92,7 @@ fn verified(secret: &str, (headers, body): &(HashMap<String, String>, String)) -
 }
 
 fn in_javascript(asked: &Value) -> bool {
-    let mut node = Command::new("node");
+    let mut node = support::peer::command("node");
     node.arg(script("verify_webhook.cjs")).env("NODE_PATH", installed().join("node_modules"));
     let mut node = node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     serde_json::to_writer(node.stdin.take().unwrap(), asked).unwrap();

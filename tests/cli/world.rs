@@ -18,9 +18,9 @@ use serde_json::Value;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::program::{Scratch, Serve, key};
-use crate::receiver::{Receiver, Step, http};
-use crate::support::TestDatabase;
+use support::TestDatabase;
+use support::outbound::receiver::{Receiver, Step, http};
+use support::program::{Scratch, Serve, key};
 
 pub const ISSUER: &str = "https://id.example.com/Tenant%20A";
 

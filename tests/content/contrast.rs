@@ -1,7 +1,7 @@
 //! Checks that every text has enough contrast with its background (WCAG 2.2, 1.4.3), in light and dark mode.
 
-use crate::page::{Element, Page};
-use crate::support::rendered;
+use crate::content::page::{Element, Page};
+use crate::content::support::rendered;
 
 /// The contrast ratio that normal text needs.
 const ENOUGH: f64 = 4.5;

@@ -3,8 +3,8 @@
 use postrider::content::{Alert, Announcement, Content, NewSignIn, PasskeyAdded};
 use proptest::prelude::*;
 
-use crate::page::{Page, words};
-use crate::support::{HOME, renderer};
+use crate::content::page::{Page, words};
+use crate::content::support::{HOME, renderer};
 
 const PAGE: &str = "https://id.example.com/inbox/1?a=b&c=d";
 

@@ -1,5 +1,4 @@
 //! Renders every e-mail content as HTML and as plain text, and reads both as a mail client would.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod contrast;
 mod escaping;

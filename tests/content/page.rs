@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use postrider::content::Content;
 
-use crate::support::{HOME, rendered, urls};
+use crate::content::support::{HOME, rendered, urls};
 
 const VOID: [&str; 3] = ["br", "meta", "img"];
 

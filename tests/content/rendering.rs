@@ -7,7 +7,7 @@ use postrider::content::{
     TemplateError, VerificationLink,
 };
 
-use crate::support::{HOME, rendered, renderer, urls};
+use crate::content::support::{HOME, rendered, renderer, urls};
 
 fn at() -> chrono::DateTime<chrono::Utc> {
     "2026-02-03T04:05:06Z".parse().unwrap()

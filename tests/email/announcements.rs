@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use postrider::identity::{AccountState, delete_account, set_announcements, set_state};
 
-use crate::idp::Idp;
-use crate::support::eventually;
-use crate::world::{Mail, SOON};
+use crate::email::idp::Idp;
+use crate::email::world::{Mail, SOON};
+use support::eventually;
 
 #[tokio::test]
 async fn an_announcement_leaves_out_those_who_opted_out_unless_it_is_essential() {

@@ -5,9 +5,9 @@ use postrider::directory::Notice;
 use postrider::identity::{AccountId, NotificationId};
 use uuid::Uuid;
 
-use crate::idp::Idp;
-use crate::support::eventually;
-use crate::world::{Mail, SOON};
+use crate::email::idp::Idp;
+use crate::email::world::{Mail, SOON};
+use support::eventually;
 
 fn passkey() -> Notice {
     Notice::PasskeyAdded { name: "Blue key".into() }

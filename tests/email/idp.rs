@@ -11,7 +11,7 @@ use postrider::identity::{
 };
 use sqlx::AssertSqlSafe;
 
-use crate::world::World;
+use crate::email::world::World;
 
 pub struct Idp(World);
 

@@ -6,8 +6,8 @@ use postrider::identity::{
 };
 use postrider::links::Links;
 
-use crate::idp::Idp;
-use crate::world::keys;
+use crate::email::idp::Idp;
+use crate::email::world::keys;
 
 /// The token at the end of the link to `page` in a text.
 fn token_of(text: &str, page: &str) -> String {

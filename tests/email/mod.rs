@@ -1,5 +1,4 @@
 //! The channels `email` and `announcement`, from the event to the mailbox.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod announcements;
 mod attempts;
@@ -10,7 +9,5 @@ mod local_mailbox;
 mod notices;
 mod other_tables;
 mod slow_relay;
-#[path = "../support/mod.rs"]
-mod support;
 mod unsubscribe;
-mod world;
+pub mod world;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use postrider::directory::{Notice, SecuringStep};
 use postrider::identity::{remove_address, replace_address, use_recovery};
 
-use crate::idp::Idp;
+use crate::email::idp::Idp;
 
 /// The number of messages that each address received.
 fn arrived(idp: &Idp) -> BTreeMap<String, usize> {

@@ -9,8 +9,8 @@ use postrider::identity::{
 use sqlx::{AssertSqlSafe, Row};
 use uuid::Uuid;
 
-use crate::club::Club;
-use crate::world::World;
+use crate::email::club::Club;
+use crate::email::world::World;
 
 async fn club() -> World {
     let world = World::new(Arc::new(Club)).await;
@@ -105,7 +105,7 @@ async fn what_a_host_does_not_implement_is_deferred_and_not_lost() {
     let (account, address) = (AccountId(Uuid::new_v4()), AddressId(Uuid::new_v4()));
     let delivery = world.record(&VerificationRequested { account, address }).await[0];
     let subsystem = world.start().await;
-    crate::support::eventually(crate::world::SOON, "it was deferred", async || {
+    support::eventually(crate::email::world::SOON, "it was deferred", async || {
         world.row(delivery).await.last_error.as_deref() == Some("database")
     })
     .await;

@@ -11,9 +11,9 @@ use postrider::queue::DeliveryRow;
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, DeliveryId, EngineConfig};
 
-use crate::idp::Idp;
-use crate::support::eventually;
-use crate::world::SOON;
+use crate::email::idp::Idp;
+use crate::email::world::SOON;
+use support::eventually;
 
 /// Starts the channel with limits so short that a slow answer outlasts the attempt and its lease.
 async fn start(idp: &Idp, answer_timeout: Option<Duration>) -> Subsystem {

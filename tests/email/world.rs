@@ -16,7 +16,7 @@ use postrider::{Channel, Channels, Event, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, DeliveryId, EngineConfig};
 use sqlx::PgConnection;
 
-use crate::support::{self, TestDatabase, eventually};
+use support::{TestDatabase, eventually};
 
 pub const SOON: Duration = Duration::from_secs(20);
 pub const PAGES: &str = "https://id.example";

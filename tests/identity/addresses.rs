@@ -6,7 +6,7 @@ use postrider::identity::{
     replace_address, request_verification, set_state, verify_address,
 };
 
-use crate::world::{World, texts};
+use crate::identity::world::{World, texts};
 
 #[tokio::test]
 async fn the_first_address_that_is_verified_becomes_the_primary_one() {

@@ -7,7 +7,7 @@ use postrider::identity::{
     wants_announcements,
 };
 
-use crate::world::World;
+use crate::identity::world::World;
 
 impl World {
     async fn send(&self, announcement: AnnouncementId) -> Result<Reach, ActError> {

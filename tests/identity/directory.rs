@@ -6,7 +6,7 @@ use postrider::identity::{
 };
 use uuid::Uuid;
 
-use crate::world::World;
+use crate::identity::world::World;
 
 #[tokio::test]
 async fn what_does_not_exist_has_nobody_to_go_to() {

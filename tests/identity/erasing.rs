@@ -8,10 +8,10 @@ use postrider::queue::{self, PgQueue, audit};
 use postrider_actors::{AuditPolicy, ChannelPolicy, Lease, Queue, Search, Verdict};
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use crate::hosts_accounts::RECEIVERS;
-use crate::messages_from_sql::refused;
-use crate::same_messages::execute;
-use crate::support::{self, TestDatabase, eventually};
+use crate::identity::hosts_accounts::RECEIVERS;
+use crate::identity::messages_from_sql::refused;
+use crate::identity::same_messages::execute;
+use support::{TestDatabase, eventually};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -16,10 +16,10 @@ use postrider::{Channels, Recorder};
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use crate::messages_from_sql::refused;
-use crate::same_messages::{execute, logout_streams_and_scim};
-use crate::support::eventually;
-use crate::world::World;
+use crate::identity::messages_from_sql::refused;
+use crate::identity::same_messages::{execute, logout_streams_and_scim};
+use crate::identity::world::World;
+use support::eventually;
 
 /// One receiver of each kind. The stream knows accounts by address.
 pub const RECEIVERS: &str = "

@@ -6,7 +6,7 @@ use postrider::identity::{
     send_announcement,
 };
 
-use crate::world::{World, texts};
+use crate::identity::world::{World, texts};
 
 fn passkey() -> Notice {
     Notice::PasskeyAdded { name: "Key \"1\"".into() }

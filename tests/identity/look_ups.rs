@@ -9,7 +9,7 @@ use postrider::identity::{
 };
 use sqlx::{PgConnection, Postgres, Transaction};
 
-use crate::world::World;
+use crate::identity::world::World;
 
 /// Gives each account two addresses, a session with a client, a recovery, two notifications (one is an announcement),
 /// preferences and a delivery.

@@ -6,7 +6,7 @@ use std::time::Instant;
 use postrider::identity::{Reach, preview_announcement, send_announcement};
 use postrider::{Channels, Recorder};
 
-use crate::world::{Announcements, World};
+use crate::identity::world::{Announcements, World};
 
 const ACCOUNTS: i64 = 100_000;
 const PAGE: u32 = 1000;

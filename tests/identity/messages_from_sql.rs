@@ -13,8 +13,8 @@ use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::captured::Captured;
-use crate::support::{database, empty_database};
+use support::outbound::captured::Captured;
+use support::{database, empty_database};
 
 /// Channel, owner, destination, ordering key and payload of each delivery, in their order.
 async fn recorded(connection: &mut PgConnection) -> Vec<(String, String, String, Option<String>, Value)> {

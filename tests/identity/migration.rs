@@ -2,8 +2,6 @@
 
 use sqlx::PgPool;
 
-use crate::support;
-
 const FIRST: &str = include_str!("../../migrations/identity/0001_reference_domain.sql");
 const MAIL: &str = include_str!("../../migrations/identity/0002_mail.sql");
 

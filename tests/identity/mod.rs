@@ -1,14 +1,8 @@
 //! The reference domain's mail side: links and their keys, addresses, recoveries, inboxes, announcements, and the
 //! directory that the channels read.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod addresses;
 mod announcements;
-#[path = "../pooler/bouncer.rs"]
-#[allow(dead_code)]
-mod bouncer;
-#[path = "../outbound/support/captured.rs"]
-mod captured;
 mod directory;
 mod erasing;
 mod hosts_accounts;
@@ -27,6 +21,3 @@ mod same_messages;
 mod transaction_pool;
 mod unsubscribe_tokens;
 mod world;
-
-#[path = "../support/mod.rs"]
-mod support;

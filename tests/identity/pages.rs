@@ -4,7 +4,7 @@ use postrider::identity::{AccountId, AddressId, NotificationId, RecoveryId};
 use postrider::links::{Page, Pages, PagesError};
 use uuid::Uuid;
 
-use crate::link_tokens::keys;
+use crate::identity::link_tokens::keys;
 
 #[test]
 fn each_page_has_a_link_below_the_base() {

@@ -7,7 +7,7 @@ use postrider::queue::migration_sql;
 use sqlx::migrate::Migrate;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
 
 /// Roles that every server has stand for `serve`, for a role that only inserts, and for one that only calls functions.
 const GRANTS: &str = "

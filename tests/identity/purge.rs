@@ -9,7 +9,7 @@ use postrider::queue;
 use postrider_actors::laws::channel_named;
 use sqlx::AssertSqlSafe;
 
-use crate::world::World;
+use crate::identity::world::World;
 
 /// The tables of both schemas that have `needle` in any column of any row.
 async fn holding(world: &World, needle: &str) -> Vec<String> {

@@ -11,7 +11,7 @@ use postrider::identity::{
 
 use tokio::task::JoinHandle;
 
-use crate::world::{World, texts};
+use crate::identity::world::{World, texts};
 
 const DAY: Duration = Duration::from_secs(86_400);
 

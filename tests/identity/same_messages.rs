@@ -21,8 +21,8 @@ use proptest::sample::select;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use crate::support::Cases;
-use crate::world::World;
+use crate::identity::world::World;
+use support::Cases;
 
 const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 

@@ -9,10 +9,9 @@ use serde_json::json;
 use sqlx::{ConnectOptions, Connection, PgConnection};
 use tokio::task::JoinSet;
 
-use crate::bouncer::{Bouncer, Mode, Settings};
-use crate::hosts_accounts::RECEIVERS;
-use crate::same_messages::logout_streams_and_scim;
-use crate::support;
+use crate::identity::hosts_accounts::RECEIVERS;
+use crate::identity::same_messages::logout_streams_and_scim;
+use support::bouncer::{Bouncer, Mode, Settings};
 
 const HOSTS: i64 = 4;
 const EACH: i64 = 5;

@@ -3,7 +3,7 @@
 use postrider::identity::{AccountId, AddressId, RecoveryId};
 use uuid::Uuid;
 
-use crate::link_tokens::keys;
+use crate::identity::link_tokens::keys;
 
 const ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 

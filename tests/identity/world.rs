@@ -16,8 +16,8 @@ use postrider::{Channel, Channels, InvalidDelivery, NewDelivery, Occurred, Recor
 use postrider_actors::{ChannelName, Transport};
 use sqlx::{PgConnection, PgPool};
 
-use crate::link_tokens::keys;
-use crate::support::{self, TestDatabase};
+use crate::identity::link_tokens::keys;
+use support::TestDatabase;
 
 pub struct World {
     pub database: TestDatabase,

@@ -112,7 +112,7 @@ def try_library(way, folder, receiver, source, patch=""):
 
 
 def from_packages(folder, receiver):
-    run("cargo", "package", "--quiet", "--workspace", "--locked", cwd=ROOT)
+    run("cargo", "package", "--quiet", "--locked", cwd=ROOT)
     for crate in ("postrider", "postrider-actors"):
         with tarfile.open(TARGET / "package" / f"{crate}-{VERSION}.crate") as package:
             package.extractall(folder, filter="data")

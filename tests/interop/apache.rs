@@ -9,11 +9,11 @@ use std::time::Duration;
 use postrider::signing::SigningAlgorithm;
 use tokio::net::TcpStream;
 
-use crate::host::{Folder, NOBODY, free_port, is_root};
-use crate::provider::{CLIENT_ID, CLIENT_SECRET};
-use crate::receivers::Ca;
-use crate::site::{PROTECTED, RelyingParty};
-use crate::support::eventually;
+use crate::interop::host::{Folder, NOBODY, free_port, is_root};
+use crate::interop::provider::{CLIENT_ID, CLIENT_SECRET};
+use crate::interop::site::{PROTECTED, RelyingParty};
+use support::eventually;
+use support::outbound::Ca;
 
 const PROGRAM: &str = "/usr/sbin/apache2";
 const MODULES: &str = "/usr/lib/apache2/modules";
@@ -59,6 +59,7 @@ impl Apache {
 
 impl RelyingParty for Apache {
     async fn start(ca: &Ca, issuer: &str, algorithm: SigningAlgorithm) -> Self {
+        support::peer::needed();
         for _ in 0..CLAIMED_PORTS {
             if let Some(apache) = Self::try_start(ca, issuer, algorithm, free_port()).await {
                 return apache;

@@ -6,7 +6,7 @@ use postrider::outbound::header::{ACCEPT, COOKIE, HeaderValue, LOCATION, SET_COO
 use postrider::outbound::{Bytes, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method};
 use url::Url;
 
-use crate::receivers::{Ca, client, destination};
+use support::outbound::{Ca, client, destination};
 
 /// One user's browser.
 pub struct Browser {

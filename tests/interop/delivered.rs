@@ -7,10 +7,10 @@ use postrider::signing::{SigningAlgorithm, SigningKey};
 use postrider_actors::Outcome;
 use serde_json::json;
 
-use crate::peer::Peer;
-use crate::reader::Reader;
-use crate::relay::Relaying;
-use crate::sample::{DELIVERY, LINK, Sample, address, mailbox};
+use crate::interop::relay::Relaying;
+use crate::mail::reader::Reader;
+use crate::mail::sample::{DELIVERY, LINK, Sample, address, mailbox};
+use support::peer::Peer;
 
 /// The headers that a relay adds (RFC 5321 4.4), and those of Postfix's virtual(8).
 const TRACE: [&str; 4] = ["return-path", "x-original-to", "delivered-to", "received"];

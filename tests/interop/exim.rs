@@ -9,10 +9,10 @@ use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 
-use crate::host::{Folder, NOBODY, common_group, common_user, is_root};
-use crate::peer::installed;
-use crate::receivers::Ca;
-use crate::support::eventually;
+use crate::interop::host::{Folder, NOBODY, common_group, common_user, is_root};
+use support::eventually;
+use support::outbound::Ca;
+use support::peer::installed;
 
 const SOON: Duration = Duration::from_secs(20);
 

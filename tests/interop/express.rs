@@ -3,10 +3,10 @@
 use postrider::signing::SigningAlgorithm;
 use serde_json::json;
 
-use crate::node::Application;
-use crate::provider::{CLIENT_ID, CLIENT_SECRET};
-use crate::receivers::Ca;
-use crate::site::{PROTECTED, RelyingParty};
+use crate::interop::provider::{CLIENT_ID, CLIENT_SECRET};
+use crate::interop::site::{PROTECTED, RelyingParty};
+use support::node::Application;
+use support::outbound::Ca;
 
 pub struct Express(Application);
 

@@ -4,11 +4,11 @@ use std::net::TcpListener;
 
 use postrider::signing::SigningAlgorithm;
 
-use crate::apache::Apache;
-use crate::host::group_has_ended;
-use crate::postfix::{Ports, Postfix};
-use crate::receivers::Ca;
-use crate::support::eventually;
+use crate::interop::apache::Apache;
+use crate::interop::host::group_has_ended;
+use crate::interop::postfix::{Ports, Postfix};
+use support::eventually;
+use support::outbound::Ca;
 
 #[tokio::test]
 async fn postfix_ends_with_its_value_and_so_does_its_folder() {
@@ -27,7 +27,7 @@ async fn postfix_ends_when_the_process_that_started_it_is_gone_without_a_word() 
     let mut postfix = Postfix::start(&Ca::new()).await;
     let (folder, master) = (postfix.folder().to_owned(), postfix.master());
     postfix.abandon();
-    eventually(crate::world::SOON, "Postfix and its folder are gone", async || {
+    eventually(crate::logout::world::SOON, "Postfix and its folder are gone", async || {
         group_has_ended(master) && !folder.exists()
     })
     .await;

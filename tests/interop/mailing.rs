@@ -11,11 +11,11 @@ use postrider::identity::{
 };
 use postrider::{Channel, Channels, Recorder};
 
-use crate::email_world::{PAGES, World};
-use crate::reader::{Read, Reader};
-use crate::relay::Relaying;
-use crate::support::eventually;
-use crate::world::SOON;
+use crate::email::world::{PAGES, World};
+use crate::interop::relay::Relaying;
+use crate::logout::world::SOON;
+use crate::mail::reader::{Read, Reader};
+use support::eventually;
 
 /// An identity provider whose mail goes through Postfix.
 struct Site {

@@ -2,9 +2,9 @@
 
 use postrider_actors::{Outcome, Reason};
 
-use crate::exim::Exim;
-use crate::receivers::Ca;
-use crate::relay::{failed, smtp_trusting, to};
+use crate::interop::exim::Exim;
+use crate::interop::relay::{failed, smtp_trusting, to};
+use support::outbound::Ca;
 
 #[tokio::test]
 async fn exim_takes_a_message_if_its_self_signed_certificate_is_trusted_and_refuses_unknown_recipients() {

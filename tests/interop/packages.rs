@@ -6,12 +6,12 @@ use std::path::Path;
 use postrider::local::postgres::Binaries;
 use tokio::process::Command;
 
-use crate::host::Folder;
-use crate::peer::{installed, python};
-use crate::postfix::{PASSWORD, Postfix};
-use crate::receivers::Ca;
-use crate::relay::relay;
-use crate::support::empty_database;
+use crate::interop::host::Folder;
+use crate::interop::postfix::{PASSWORD, Postfix};
+use crate::interop::relay::relay;
+use support::empty_database;
+use support::outbound::Ca;
+use support::peer::{installed, python};
 
 async fn passes(script: &str, database_url: &str) {
     let (ca, folder) = (Ca::new(), Folder::new("packages"));

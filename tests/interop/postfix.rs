@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::host::{Folder, common_user, free_port, has_ended, is_root};
-use crate::receivers::Ca;
-use crate::support::eventually;
+use crate::interop::host::{Folder, common_user, free_port, has_ended, is_root};
+use support::eventually;
+use support::outbound::Ca;
 
 pub const USER: &str = "postrider";
 pub const PASSWORD: &str = "correct horse: 50% staple/@";
@@ -70,6 +70,7 @@ pub struct Postfix {
 
 impl Postfix {
     pub async fn start(ca: &Ca) -> Self {
+        support::peer::needed();
         for _ in 0..CLAIMED_PORTS {
             if let Some(postfix) = Self::try_start(ca, Ports::free()).await {
                 return postfix;

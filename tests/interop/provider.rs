@@ -21,7 +21,7 @@ use serde_json::json;
 use sqlx::PgPool;
 use uuid::Uuid;
 
-use crate::receivers::Ca;
+use support::outbound::Ca;
 
 pub const CLIENT_ID: &str = "application";
 pub const CLIENT_SECRET: &str = "shared-with-the-application-0123456789";

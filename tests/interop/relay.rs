@@ -7,11 +7,11 @@ use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason, ReplyCode};
 use tokio::task::JoinSet;
 
-use crate::postfix::{PASSWORD, Postfix, SMALL_BYTES, USER};
-use crate::receivers::Ca;
-use crate::sample::{Sample, address};
-use crate::support::eventually;
-use crate::world::SOON;
+use crate::interop::postfix::{PASSWORD, Postfix, SMALL_BYTES, USER};
+use crate::logout::world::SOON;
+use crate::mail::sample::{Sample, address};
+use support::eventually;
+use support::outbound::Ca;
 
 /// A Postfix relay, and the authority that certified it.
 pub struct Relaying {

@@ -4,10 +4,10 @@ use postrider::directory::LogoutOptions;
 use postrider::identity::{create_account, set_logout_options};
 use postrider::signing::{SigningAlgorithm, SigningKeys};
 
-use crate::apache::Apache;
-use crate::express::Express;
-use crate::provider::CLIENT_ID;
-use crate::site::{Site, generate, losing_the_first_answer};
+use crate::interop::apache::Apache;
+use crate::interop::express::Express;
+use crate::interop::provider::CLIENT_ID;
+use crate::interop::site::{Site, generate, losing_the_first_answer};
 
 async fn ends_the_session_that_the_logout_token_names_and_no_other(algorithm: SigningAlgorithm) {
     let site = Site::<Apache>::new(algorithm).await;

@@ -8,10 +8,10 @@ use postrider::outbound::HeaderMap;
 use postrider::outbound::header::{CONTENT_TYPE, HeaderValue};
 use postrider::signing::{FORM_CONTENT_TYPE, SigningAlgorithm, SigningKey, SigningKeys};
 
-use crate::browser::{Browser, Page};
-use crate::provider::{CLIENT_ID, Provider, SESSION_COOKIE};
-use crate::receivers::{Ca, Receiver, Step, client, destination, http, loopback};
-use crate::world::World;
+use crate::interop::browser::{Browser, Page};
+use crate::interop::provider::{CLIENT_ID, Provider, SESSION_COOKIE};
+use crate::logout::world::World;
+use support::outbound::{Ca, Receiver, Step, client, destination, http, loopback};
 
 /// The page at `/protected`, which only signed-in users see.
 pub const PROTECTED: &str = "for those who are signed in\n";

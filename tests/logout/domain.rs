@@ -6,8 +6,8 @@ use postrider::identity::{
 use postrider::outbound::{AddressPolicy, DestinationError};
 use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 
-use crate::support::eventually;
-use crate::world::{SOON, World};
+use crate::logout::world::{SOON, World};
+use support::eventually;
 
 #[tokio::test]
 async fn each_session_revoked_is_one_event_with_a_delivery_for_each_client_that_has_tokens_and_a_uri() {

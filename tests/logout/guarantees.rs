@@ -8,10 +8,10 @@ use postrider_actors::{ChildId, SenderIndex};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::log::Log;
-use crate::receivers::Step;
-use crate::support::eventually;
-use crate::world::{SOON, World, token_of};
+use crate::logout::log::Log;
+use crate::logout::world::{SOON, World, token_of};
+use support::eventually;
+use support::outbound::Step;
 
 /// C31: the transaction that records the logout also deletes the account and its session. The client is deleted after
 /// it.
@@ -64,7 +64,7 @@ async fn c31_a_rolled_back_logout_is_never_sent_and_the_session_goes_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn at_least_once_a_worker_that_dies_lets_the_lease_run_out_and_another_sends_under_the_same_id() {
     let world = World::new().await;
-    let ok = Step::Send(crate::receivers::http("200 OK", &["Content-Length: 0"], ""));
+    let ok = Step::Send(support::outbound::http("200 OK", &["Content-Length: 0"], ""));
     let receiver = world.receiver(vec![vec![Step::AwaitClose], vec![ok]]).await;
     world.register("rp", &receiver, "/").await;
     let subsystem = world.start().await;
@@ -87,7 +87,7 @@ async fn at_least_once_a_worker_that_dies_lets_the_lease_run_out_and_another_sen
 #[tokio::test(flavor = "multi_thread")]
 async fn operators_win_a_cancel_in_mid_attempt_discards_its_outcome() {
     let world = World::new().await;
-    let ok = crate::receivers::http("200 OK", &["Content-Length: 0"], "");
+    let ok = support::outbound::http("200 OK", &["Content-Length: 0"], "");
     let receiver = world.receiver(vec![vec![Step::Trickle(ok, Duration::from_millis(40))]]).await;
     world.register("rp", &receiver, "/").await;
     let subsystem = world.start().await;
@@ -134,7 +134,7 @@ async fn never_secret_no_token_url_or_peers_text_in_rows_logs_and_metrics() {
     let metrics = metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder().unwrap();
 
     let world = World::new().await;
-    let answer = crate::receivers::http("400 peer-text", &["Content-Length: 9", "X: peer-text"], "peer-text");
+    let answer = support::outbound::http("400 peer-text", &["Content-Length: 9", "X: peer-text"], "peer-text");
     let answering = world.receiver(vec![vec![Step::Send(answer)]]).await;
     let garbage = world.receiver(vec![vec![Step::Send(b"peer-text\r\n\r\n".to_vec())]]).await;
     let closing = world.receiver(vec![vec![]]).await;
@@ -142,9 +142,9 @@ async fn never_secret_no_token_url_or_peers_text_in_rows_logs_and_metrics() {
     world.register("answering", &answering, secret).await;
     world.register("garbage", &garbage, secret).await;
     world.register("closing", &closing, secret).await;
-    let untrusted = crate::receivers::Receiver::answering(
-        crate::receivers::Ca::new().certify(&["127.0.0.1"]),
-        crate::receivers::http("200 OK", &[], ""),
+    let untrusted = support::outbound::Receiver::answering(
+        support::outbound::Ca::new().certify(&["127.0.0.1"]),
+        support::outbound::http("200 OK", &[], ""),
     )
     .await;
     world.register("untrusted", &untrusted, secret).await;

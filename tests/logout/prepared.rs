@@ -11,9 +11,9 @@ use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder, Subsystem, 
 use postrider_actors::{Attempted, Backoff, ChannelName, EngineConfig, Lease, Outcome, QueueError, Reason, Transport};
 use sqlx::PgConnection;
 
-use crate::receivers::{Step, config, http, loopback};
-use crate::support::eventually;
-use crate::world::{SOON, World};
+use crate::logout::world::{SOON, World};
+use support::eventually;
+use support::outbound::{Step, config, http, loopback};
 
 /// An event whose deliveries are numbered in a table of the host.
 #[derive(serde::Serialize)]

@@ -6,8 +6,8 @@ use postrider::queue::{self, DeliveryRow};
 use postrider::signing::{KeyFile, SigningAlgorithm, SigningKeys};
 use postrider_actors::DeliveryId;
 
-use crate::relying_party::{Product, RelyingParty};
-use crate::world::World;
+use crate::logout::relying_party::{Product, RelyingParty};
+use crate::logout::world::World;
 
 /// The client ids, each with the product that it runs and its options.
 type Clients = [(&'static str, Product, LogoutOptions)];

@@ -3,8 +3,8 @@
 use postrider::signing::SigningAlgorithm;
 use serde_json::json;
 
-use crate::receivers::{Step, http};
-use crate::world::{ISSUER, World, token_of};
+use crate::logout::world::{ISSUER, World, token_of};
+use support::outbound::{Step, http};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn checks_23_to_28_a_post_to_the_exact_uri_with_the_token_as_the_only_form_field() {
@@ -133,7 +133,7 @@ async fn c29_each_answer_has_its_outcome_and_none_of_its_text_is_kept() {
     let clients: Vec<&str> = clients.iter().map(String::as_str).collect();
     world.tell(&clients).await;
     for (client, (_, expected, error)) in clients.iter().zip(table) {
-        crate::support::eventually(crate::world::SOON, client, async || {
+        support::eventually(crate::logout::world::SOON, client, async || {
             let row = world.row(client).await;
             row.status == expected && row.last_error.as_deref() == error
         })

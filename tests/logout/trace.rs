@@ -4,8 +4,8 @@ use postrider::actors::TraceParent;
 use postrider::identity::{RevokedBy, Sessions, revoke_sessions};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::log::Log;
-use crate::world::World;
+use crate::logout::log::Log;
+use crate::logout::world::World;
 
 const TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 

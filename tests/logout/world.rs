@@ -16,8 +16,8 @@ use postrider_actors::{Backoff, EngineConfig};
 use serde_json::Value;
 use sqlx::PgConnection;
 
-use crate::receivers::{Ca, Receiver, Step, config, http, loopback};
-use crate::support::{self, TestDatabase, eventually};
+use support::outbound::{Ca, Receiver, Step, config, http, loopback};
+use support::{TestDatabase, eventually};
 
 pub const ISSUER: &str = "https://idp.example";
 pub const SOON: Duration = Duration::from_secs(20);

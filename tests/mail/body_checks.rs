@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
-use crate::corpus::corpus;
-use crate::numbers::checks;
-use crate::reader::{Reader, read, with_crlf};
-use crate::sample::{DELIVERY, Sample};
-use crate::wire::{lines, wire};
+use crate::mail::corpus::corpus;
+use crate::mail::numbers::checks;
+use crate::mail::reader::{Reader, read, with_crlf};
+use crate::mail::sample::{DELIVERY, Sample};
+use crate::mail::wire::{lines, wire};
 
 checks! { BODY:
     14 smtp_message_14_mime_version_once_and_utf_8_everywhere,

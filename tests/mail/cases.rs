@@ -8,10 +8,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use postrider::mail::{ComposeError, EmailAddress, Message};
 
-use crate::corpus::corpus;
-use crate::reader::{Reader, read, with_crlf};
-use crate::sample::{Sample, address, mailbox};
-use crate::wire::{lines, wire};
+use crate::mail::corpus::corpus;
+use crate::mail::reader::{Reader, read, with_crlf};
+use crate::mail::sample::{Sample, address, mailbox};
+use crate::mail::wire::{lines, wire};
 
 /// These values are easily mistaken for trusted ones.
 #[test]
@@ -106,7 +106,7 @@ fn c26_another_attempt_by_another_process_sends_the_same_bytes() {
         in_base64().iter().for_each(|message| println!("message {message}"));
         return;
     }
-    let name = "cases::c26_another_attempt_by_another_process_sends_the_same_bytes";
+    let name = "mail::cases::c26_another_attempt_by_another_process_sends_the_same_bytes";
     let mut command = Command::new(env::current_exe().unwrap());
     command
         .args(["--exact", name, "--nocapture"])

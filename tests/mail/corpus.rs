@@ -2,7 +2,7 @@
 
 use postrider::mail::Message;
 
-use crate::sample::{LINK, Sample, address};
+use crate::mail::sample::{LINK, Sample, address};
 
 /// Messages that differ in every way that could matter.
 pub fn corpus() -> Vec<Message> {

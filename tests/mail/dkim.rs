@@ -8,11 +8,11 @@ use postrider::mail::{DkimError, DkimSigner, Message};
 use postrider::signing::{SigningAlgorithm, SigningKey};
 use serde_json::{Value, json};
 
-use crate::corpus::corpus;
-use crate::peer::Peer;
-use crate::reader::{Read, Reader};
-use crate::sample::{LINK, Sample, address};
-use crate::wire::{lines, wire};
+use crate::mail::corpus::corpus;
+use crate::mail::reader::{Read, Reader};
+use crate::mail::sample::{LINK, Sample, address};
+use crate::mail::wire::{lines, wire};
+use support::peer::Peer;
 
 const DOMAIN: &str = "id.example.com";
 const SELECTOR: &str = "s1.mail";

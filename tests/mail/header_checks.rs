@@ -6,11 +6,11 @@ use chrono::TimeDelta;
 use postrider::mail::{AddressError, ComposeError, EmailAddress, check_header_text};
 use postrider_actors::Reason;
 
-use crate::corpus::corpus;
-use crate::numbers::checks;
-use crate::reader::read;
-use crate::sample::{DELIVERY, LINK, Sample, mailbox};
-use crate::wire::{lines, wire};
+use crate::mail::corpus::corpus;
+use crate::mail::numbers::checks;
+use crate::mail::reader::read;
+use crate::mail::sample::{DELIVERY, LINK, Sample, mailbox};
+use crate::mail::wire::{lines, wire};
 
 checks! { HEADER:
     1 smtp_message_01_each_header_once,

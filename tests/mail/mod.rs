@@ -1,8 +1,5 @@
 //! Messages and addresses as sent, read back by parsers that share no code with the composer.
 
-// Tests fail by panicking.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 mod addresses;
 mod body_checks;
 mod cases;
@@ -10,12 +7,10 @@ mod corpus;
 mod dkim;
 mod header_checks;
 mod numbers;
-#[path = "../support/peer.rs"]
-mod peer;
 mod properties;
-mod reader;
+pub mod reader;
 mod recipient_checks;
-mod sample;
+pub mod sample;
 mod text_checks;
 mod unsubscribe_checks;
 mod wire;

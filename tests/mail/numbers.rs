@@ -13,11 +13,11 @@ pub(crate) use checks;
 
 use std::path::PathBuf;
 
-use crate::body_checks::BODY;
-use crate::header_checks::HEADER;
-use crate::recipient_checks::RECIPIENT;
-use crate::text_checks::TEXT;
-use crate::unsubscribe_checks::UNSUBSCRIBE;
+use crate::mail::body_checks::BODY;
+use crate::mail::header_checks::HEADER;
+use crate::mail::recipient_checks::RECIPIENT;
+use crate::mail::text_checks::TEXT;
+use crate::mail::unsubscribe_checks::UNSUBSCRIBE;
 
 /// A number, the test file that checks it, and the name of the test.
 type Elsewhere = (u8, &'static str, &'static str);

@@ -7,9 +7,9 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-use crate::reader::{Reader, with_crlf};
-use crate::sample::{LINK, Sample, address};
-use crate::wire::{lines, wire};
+use crate::mail::reader::{Reader, with_crlf};
+use crate::mail::sample::{LINK, Sample, address};
+use crate::mail::wire::{lines, wire};
 
 /// Pieces that have ended a header, a part or an encoded word in some mail software.
 const PIECES: [&str; 30] = [

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 use std::collections::HashMap;
 
-use crate::peer::Peer;
+use support::peer::Peer;
 
 #[derive(Debug, PartialEq, Deserialize)]
 pub struct Read {

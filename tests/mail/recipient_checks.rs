@@ -2,10 +2,10 @@
 
 use postrider::mail::{AddressError, EmailAddress};
 
-use crate::numbers::checks;
-use crate::reader::{Reader, read};
-use crate::sample::{Sample, address, mailbox};
-use crate::wire::wire;
+use crate::mail::numbers::checks;
+use crate::mail::reader::{Reader, read};
+use crate::mail::sample::{Sample, address, mailbox};
+use crate::mail::wire::wire;
 
 checks! { RECIPIENT:
     19 smtp_message_19_one_recipient_and_no_bcc,

@@ -4,10 +4,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use postrider::mail::Mailbox;
 
-use crate::numbers::checks;
-use crate::reader::{Reader, read};
-use crate::sample::{Sample, address, mailbox};
-use crate::wire::wire;
+use crate::mail::numbers::checks;
+use crate::mail::reader::{Reader, read};
+use crate::mail::sample::{Sample, address, mailbox};
+use crate::mail::wire::wire;
 
 checks! { TEXT:
     9 smtp_message_09_text_beyond_ascii_is_in_encoded_words,

@@ -2,10 +2,10 @@
 
 use postrider::mail::ComposeError;
 
-use crate::numbers::checks;
-use crate::reader::read;
-use crate::sample::{LINK, Sample};
-use crate::wire::wire;
+use crate::mail::numbers::checks;
+use crate::mail::reader::read;
+use crate::mail::sample::{LINK, Sample};
+use crate::mail::wire::wire;
 
 checks! { UNSUBSCRIBE:
     1 unsubscribe_01_both_fields_once,

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use postrider::outbound::AddressPolicy;
 use proptest::prelude::*;
 
-use crate::support::rows;
+use support::outbound::rows;
 
 fn admits(policy: &AddressPolicy, ip: IpAddr) -> bool {
     policy.admit(SocketAddr::new(ip, 443)).is_ok()

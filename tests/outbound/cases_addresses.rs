@@ -8,7 +8,7 @@ use hickory_resolver::proto::rr::RecordType;
 use postrider::outbound::{AddressPolicy, Destination, DestinationError, HttpsClient, HttpsConfig, judge};
 use postrider_actors::{Outcome, Reason};
 
-use crate::support::{
+use support::outbound::{
     Ca, Dns, Found, Receiver, client_asking, config, destination, http, impatient, post, post_fails, post_status,
 };
 

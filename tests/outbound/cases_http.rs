@@ -9,7 +9,7 @@ use postrider::outbound::{
 };
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
-use crate::support::{
+use support::outbound::{
     Ca, Captured, Dns, Found, Receiver, Step, Unanswering, at, client, config, destination, http, impatient, post,
     post_fails, post_status,
 };
@@ -153,7 +153,7 @@ async fn a_date_in_retry_after_counts_from_the_answers_date_whatever_the_clock_h
         let headers = [format!("Date: {}", date(sent)), format!("Retry-After: {}", date(sent + 10))];
         let answer = http("503 Busy", &[&headers[0], &headers[1]], "");
         let receiver = Receiver::answering(ca.certify(&["127.0.0.1"]), answer).await;
-        let reply = crate::support::post(&client(&ca), &at(&receiver, "/")).await.unwrap();
+        let reply = support::outbound::post(&client(&ca), &at(&receiver, "/")).await.unwrap();
         assert_eq!(reply.retry_after, Some(Duration::from_secs(600)));
     }
 }
@@ -243,7 +243,7 @@ async fn c59_nothing_of_url_headers_or_bodies_is_logged_at_any_level() {
     let client = impatient(config);
     let mut reasons = Vec::new();
     for url in &urls {
-        let Ok(target) = Destination::parse_with(url, &crate::support::loopback()) else { continue };
+        let Ok(target) = Destination::parse_with(url, &support::outbound::loopback()) else { continue };
         let mut headers = HeaderMap::new();
         headers.insert(header::AUTHORIZATION, "Bearer eyJSECRET123".parse().unwrap());
         let attempt = client.post(&target, headers, Bytes::from_static(b"logout_token=eyJSECRET123")).await;

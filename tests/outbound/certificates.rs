@@ -5,7 +5,7 @@ use postrider::outbound::HttpsConfig;
 use postrider_actors::Reason;
 use rcgen::{CertificateParams, IsCa, date_time_ymd};
 
-use crate::support::{Ca, Receiver, at, client, config, http, post};
+use support::outbound::{Ca, Receiver, at, client, config, http, post};
 
 /// The status of the answer to a client that trusts `trusted`, from a receiver that presents `identity`.
 async fn answer(trusted: &Ca, identity: Identity) -> Result<u16, Reason> {

@@ -10,7 +10,7 @@ use postrider::outbound::{
 use postrider_actors::Reason;
 use rustls::ServerConfig;
 
-use crate::support::{
+use support::outbound::{
     Ca, Dns, Found, Receiver, Step, at, client, client_asking, config, destination, http, impatient, loopback, post,
     post_fails, post_status,
 };
@@ -210,7 +210,7 @@ async fn no_proxy_is_used_whatever_the_environment_says() {
     proxy.set_nonblocking(true).unwrap();
     let url = format!("http://{}", proxy.local_addr().unwrap());
     let mut child = Command::new(std::env::current_exe().unwrap());
-    child.args(["--exact", "https::no_proxy_is_used_whatever_the_environment_says"]);
+    child.args(["--exact", "outbound::https::no_proxy_is_used_whatever_the_environment_says"]);
     for name in ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "http_proxy", "https_proxy", "all_proxy"] {
         child.env(name, &url);
     }

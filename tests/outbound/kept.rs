@@ -5,7 +5,7 @@ use std::time::Duration;
 use postrider::outbound::{Bytes, HeaderMap, HttpsClient, HttpsConfig, judge};
 use postrider_actors::{Outcome, Reason};
 
-use crate::support::{
+use support::outbound::{
     Ca, Dns, Found, Receiver, Step, at, client, client_asking, config, destination, http, post, post_status,
 };
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use log::{LevelFilter, Log, Metadata, Record};
 use postrider_actors::Reason;
 
-use crate::support::{Ca, Dns, Found, Receiver, at, client, client_asking, destination, http, post_fails};
+use support::outbound::{Ca, Dns, Found, Receiver, at, client, client_asking, destination, http, post_fails};
 
 /// A host's logger, which takes the records that dependencies write through the `log` crate.
 struct HostsLog(Mutex<String>);

@@ -1,5 +1,4 @@
 //! Outbound HTTPS against real TLS receivers and a real DNS server, all on loopback.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod addresses;
 mod cases_addresses;
@@ -12,5 +11,4 @@ mod name_servers;
 mod outcomes;
 mod resolution;
 mod retry_after;
-mod support;
 mod urls;

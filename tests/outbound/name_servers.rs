@@ -7,7 +7,7 @@ use hickory_resolver::proto::rr::RecordType::{A, AAAA};
 use postrider::outbound::{HttpsClient, HttpsConfig};
 use postrider_actors::Reason;
 
-use crate::support::{Ca, Dns, Files, Found, Receiver, client_asking, config, destination, http, post};
+use support::outbound::{Ca, Dns, Files, Found, Receiver, client_asking, config, destination, http, post};
 
 /// A client that finds its name servers in these files.
 fn client(ca: &Ca, files: &Files) -> HttpsClient {

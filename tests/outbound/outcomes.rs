@@ -10,7 +10,7 @@ use postrider_actors::{Outcome, Reason};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
-use crate::support::{
+use support::outbound::{
     Ca, Dns, Found, Receiver, Row, Step, Unanswering, at, client, client_asking, config, destination, header_lines,
     http, impatient, now_of_vectors, post, rows, vacant,
 };

@@ -8,7 +8,7 @@ use hickory_resolver::proto::rr::RecordType;
 use postrider::outbound::{HttpsClient, HttpsConfig, MAX_ADDRESSES_TRIED};
 use postrider_actors::Reason;
 
-use crate::support::{
+use support::outbound::{
     Ca, Dns, Found, Receiver, client_asking, config, destination, http, impatient, post_fails, post_status,
 };
 

@@ -6,7 +6,7 @@ use chrono::{DateTime, TimeZone, Utc};
 use postrider::outbound::{MAX_RETRY_AFTER, retry_after};
 use proptest::prelude::*;
 
-use crate::support::now_of_vectors;
+use support::outbound::now_of_vectors;
 
 fn seconds(lines: &[&str], now: DateTime<Utc>) -> Option<u64> {
     retry_after(lines.iter().map(|line| line.as_bytes()), now).map(|wait| wait.as_secs())

@@ -4,7 +4,7 @@ use postrider::outbound::{AddressPolicy, Destination, DestinationError};
 use postrider_actors::Reason;
 use proptest::prelude::*;
 
-use crate::support::{rows, unescape};
+use support::outbound::{rows, unescape};
 
 /// The vectors' name of an error.
 fn kind(error: DestinationError) -> &'static str {

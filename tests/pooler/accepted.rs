@@ -7,10 +7,10 @@ use postrider::{Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{DeliveryId, EngineConfig};
 use sqlx::{Connection, PgConnection};
 
-use crate::bouncer::{Bouncer, Mode, Settings};
-use crate::channel::{Happened, Telling};
-use crate::load::load;
-use crate::support::{self, TestDatabase, eventually};
+use crate::pooler::channel::{Happened, Telling};
+use crate::pooler::load::load;
+use support::bouncer::{Bouncer, Mode, Settings};
+use support::{TestDatabase, eventually};
 
 const SOON: Duration = Duration::from_secs(10);
 

@@ -5,9 +5,8 @@ use sqlx::postgres::PgPoolOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection, PgPool};
 use tokio::task::JoinSet;
 
-use crate::bouncer::{Bouncer, Mode, Settings};
-use crate::channel::{Happened, Telling};
-use crate::support;
+use crate::pooler::channel::{Happened, Telling};
+use support::bouncer::{Bouncer, Mode, Settings};
 
 const HOSTS: usize = 8;
 const EACH: usize = 50;

@@ -6,7 +6,7 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, PgConnection};
 use tokio::task::JoinSet;
 
-use crate::bouncer::Mode;
+use support::bouncer::Mode;
 
 /// The clients run until this is dropped.
 pub struct Load(#[expect(dead_code, reason = "dropped")] JoinSet<()>);

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use tokio::process::Command;
 
-use crate::bouncer::{Bouncer, Mode, Settings};
-use crate::support;
+use support::bouncer::{Bouncer, Mode, Settings};
 
 /// Runs the program, and returns its exit code and its standard error.
 async fn run(arguments: &[&str], url: &str) -> (Option<i32>, String) {

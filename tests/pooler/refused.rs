@@ -8,10 +8,9 @@ use postrider::{SetupError, Subsystem, SubsystemConfig};
 use sqlx::Connection;
 use sqlx::postgres::PgConnectOptions;
 
-use crate::bouncer::{Bouncer, Mode, Settings};
-use crate::channel::Telling;
-use crate::load::load;
-use crate::support;
+use crate::pooler::channel::Telling;
+use crate::pooler::load::load;
+use support::bouncer::{Bouncer, Mode, Settings};
 
 const TIMES: usize = 20;
 

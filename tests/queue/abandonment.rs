@@ -11,8 +11,8 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, PgPool};
 use tokio::sync::Barrier;
 
-use crate::audit::nothing_is_found;
-use crate::harness::{Postgres, Wished, operator, pool, postgres, recorder};
+use crate::queue::audit::nothing_is_found;
+use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
 
 const ROUNDS: usize = 4;
 /// Keys of each round. A host's open transaction holds every sixth one.

@@ -7,10 +7,10 @@ use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, EngineConfig, Outcome, Reason};
 use tokio::sync::Semaphore;
 
-use crate::asked::delivery;
-use crate::harness::{Postgres, postgres};
-use crate::scripted::{Script, channels};
-use crate::support::eventually;
+use crate::queue::asked::delivery;
+use crate::queue::harness::{Postgres, postgres};
+use crate::queue::scripted::{Script, channels};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(30);
 

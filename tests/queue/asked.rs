@@ -14,7 +14,7 @@ use postrider_actors::{
 use serde_json::json;
 use sqlx::PgConnection;
 
-use crate::harness::{Postgres, Wishing};
+use crate::queue::harness::{Postgres, Wishing};
 
 pub const LEASE: Duration = Duration::from_secs(60);
 pub const HANDOVER: RecordOptions = RecordOptions { hand_over: Some(LEASE), instead_of_claim: false };

@@ -14,8 +14,8 @@ use postrider_actors::{
 };
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
 
-use crate::harness::{Postgres, Wished, operator, pool, postgres, recorder};
-use crate::support::eventually;
+use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
+use support::eventually;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

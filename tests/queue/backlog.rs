@@ -9,10 +9,10 @@ use postrider_actors::{Lease, Outcome, Queue, Reason, Search, Settled, Status, V
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use crate::harness::postgres;
-use crate::plans::{Explained, explained, walks_only_what_it_needs};
-use crate::scripted::{Script, subsystem};
-use crate::support::eventually;
+use crate::queue::harness::postgres;
+use crate::queue::plans::{Explained, explained, walks_only_what_it_needs};
+use crate::queue::scripted::{Script, subsystem};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(10);
 

@@ -7,9 +7,9 @@ use postrider_actors::laws::Harness;
 use postrider_actors::{DeliveryId, Reason, Settled, Status, Verdict};
 use serde_json::{Value, json};
 
-use crate::asked::{DOWN, LEASE, delivery, name, ordered};
-use crate::audit::nothing_is_found;
-use crate::harness::{Postgres, operator, postgres};
+use crate::queue::asked::{DOWN, LEASE, delivery, name, ordered};
+use crate::queue::audit::nothing_is_found;
+use crate::queue::harness::{Postgres, operator, postgres};
 
 const FINISHED: [Status; 2] = [Status::Failed, Status::Cancelled];
 const UNFINISHED: [Status; 2] = [Status::Pending, Status::Failed];

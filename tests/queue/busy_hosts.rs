@@ -7,12 +7,12 @@ use postrider_actors::laws::{Harness, channel};
 use postrider_actors::{DeliveryId, Queue, Retention, Verdict};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, Transaction};
 
-use crate::asked::{DOWN, LEASE, delivery, ordered, record_in};
-use crate::audit::nothing_is_found;
-use crate::enqueue::{declared, enqueue};
-use crate::handover::hand_over;
-use crate::harness::{Postgres, operator, postgres};
-use crate::support::eventually;
+use crate::queue::asked::{DOWN, LEASE, delivery, ordered, record_in};
+use crate::queue::audit::nothing_is_found;
+use crate::queue::enqueue::{declared, enqueue};
+use crate::queue::handover::hand_over;
+use crate::queue::harness::{Postgres, operator, postgres};
+use support::eventually;
 
 /// An open transaction that has recorded to the key.
 async fn host(postgres: &Postgres) -> (Transaction<'static, sqlx::Postgres>, DeliveryId) {

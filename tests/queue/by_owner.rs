@@ -6,8 +6,8 @@ use postrider::queue::{self, Filter, OwnerCount};
 use postrider_actors::laws::Harness;
 use postrider_actors::{Reason, Settled, Status, Verdict};
 
-use crate::asked::{DOWN, delivery, name};
-use crate::harness::{Postgres, operator, postgres};
+use crate::queue::asked::{DOWN, delivery, name};
+use crate::queue::harness::{Postgres, operator, postgres};
 
 const HOUR: Duration = Duration::from_secs(3600);
 

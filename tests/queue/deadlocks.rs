@@ -10,8 +10,8 @@ use postrider_actors::{
 };
 use sqlx::{AssertSqlSafe, PgPool};
 
-use crate::audit::nothing_is_found;
-use crate::harness::{Postgres, Wished, operator, pool, postgres, recorder};
+use crate::queue::audit::nothing_is_found;
+use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
 
 const SOON: Duration = Duration::from_secs(10);
 const LEASE: Duration = Duration::from_secs(60);

@@ -6,8 +6,8 @@ use postrider::queue::Effect;
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{Ended, Queue, Search, Settled, Status, Verdict};
 
-use crate::harness::{Postgres, postgres};
-use crate::support::eventually;
+use crate::queue::harness::{Postgres, postgres};
+use support::eventually;
 
 fn running(statement: &'static str) -> Effect {
     Effect::new(move |connection| {

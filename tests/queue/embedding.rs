@@ -11,8 +11,8 @@ use postrider_actors::laws::{Harness, channel, channel_named, wishes};
 use postrider_actors::{ActorState, ChildId, ConfigError, EngineConfig, Queue, Search, Status};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 
-use crate::harness::{Postgres, Wished, Wishing, postgres};
-use crate::support::{self, eventually};
+use crate::queue::harness::{Postgres, Wished, Wishing, postgres};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(10);
 
@@ -244,7 +244,7 @@ async fn a_database_that_is_not_there_or_not_migrated_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_actor_killed_inside_a_database_call_leaves_no_connection_in_an_open_transaction() {
     let postgres = postgres().await;
-    let pool = crate::harness::pool(postgres.database.options());
+    let pool = crate::queue::harness::pool(postgres.database.options());
     let queue = Arc::new(postrider::queue::PgQueue::new(pool.clone()));
     postgres.record(wishes(20, Some("key"))).await;
     let slots = 10.try_into().unwrap();

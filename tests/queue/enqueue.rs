@@ -10,8 +10,8 @@ use sqlx::postgres::PgListener;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, Row};
 use uuid::Uuid;
 
-use crate::asked::{LEASE, name};
-use crate::harness::{Postgres, postgres};
+use crate::queue::asked::{LEASE, name};
+use crate::queue::harness::{Postgres, postgres};
 
 /// The channel `laws` as the program that serves it declares it.
 pub async fn declared() -> Postgres {
@@ -105,7 +105,7 @@ async fn a_dedup_key_holds_between_sessions() {
     let second = tokio::spawn(async move { enqueue(&mut other, ", dedup_key => 'once'").await.unwrap() });
     let waiting =
         "select count(*) from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()";
-    crate::support::eventually(Duration::from_secs(30), "the second one waits", async || {
+    support::eventually(Duration::from_secs(30), "the second one waits", async || {
         sqlx::query_scalar::<_, i64>(waiting).fetch_one(&mut postgres.connect().await).await.unwrap() == 1
     })
     .await;

@@ -7,11 +7,10 @@ use aws_lc_rs::digest::{SHA256, digest};
 use postrider::queue::SchemaError;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use crate::migrations::sources;
-use crate::support;
+use crate::queue::migrations::sources;
 
 /// The revision in `src/model/functions.rs`, and the start of a digest of the functions that it stands for.
-const REVISION: (i32, &str) = (4, "6b0379f9");
+const REVISION: (i32, &str) = (4, "3045cfad");
 
 const REPLACED: &str = "create or replace function postrider.new_id() returns uuid language sql as 'select null::uuid'";
 

@@ -9,11 +9,11 @@ use postrider_actors::laws::{Harness, channel};
 use postrider_actors::{DeliveryId, Lease, Queue, Reason, Retention, Search, Verdict};
 use sqlx::{AssertSqlSafe, Connection};
 
-use crate::asked::{DOWN, HANDOVER, LEASE, delivery, ordered};
-use crate::audit::nothing_is_found;
-use crate::harness::{Postgres, operator, postgres};
-use crate::lanes::limited;
-use crate::support::eventually;
+use crate::queue::asked::{DOWN, HANDOVER, LEASE, delivery, ordered};
+use crate::queue::audit::nothing_is_found;
+use crate::queue::harness::{Postgres, operator, postgres};
+use crate::queue::lanes::limited;
+use support::eventually;
 
 /// Records a success and returns the successor.
 pub async fn hand_over(queue: &PgQueue, lease: &Lease) -> Option<Lease> {

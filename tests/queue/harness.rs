@@ -12,7 +12,7 @@ use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, Outcome, Trans
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection, PgPool};
 
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
 
 /// An event that lists the deliveries it causes.
 #[derive(Debug)]

@@ -7,8 +7,8 @@ use postrider::queue::{self, AttemptOutcome, AttemptRow, Why};
 use postrider_actors::laws::Harness;
 use postrider_actors::{DeliveryId, Queue, Reason, Search, Settled, Verdict};
 
-use crate::asked::{DOWN, LEASE, delivery, name};
-use crate::harness::{Postgres, operator, postgres};
+use crate::queue::asked::{DOWN, LEASE, delivery, name};
+use crate::queue::harness::{Postgres, operator, postgres};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const BUSY: Verdict = Verdict::Retry { reason: Reason::Timeout, wait: MINUTE, owner_waits: None };

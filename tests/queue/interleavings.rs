@@ -11,8 +11,8 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use sqlx::{Postgres as Database, Transaction};
 
-use crate::asked::HANDOVER;
-use crate::harness::{Postgres, Wished, postgres, recorder};
+use crate::queue::asked::HANDOVER;
+use crate::queue::harness::{Postgres, Wished, postgres, recorder};
 
 const LEASE: Duration = Duration::from_secs(60);
 /// A lease grows each time a delivery loses its worker, up to this.

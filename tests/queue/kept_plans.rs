@@ -7,9 +7,9 @@ use postrider::queue::PgQueue;
 use postrider_actors::laws::channel;
 use postrider_actors::{Queue, Search, Verdict};
 
-use crate::asked::{HANDOVER, LEASE, delivery, ordered};
-use crate::harness::{Postgres, postgres};
-use crate::plans::{explained, fill, nodes};
+use crate::queue::asked::{HANDOVER, LEASE, delivery, ordered};
+use crate::queue::harness::{Postgres, postgres};
+use crate::queue::plans::{explained, fill, nodes};
 
 /// Runs every statement whose plan is kept: claims with and without lanes, and recordings with and without order.
 async fn work(postgres: &Postgres, queue: &PgQueue, key: &str) {

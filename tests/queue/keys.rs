@@ -7,9 +7,9 @@ use postrider::queue::{cancel_through, key_state, newer_waits};
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{Delivery, DeliveryId, Queue, Reason, Search};
 
-use crate::audit::nothing_is_found;
-use crate::harness::postgres;
-use crate::plans::{explained, walks_only_what_it_needs};
+use crate::queue::audit::nothing_is_found;
+use crate::queue::harness::postgres;
+use crate::queue::plans::{explained, walks_only_what_it_needs};
 
 #[tokio::test]
 async fn what_is_called_off_of_a_key_ends_and_what_comes_after_it_goes_on_once_no_attempt_is_under_way() {
@@ -29,7 +29,7 @@ async fn what_is_called_off_of_a_key_ends_and_what_comes_after_it_goes_on_once_n
     assert_eq!((state.unfinished, state.head), (2, Some(recorded[3].as_uuid())));
     assert_eq!(claim(Duration::from_secs(60)).await, [], "the first may still be under way");
     nothing_is_found(&postgres, "after the cancel").await;
-    crate::support::eventually(Duration::from_secs(20), "the next one is claimed", async || {
+    support::eventually(Duration::from_secs(20), "the next one is claimed", async || {
         claim(Duration::from_secs(60)).await.first().is_some_and(|lease| lease.delivery.id == recorded[3])
     })
     .await;

@@ -16,11 +16,11 @@ use postrider_actors::{
 use sqlx::PgConnection;
 use tokio::sync::Semaphore;
 
-use crate::asked::{delivery, ordered};
-use crate::handover::hand_over;
-use crate::harness::{Postgres, operator, postgres};
-use crate::scripted::Script;
-use crate::support::eventually;
+use crate::queue::asked::{delivery, ordered};
+use crate::queue::handover::hand_over;
+use crate::queue::harness::{Postgres, operator, postgres};
+use crate::queue::scripted::Script;
+use support::eventually;
 
 const LEASE: Duration = Duration::from_secs(60);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -368,7 +368,7 @@ async fn a_backlog_is_no_finding_while_its_owner_is_served() {
     record(&postgres, "big", 1_000).await;
     postgres.let_pass(2 * MINUTE).await;
     assert_eq!(claim_ahead(&queue).await.len(), 1);
-    crate::audit::nothing_is_found(&postgres, "beside a backlog").await;
+    crate::queue::audit::nothing_is_found(&postgres, "beside a backlog").await;
 }
 
 #[tokio::test]

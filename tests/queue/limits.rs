@@ -14,8 +14,7 @@ use postrider_actors::{ChannelName, ConfigError, Queue, Search, Transport};
 use serde_json::json;
 use sqlx::PgConnection;
 
-use crate::harness::{Wished, Wishing, postgres, recorder};
-use crate::support;
+use crate::queue::harness::{Wished, Wishing, postgres, recorder};
 
 #[derive(serde::Serialize)]
 struct Noted {

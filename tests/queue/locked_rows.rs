@@ -7,10 +7,10 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{DeliveryId, Lease, Queue, Retention, Search, Settled, Status, Verdict};
 use sqlx::{Postgres as Database, Transaction};
 
-use crate::asked::delivery;
-use crate::audit::nothing_is_found;
-use crate::harness::{Postgres, operator, postgres};
-use crate::support::eventually;
+use crate::queue::asked::delivery;
+use crate::queue::audit::nothing_is_found;
+use crate::queue::harness::{Postgres, operator, postgres};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(20);
 const LEASE: Duration = Duration::from_secs(60);

@@ -7,9 +7,9 @@ use postrider::{HISTOGRAM_BUCKETS, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel_named, wishes};
 use postrider_actors::{ChildId, EngineConfig, Outcome, Reason};
 
-use crate::harness::postgres;
-use crate::scripted::{Script, subsystem};
-use crate::support::eventually;
+use crate::queue::harness::postgres;
+use crate::queue::scripted::{Script, subsystem};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(30);
 

@@ -10,8 +10,7 @@ use postrider_actors::laws::{channel, wishes};
 use postrider_actors::{DeliveryId, Lease, Queue, Reason, Retention, Search, Settled, Status, Verdict};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use crate::harness::{Wished, Wishing, operator, postgres, recorder};
-use crate::support;
+use crate::queue::harness::{Wished, Wishing, operator, postgres, recorder};
 
 #[tokio::test]
 async fn ten_replicas_may_migrate_at_once() {

@@ -1,5 +1,4 @@
 //! Tests of the queue and the actor tree on a real PostgreSQL.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod abandonment;
 mod adaptive;
@@ -9,8 +8,6 @@ mod backlog;
 mod bulk;
 mod busy_hosts;
 mod by_owner;
-#[path = "../outbound/support/captured.rs"]
-mod captured;
 mod deadlocks;
 mod effects;
 mod embedding;
@@ -44,23 +41,18 @@ mod same_rules;
 mod scripted;
 mod subjects;
 mod supervision;
-#[path = "../support/mod.rs"]
-mod support;
 mod suspects;
-
-#[path = "../outbound/support/vectors.rs"]
-mod vectors;
 
 mod laws_of_the_queue {
     postrider_actors::queue_laws!(
         #[tokio::test]
-        crate::harness::postgres
+        crate::queue::harness::postgres
     );
 }
 
 mod laws_of_the_tree {
     postrider_actors::tree_laws!(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        crate::harness::postgres
+        crate::queue::harness::postgres
     );
 }

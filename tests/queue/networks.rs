@@ -7,10 +7,10 @@ use postrider_actors::laws::{Harness, wishes};
 use postrider_actors::{ActorState, DeliveryId, EngineConfig, Status};
 use tokio::time::timeout;
 
-use crate::embedding::channels;
-use crate::harness::{Postgres, postgres};
-use crate::support::eventually;
-use crate::support::relay::{Line, Relay};
+use crate::queue::embedding::channels;
+use crate::queue::harness::{Postgres, postgres};
+use support::eventually;
+use support::relay::{Line, Relay};
 
 /// Long enough for a few polls, timeouts and reconnects.
 const SOON: Duration = Duration::from_secs(30);

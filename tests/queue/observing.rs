@@ -12,9 +12,9 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{DeliveryId, EngineConfig, Outcome, Reason, Status};
 use tokio::sync::Semaphore;
 
-use crate::harness::{Postgres, postgres};
-use crate::scripted::{self, Script};
-use crate::support::eventually;
+use crate::queue::harness::{Postgres, postgres};
+use crate::queue::scripted::{self, Script};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(10);
 

@@ -7,9 +7,9 @@ use postrider::{InvalidDelivery, NewDelivery};
 use postrider_actors::{DeliveryId, Reason, Settled, Status, Verdict};
 use sqlx::Connection;
 
-use crate::asked::{DOWN, delivery, record_in};
-use crate::harness::{Postgres, operator, postgres};
-use crate::support::eventually;
+use crate::queue::asked::{DOWN, delivery, record_in};
+use crate::queue::harness::{Postgres, operator, postgres};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(10);
 

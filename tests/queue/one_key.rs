@@ -8,7 +8,7 @@ use postrider::queue::{self, PgQueue};
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{DeliveryId, Lease, Queue, Reason, Search, Settled, Status, Verdict};
 
-use crate::harness::{Postgres, let_pass, operator, postgres};
+use crate::queue::harness::{Postgres, let_pass, operator, postgres};
 
 const LEASE: Duration = Duration::from_secs(60);
 const SOON: Duration = Duration::from_secs(60);

@@ -7,8 +7,8 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{DeliveryId, Lease, Queue, Search, Settled, Status, Verdict};
 use sqlx::PgConnection;
 
-use crate::harness::{Postgres, Wished, operator, postgres, recorder};
-use crate::support::eventually;
+use crate::queue::harness::{Postgres, Wished, operator, postgres, recorder};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(10);
 

@@ -8,8 +8,8 @@ use postrider::outbound::{classify, retry_after};
 use postrider_actors::laws::{Harness, wishes};
 use postrider_actors::{Backoff, ChannelPolicy, Jitter, Outcome, Queue, Reason, ReplyCode, Search, Status};
 
-use crate::harness::{Postgres, postgres};
-use crate::vectors::{self, Row};
+use crate::queue::harness::{Postgres, postgres};
+use support::outbound::vectors::{self, Row};
 
 fn rows() -> Vec<Row> {
     // tests/outbound checks the rows about ssf, and tests/scim those about scim.

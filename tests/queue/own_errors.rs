@@ -7,10 +7,10 @@ use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, wishes};
 use postrider_actors::{ChannelPolicy, DeliveryId, ErrorKind, Outcome, Reason, Status};
 
-use crate::asked::name;
-use crate::harness::{Postgres, operator, postgres};
-use crate::scripted::{Script, channels};
-use crate::support::eventually;
+use crate::queue::asked::name;
+use crate::queue::harness::{Postgres, operator, postgres};
+use crate::queue::scripted::{Script, channels};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(30);
 const HOUR: Duration = Duration::from_secs(3600);

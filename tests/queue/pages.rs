@@ -13,8 +13,7 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::harness::{Wishing, pool};
-use crate::support;
+use crate::queue::harness::{Wishing, pool};
 
 #[derive(Serialize)]
 struct Told {

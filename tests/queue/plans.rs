@@ -15,8 +15,8 @@ use tracing::field::{Field, Visit};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::asked::delivery;
-use crate::harness::{Postgres, operator, pool, postgres};
+use crate::queue::asked::delivery;
+use crate::queue::harness::{Postgres, operator, pool, postgres};
 
 /// Plans as the server sent them.
 #[derive(Clone, Default)]

@@ -13,10 +13,10 @@ use postrider_actors::laws::{Harness, channel_named, wishes};
 use postrider_actors::{Backoff, ChannelName, EngineConfig, Jitter, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 
-use crate::asked::{Asked, name};
-use crate::harness::postgres;
-use crate::scripted::{Script, channels};
-use crate::support::eventually;
+use crate::queue::asked::{Asked, name};
+use crate::queue::harness::postgres;
+use crate::queue::scripted::{Script, channels};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(30);
 const HOUR: Duration = Duration::from_secs(3600);

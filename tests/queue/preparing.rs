@@ -7,8 +7,8 @@ use postrider_actors::laws::{Harness, wishes};
 use postrider_actors::{DeliveryId, Lease, QueueError};
 use sqlx::Connection;
 
-use crate::harness::{Postgres, operator, pool, postgres};
-use crate::support::eventually;
+use crate::queue::harness::{Postgres, operator, pool, postgres};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(10);
 

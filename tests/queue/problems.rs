@@ -10,8 +10,8 @@ use postrider_actors::laws::{Harness, channel};
 use postrider_actors::{Queue, Reason, ReplyCode, Search, Verdict};
 use sqlx::PgConnection;
 
-use crate::asked::{LEASE, name};
-use crate::harness::{Postgres, postgres};
+use crate::queue::asked::{LEASE, name};
+use crate::queue::harness::{Postgres, postgres};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -10,11 +10,11 @@ use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::laws::Harness;
 use postrider_actors::{DeliveryId, EngineConfig, Settled, Status, Verdict};
 
-use crate::asked::{DOWN, LEASE, delivery, name, ordered, record_in};
-use crate::audit::nothing_is_found;
-use crate::embedding::channels;
-use crate::harness::{Postgres, operator, postgres};
-use crate::support::eventually;
+use crate::queue::asked::{DOWN, LEASE, delivery, name, ordered, record_in};
+use crate::queue::audit::nothing_is_found;
+use crate::queue::embedding::channels;
+use crate::queue::harness::{Postgres, operator, postgres};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(10);
 

@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::asked::{Asked, delivery, name, recorder};
-use crate::captured::Captured;
-use crate::support::{self, Cases, TestDatabase};
+use crate::queue::asked::{Asked, delivery, name, recorder};
+use support::outbound::captured::Captured;
+use support::{Cases, TestDatabase};
 
 const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 

@@ -13,7 +13,7 @@ use postrider_actors::laws::channel_named;
 use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, Outcome, Transport};
 use sqlx::PgConnection;
 
-use crate::harness::{Postgres, Wishing};
+use crate::queue::harness::{Postgres, Wishing};
 
 type Acting = Pin<Box<dyn Future<Output = Outcome> + Send>>;
 

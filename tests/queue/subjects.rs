@@ -8,9 +8,9 @@ use postrider_actors::laws::Harness;
 use postrider_actors::{DeliveryId, Reason, Settled, Status, Verdict};
 use serde_json::json;
 
-use crate::asked::{DOWN, LEASE, delivery, record_in};
-use crate::audit::nothing_is_found;
-use crate::harness::{Postgres, operator, postgres};
+use crate::queue::asked::{DOWN, LEASE, delivery, record_in};
+use crate::queue::audit::nothing_is_found;
+use crate::queue::harness::{Postgres, operator, postgres};
 
 fn ordered(subject: &str) -> NewDelivery {
     delivery("owner", subject).ordered_by("key").unwrap()

@@ -11,9 +11,9 @@ use postrider_actors::{ActorState, DeliveryId, EngineConfig, Jitter, Outcome, Re
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::harness::{Postgres, postgres};
-use crate::scripted::{Script, subsystem};
-use crate::support::eventually;
+use crate::queue::harness::{Postgres, postgres};
+use crate::queue::scripted::{Script, subsystem};
+use support::eventually;
 
 const SOON: Duration = Duration::from_secs(30);
 

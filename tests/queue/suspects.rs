@@ -6,8 +6,8 @@ use postrider::queue::PgQueue;
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{Lease, Queue, Search, Settled, Status, Verdict};
 
-use crate::harness::{Postgres, postgres};
-use crate::support::eventually;
+use crate::queue::harness::{Postgres, postgres};
+use support::eventually;
 
 const LEASE: Duration = Duration::from_secs(60);
 

@@ -6,9 +6,9 @@ use postrider::scim::Subject;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 use serde_json::{Value, json};
 
-use crate::played::{Played, found};
-use crate::server::TOKEN;
-use crate::world::World;
+use crate::scim::played::{Played, found};
+use crate::scim::server::TOKEN;
+use crate::scim::world::World;
 
 const CREATED: &str = r#"{"id":"7"}"#;
 
@@ -129,7 +129,7 @@ async fn checks_23_to_25_a_version_is_sent_as_it_was_told_and_a_stale_one_never_
     played.front.requests();
     played.world.change(played.ada, "update postrider_identity.accounts set handle = 'eve' where id = $1").await;
     let three_attempts = "select attempt >= 3 from postrider.deliveries order by ordinal desc limit 1";
-    crate::support::eventually(crate::world::SOON, "three attempts", async || {
+    support::eventually(crate::scim::world::SOON, "three attempts", async || {
         sqlx::query_scalar(three_attempts).fetch_one(played.world.pool()).await.unwrap()
     })
     .await;

@@ -3,12 +3,12 @@
 use postrider::scim::{destinations, pause_destination, remove_destination};
 use postrider_actors::{Outcome, Reason};
 
-use crate::front::Behind;
-use crate::played::Played;
-use crate::receivers::Captured;
-use crate::server::TOKEN;
-use crate::support::eventually;
-use crate::world::{SOON, Site, World};
+use crate::scim::front::Behind;
+use crate::scim::played::Played;
+use crate::scim::server::TOKEN;
+use crate::scim::world::{SOON, Site, World};
+use support::eventually;
+use support::outbound::Captured;
 
 #[tokio::test]
 async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {

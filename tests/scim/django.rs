@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::program::{Scratch, run};
-use crate::world::Site;
+use crate::scim::world::Site;
+use support::program::{Scratch, run};
 
 /// The tables of `django.contrib.auth` in Django 5.2.
 const TABLES: &str = "

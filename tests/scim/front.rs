@@ -13,7 +13,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::receivers::Ca;
+use support::outbound::Ca;
 
 /// A request as it arrived.
 #[derive(Clone, Debug)]

@@ -10,11 +10,11 @@ use postrider_actors::{DeliveryId, Outcome};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
-use crate::front::{Lost, Request};
-use crate::mock::{Answer, Mock, PLAIN, Profile};
-use crate::played::{Played, attempt};
-use crate::support::eventually;
-use crate::world::{SOON, World};
+use crate::scim::front::{Lost, Request};
+use crate::scim::mock::{Answer, Mock, PLAIN, Profile};
+use crate::scim::played::{Played, attempt};
+use crate::scim::world::{SOON, World};
+use support::eventually;
 
 /// With this habit, a resource cannot be found again if its id is not known.
 const NO_EXTERNAL_IDS: &str = "external ids are not shown";

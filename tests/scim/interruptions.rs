@@ -5,10 +5,10 @@ use std::time::Duration;
 use postrider::identity::{AccountId, GroupId, delete_group};
 use serde_json::json;
 
-use crate::dice::Dice;
-use crate::front::Lost;
-use crate::server::ScimServer;
-use crate::world::Site;
+use crate::scim::front::Lost;
+use crate::scim::server::ScimServer;
+use crate::scim::world::Site;
+use support::dice::Dice;
 
 const ROUNDS: u64 = 30;
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::front::{Behind, Request};
-use crate::program::{Scratch, Serve, key};
-use crate::server::TOKEN;
-use crate::world::{SOON, World};
+use crate::scim::front::{Behind, Request};
+use crate::scim::server::TOKEN;
+use crate::scim::world::{SOON, World};
+use support::program::{Scratch, Serve, key};
 
 const MIB: u64 = 1024 * 1024;
 

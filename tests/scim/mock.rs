@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
 
-use crate::front::{Behind, Request};
-use crate::server::{Everything, TOKEN};
+use crate::scim::front::{Behind, Request};
+use crate::scim::server::{Everything, TOKEN};
 
 /// The rules of a receiver.
 #[derive(Clone, Copy)]

@@ -15,10 +15,10 @@ use postrider::{Channel, ChannelPolicy, Channels, NewDelivery, Recorder};
 use postrider_actors::{AuditPolicy, DeliveryId, Transport};
 use sqlx::PgConnection;
 
-use crate::front::{Behind, Request};
-use crate::mock::{Mock, PLAIN, Profile};
-use crate::support::eventually;
-use crate::world::{SOON, World};
+use crate::scim::front::{Behind, Request};
+use crate::scim::mock::{Mock, PLAIN, Profile};
+use crate::scim::world::{SOON, World};
+use support::eventually;
 
 const SHORT_NAMES: Profile = Profile { longest_user_name: 8, ..PLAIN };
 const TOO_LONG: &str = "ada-lovelace";
@@ -180,7 +180,7 @@ async fn deliveries_wait_for_a_new_token_and_none_is_lost() {
     }
     assert_eq!(world.ends().await, ["pending authentication_failed"]);
     world.change(ada, "update postrider_identity.accounts set handle = 'eve' where id = $1").await;
-    mock.accept(&format!("Bearer {}", crate::server::TOKEN));
+    mock.accept(&format!("Bearer {}", crate::scim::server::TOKEN));
     let is_there = async || {
         world.execute(again).await;
         mock.everything() == world.everything().await

@@ -10,8 +10,8 @@ use postrider::scim::Subject;
 use postrider_actors::{ClaimToken, Delivery, DeliveryId, Lease, Outcome};
 use serde_json::{Value, json};
 
-use crate::front::{Behind, Front, Request};
-use crate::world::World;
+use crate::scim::front::{Behind, Front, Request};
+use crate::scim::world::World;
 
 /// The beginning of a request line, and its answer: a status line with header lines, and a body.
 pub type Answer = (&'static str, &'static str, String);

@@ -10,10 +10,10 @@ use postrider::identity::{
 use serde_json::{Map, Value, json};
 use sqlx::PgConnection;
 
-use crate::front::Lost;
-use crate::habits::ids_as_numbers;
-use crate::mock::{Mock, PLAIN, Profile};
-use crate::world::World;
+use crate::scim::front::Lost;
+use crate::scim::habits::ids_as_numbers;
+use crate::scim::mock::{Mock, PLAIN, Profile};
+use crate::scim::world::World;
 
 /// <https://docs.aws.amazon.com/singlesignon/latest/developerguide/>: createuser, listusers, listgroups, patchgroup and
 /// limitations.

@@ -3,8 +3,8 @@
 use postrider::identity::{delete_group, disable_account, rename_group};
 use serde_json::{Value, json};
 
-use crate::server::ScimServer;
-use crate::world::Site;
+use crate::scim::server::ScimServer;
+use crate::scim::world::Site;
 
 const RENAME: &str = "update postrider_identity.accounts set handle = handle || '2' where id = $1";
 

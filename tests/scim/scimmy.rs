@@ -6,10 +6,10 @@ use postrider::outbound::{Bytes, HeaderMap, MAX_BODY_BYTES, Method};
 use postrider::scim::{Synchronised, synchronise};
 use serde_json::{Value, json};
 
-use crate::node::Application;
-use crate::receivers::{client, destination};
-use crate::server::{Everything, TOKEN};
-use crate::world::World;
+use crate::scim::server::{Everything, TOKEN};
+use crate::scim::world::World;
+use support::node::Application;
+use support::outbound::{client, destination};
 
 /// All users or groups that the application holds.
 async fn resources(application: &Application, world: &World, endpoint: &str) -> Vec<Value> {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::peer::{python, script};
+use support::peer::{python, script};
 
 pub const TOKEN: &str = "a-secret-that-nobody-stores";
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use postrider_actors::Outcome;
 
-use crate::played::{NOTHING_FOUND, Played};
-use crate::receivers::{Row, header_lines, rows};
+use crate::scim::played::{NOTHING_FOUND, Played};
+use support::outbound::{Row, header_lines, rows};
 
 /// The outcome of a row's attempt. The row's status answers every request except look-ups.
 async fn outcome(row: &Row) -> Outcome {

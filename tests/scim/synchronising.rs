@@ -3,7 +3,7 @@
 use postrider::scim::Synchronised;
 use serde_json::json;
 
-use crate::world::{Site, World};
+use crate::scim::world::{Site, World};
 
 async fn sync(site: &Site) -> Synchronised {
     site.world.sync(site.destination).await

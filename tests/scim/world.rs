@@ -18,10 +18,10 @@ use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, EngineConfig};
 use sqlx::{PgConnection, PgPool};
 
-use crate::front::{Behind, Front};
-use crate::receivers::{Ca, config, loopback};
-use crate::server::{Everything, ScimServer, TOKEN};
-use crate::support::{self, TestDatabase, eventually};
+use crate::scim::front::{Behind, Front};
+use crate::scim::server::{Everything, ScimServer, TOKEN};
+use support::outbound::{Ca, config, loopback};
+use support::{TestDatabase, eventually};
 
 pub const SOON: Duration = Duration::from_secs(30);
 
@@ -49,7 +49,7 @@ impl World {
     pub async fn new() -> Self {
         let channel: Arc<dyn Channel> = Arc::new(Scim::recording(Arc::new(ReferenceDirectory)));
         let recorder = Recorder::new(Channels::new(vec![channel]).unwrap());
-        Self { linking_by_name: Vec::new(), database: support::database().await, ca: Ca::new(), recorder }
+        Self { linking_by_name: Vec::new(), database: support::granted_database().await, ca: Ca::new(), recorder }
     }
 
     pub fn pool(&self) -> &PgPool {

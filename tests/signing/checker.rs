@@ -9,7 +9,7 @@ use jsonwebtoken::{Algorithm, DecodingKey};
 use postrider::signing::SigningAlgorithm;
 use serde_json::{Map, Value, json};
 
-use crate::support::{CLIENT_ID, ISSUER, SID, SUB, delivery};
+use crate::signing::support::{CLIENT_ID, ISSUER, SID, SUB, delivery};
 
 const EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 const CLAIMS: [&str; 8] = ["iss", "sub", "aud", "iat", "exp", "jti", "events", "sid"];

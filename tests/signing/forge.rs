@@ -6,7 +6,7 @@ use jsonwebtoken::{Algorithm, EncodingKey};
 use postrider::signing::SigningAlgorithm;
 use serde_json::{Map, Value};
 
-use crate::support::{KEY_FILES, key_text};
+use crate::signing::support::{KEY_FILES, key_text};
 
 /// The compact form without a signature: `header.claims`.
 pub fn unsigned(header: &Map<String, Value>, claims: &Value) -> String {

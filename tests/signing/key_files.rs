@@ -5,7 +5,7 @@ use std::path::Path;
 
 use postrider::signing::{KeyProblem, SigningAlgorithm, SigningKey, SigningKeyError};
 
-use crate::support::{key, key_path, key_text};
+use crate::signing::support::{key, key_path, key_text};
 
 #[test]
 fn the_algorithm_follows_from_the_key_in_every_accepted_form() {

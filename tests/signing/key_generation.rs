@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use postrider::signing::{KeyProblem, SigningAlgorithm, SigningKey, SigningKeys};
 
-use crate::checker::{Expected, failed_checks};
-use crate::support::{key, token};
+use crate::signing::checker::{Expected, failed_checks};
+use crate::signing::support::{key, token};
 
 /// A path in the build's own temporary folder where no file exists.
 fn new_path(name: &str) -> PathBuf {
@@ -65,6 +65,6 @@ fn a_key_file_that_exists_is_never_overwritten() {
 #[test]
 fn openssl_keys_are_written_back_as_openssl_wrote_them() {
     for file in ["p256_pkcs8.pem", "rsa2048_pkcs8.pem", "ed25519_pkcs8.pem"] {
-        assert!(key(file).to_pkcs8_pem().unwrap() == crate::support::key_text(file), "{file} differs");
+        assert!(key(file).to_pkcs8_pem().unwrap() == crate::signing::support::key_text(file), "{file} differs");
     }
 }

@@ -5,8 +5,8 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use postrider::signing::{InvalidKeyId, KeyFile, KeyProblem, SigningKey, SigningKeys, SigningKeysError};
 use serde_json::{Value, json};
 
-use crate::checker::{Expected, failed_checks, take_apart};
-use crate::support::{KEY_FILES, key, key_path, key_text, token};
+use crate::signing::checker::{Expected, failed_checks, take_apart};
+use crate::signing::support::{KEY_FILES, key, key_path, key_text, token};
 
 /// The JWK of each PEM file, with its `kid`.
 const JWKS: [(&str, &str, &str); 3] = [

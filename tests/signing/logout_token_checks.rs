@@ -12,8 +12,8 @@ use postrider::signing::{
 use postrider_actors::{DeliveryId, Reason};
 use serde_json::{Map, Value, json};
 
-use crate::checker::{Expected, Parts, failed_checks, take_apart};
-use crate::support::{CLIENT_ID, ISSUER, SID, SUB, delivery, issued_at, key, keys, token};
+use crate::signing::checker::{Expected, Parts, failed_checks, take_apart};
+use crate::signing::support::{CLIENT_ID, ISSUER, SID, SUB, delivery, issued_at, key, keys, token};
 
 /// Signs with every algorithm, and passes on each token with its decoded parts.
 fn for_each_algorithm(token: &LogoutToken<'_>, mut see: impl FnMut(SigningAlgorithm, &str, Parts)) {

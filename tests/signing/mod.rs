@@ -1,9 +1,6 @@
 //! Signing: keys, the published set, the logout token and its form. The tests check them against the specifications and
 //! with two libraries of other projects: jsonwebtoken in this process, joserfc in another.
 
-// Tests fail by panicking.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 mod checker;
 mod forge;
 mod key_files;
@@ -12,8 +9,6 @@ mod key_ids;
 mod logout_token_checks;
 mod mutations;
 mod peer;
-#[path = "../support/peer.rs"]
-mod python;
 mod rotation;
 mod secrecy;
 mod shown_paths;

@@ -5,9 +5,9 @@
 use postrider::signing::SigningAlgorithm;
 use serde_json::{Map, Value, json};
 
-use crate::checker::{Expected, Parts, failed_checks, take_apart};
-use crate::forge;
-use crate::support::{CLIENT_ID, keys, token};
+use crate::signing::checker::{Expected, Parts, failed_checks, take_apart};
+use crate::signing::forge;
+use crate::signing::support::{CLIENT_ID, keys, token};
 
 /// The part of a token that a mutation changes.
 pub enum Spoil {

@@ -7,9 +7,9 @@ use chrono::TimeDelta;
 use postrider::signing::{LogoutSubject, LogoutToken, SigningAlgorithm, SigningKey, SigningKeys};
 use serde_json::{Value, json};
 
-use crate::mutations::{self, Mutation};
-use crate::python::{python, script};
-use crate::support::{CLIENT_ID, ISSUER, SID, SUB, delivery, issued_at, key, keys, token};
+use crate::signing::mutations::{self, Mutation};
+use crate::signing::support::{CLIENT_ID, ISSUER, SID, SUB, delivery, issued_at, key, keys, token};
+use support::peer::{python, script};
 
 /// The token as joserfc read it, or the reason why joserfc refused it.
 fn ask(request: &Value) -> Result<Value, String> {

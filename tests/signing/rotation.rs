@@ -8,8 +8,8 @@ use jsonwebtoken::jwk::{Jwk, ThumbprintHash};
 use postrider::signing::{KeyProblem, SigningAlgorithm, SigningKeys, SigningKeysError};
 use serde_json::{Value, json};
 
-use crate::checker::{Expected, failed_checks, take_apart};
-use crate::support::{KEY_FILES, key, key_path, keys, token};
+use crate::signing::checker::{Expected, failed_checks, take_apart};
+use crate::signing::support::{KEY_FILES, key, key_path, keys, token};
 
 const OLD: &str = "p256_pkcs8.pem";
 const NEW: &str = "p256_second_pkcs8.pem";
@@ -114,7 +114,7 @@ fn kid_and_public_key_are_those_of_rfc_8037_appendix_a() {
 fn published_numbers_are_the_ones_in_the_key_files() {
     // jsonwebtoken reads the same files. The coordinates must have their full length (RFC 7518 6.2.1.2).
     for (algorithm, file) in KEY_FILES {
-        let pem = crate::support::key_text(file);
+        let pem = crate::signing::support::key_text(file);
         let (theirs, alg) = match algorithm {
             SigningAlgorithm::Es256 => {
                 (jsonwebtoken::EncodingKey::from_ec_pem(pem.as_bytes()), jsonwebtoken::Algorithm::ES256)

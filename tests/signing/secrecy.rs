@@ -11,7 +11,7 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
-use crate::support::{KEY_FILES, key, key_path, key_text, keys, token};
+use crate::signing::support::{KEY_FILES, key, key_path, key_text, keys, token};
 
 /// Every spelling of a test key's private part that might leak.
 fn secrets(file: &str, algorithm: SigningAlgorithm) -> Vec<String> {

@@ -6,9 +6,9 @@ use postrider::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, SmtpSetup
 use postrider::mail::{Draft, EmailAddress, Mailbox, compose};
 use postrider_actors::{DeliveryId, Outcome, Reason};
 
-use crate::mail::{code, message, message_to, message_with};
-use crate::script::{Act, Point, Script, Server, config, say};
-use crate::tls::Trusted;
+use crate::smtp::mail::{code, message, message_to, message_with};
+use crate::smtp::script::{Act, Point, Script, Server, config, say};
+use crate::smtp::tls::Trusted;
 
 const BREAKS: [&str; 7] = ["\r", "\n", "\r\n", "\0", "\u{85}", "\u{2028}", ">\r\nRCPT TO:<w@e.x"];
 

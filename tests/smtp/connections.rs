@@ -8,10 +8,10 @@ use postrider::mail::smtp::{Relay, Smtp};
 use postrider_actors::{Outcome, Reason};
 use tokio::task::JoinSet;
 
-use crate::mail::{code, message, message_to};
-use crate::outbound::{Ca, Dns, Found, vacant};
-use crate::script::{Act, Point, Script, Server, config, say};
-use crate::tls::Trusted;
+use crate::smtp::mail::{code, message, message_to};
+use crate::smtp::script::{Act, Point, Script, Server, config, say};
+use crate::smtp::tls::Trusted;
+use support::outbound::{Ca, Dns, Found, vacant};
 
 const TRANSACTION: [&str; 3] = ["MAIL", "RCPT", "DATA"];
 

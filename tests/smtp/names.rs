@@ -5,9 +5,9 @@ use hickory_resolver::proto::rr::RecordType;
 use postrider::mail::smtp::{Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::message;
-use crate::outbound::{Dns, Files, Found};
-use crate::script::{Script, Server, config};
+use crate::smtp::mail::message;
+use crate::smtp::script::{Script, Server, config};
+use support::outbound::{Dns, Files, Found};
 
 /// Settings that reach `server` by a name, without TLS.
 fn settings(server: &Server, name: &str) -> SmtpConfig {

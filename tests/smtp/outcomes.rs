@@ -9,9 +9,9 @@ use postrider::mail::Message;
 use postrider::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, StageTimeouts};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::{code, message, message_to};
-use crate::outbound::{Ca, Dns, Found, Row, Unanswering, rows, unescape, vacant};
-use crate::script::{Act, Point, Script, Server, config, say};
+use crate::smtp::mail::{code, message, message_to};
+use crate::smtp::script::{Act, Point, Script, Server, config, say};
+use support::outbound::{Ca, Dns, Found, Row, Unanswering, rows, unescape, vacant};
 
 /// The limit for the step at which a row's relay says nothing.
 const SHORT: Duration = Duration::from_millis(300);

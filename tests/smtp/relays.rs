@@ -5,10 +5,10 @@ use std::time::Duration;
 use postrider::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::{code, message, message_to};
-use crate::outbound::{Unanswering, vacant};
-use crate::script::{Act, Point, Script, Server, config, say};
-use crate::tls::Trusted;
+use crate::smtp::mail::{code, message, message_to};
+use crate::smtp::script::{Act, Point, Script, Server, config, say};
+use crate::smtp::tls::Trusted;
+use support::outbound::{Unanswering, vacant};
 
 async fn nobody() -> Relay {
     Relay::parse(&format!("smtp+plain://127.0.0.1:{}", vacant().await)).unwrap()

@@ -3,10 +3,10 @@
 use postrider::mail::smtp::{Relay, RelayError, Smtp, SmtpConfig, SmtpSetupError};
 use postrider_actors::Outcome;
 
-use crate::mail::{message, message_to};
-use crate::outbound::Captured;
-use crate::script::{Act, Point, Script, config, say};
-use crate::tls::Trusted;
+use crate::smtp::mail::{message, message_to};
+use crate::smtp::script::{Act, Point, Script, config, say};
+use crate::smtp::tls::Trusted;
+use support::outbound::Captured;
 
 const LOGIN: &str = "mailerSECRET:passSECRET";
 

@@ -6,10 +6,10 @@ use postrider::mail::Message;
 use postrider::mail::smtp::{Relay, Smtp, SmtpConfig, StageTimeouts};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::{code, message, message_to, message_with};
-use crate::outbound::{Ca, Dns, Found};
-use crate::script::{Act, Point, Script, Seen, Server, config, say};
-use crate::tls::Trusted;
+use crate::smtp::mail::{code, message, message_to, message_with};
+use crate::smtp::script::{Act, Point, Script, Seen, Server, config, say};
+use crate::smtp::tls::Trusted;
+use support::outbound::{Ca, Dns, Found};
 
 /// Sends a message to a relay that accepts it, and returns the connection.
 async fn one(message: &Message, script: Script) -> Seen {

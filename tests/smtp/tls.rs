@@ -4,8 +4,8 @@ use postrider::mail::Message;
 use postrider::mail::smtp::{Smtp, SmtpConfig};
 use postrider_actors::Outcome;
 
-use crate::outbound::Ca;
-use crate::script::{Script, Server, config};
+use crate::smtp::script::{Script, Server, config};
+use support::outbound::Ca;
 
 /// A relay at 127.0.0.1, and the root of its certificate.
 pub struct Trusted {

@@ -10,10 +10,10 @@ use base64::engine::general_purpose::STANDARD;
 use postrider::mail::smtp::{ConnectionLimits, Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::{code, message};
-use crate::outbound::Captured;
-use crate::script::{Point, Script, say};
-use crate::tls::Trusted;
+use crate::smtp::mail::{code, message};
+use crate::smtp::script::{Point, Script, say};
+use crate::smtp::tls::Trusted;
+use support::outbound::Captured;
 
 /// A file that goes with the test.
 struct File(PathBuf);

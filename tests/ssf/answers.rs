@@ -4,8 +4,8 @@ use postrider::identity::{StreamId, remove_stream};
 use postrider::queue;
 use postrider::ssf::StreamStatus;
 
-use crate::receivers::{Captured, Step, http};
-use crate::world::{World, bodies, push};
+use crate::ssf::world::{World, bodies, push};
+use support::outbound::{Captured, Step, http};
 
 /// C47, C56, C59, checks 35 to 39: each answer has its outcome; neither description nor authorization is kept or logged.
 #[tokio::test]
@@ -121,7 +121,7 @@ async fn a_delivery_waits_for_its_secret_and_one_with_a_line_end_in_it_is_never_
     world.come_to(stream, &[("pending", Some("secret"))]).await;
     world.keep_secret("late", "Bearer a\r\nX-Admin: 1");
     let tried = world.rows(stream).await[0].attempts;
-    crate::support::eventually(crate::world::SOON, "it is tried again", async || {
+    support::eventually(crate::ssf::world::SOON, "it is tried again", async || {
         world.rows(stream).await[0].attempts > tried + 1
     })
     .await;
@@ -147,7 +147,7 @@ async fn check_41_a_streams_tokens_come_in_order_and_a_refusal_holds_them_back()
     queue::retry(&mut world.database.connect().await, head, &by).await.unwrap();
     world.come_to(stream, &[("succeeded", None); 3]).await;
     subsystem.shut_down().await;
-    let mut peer = crate::world::joserfc();
+    let mut peer = crate::ssf::world::joserfc();
     let told: Vec<_> = bodies(&receiver)
         .iter()
         .map(|token| world.read(&mut peer, token, "rp")["sub_id"]["session"]["id"].as_str().unwrap().to_owned())

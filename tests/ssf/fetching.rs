@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::eventually;
-use crate::world::{ISSUER, SOON, World, joserfc};
+use crate::ssf::world::{ISSUER, SOON, World, joserfc};
+use support::eventually;
 
 /// An identity provider that serves the polling endpoint to two receivers.
 struct Site {
@@ -125,7 +125,7 @@ async fn check_42_each_receiver_fetches_its_own_tokens_and_no_others() {
     }
     // A stream whose tokens are pushed has none to fetch, not even for its own receiver.
     let receiver = site.world.answering(&["202 Accepted"]).await;
-    let pushed = site.world.stream("pushed", crate::world::push(&receiver, "/"), Some("one")).await;
+    let pushed = site.world.stream("pushed", crate::ssf::world::push(&receiver, "/"), Some("one")).await;
     assert_eq!(site.post(&pushed.to_string(), mine, "{}").await.0, 401);
     let rows = site.world.rows(site.one).await;
     assert_eq!((rows[0].attempts, rows[0].last_error.as_deref()), (0, None), "no sender has taken it");

@@ -14,8 +14,8 @@ use postrider::identity::{disable_account, request_stream_verification};
 use postrider::ssf::SubjectClaim;
 use serde_json::{Value, json};
 
-use crate::receivers::{Receiver, Step, http};
-use crate::world::{ISSUER, World};
+use crate::ssf::world::{ISSUER, World};
+use support::outbound::{Receiver, Step, http};
 
 const AUDIENCE: &str = "https://example.okta.com";
 const PATH: &str = "/security/api/v1/security-events";

@@ -10,9 +10,9 @@ use postrider_actors::{AuditPolicy, DeliveryId};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
-use crate::receivers::{Receiver, Step, http};
-use crate::support::eventually;
-use crate::world::{SOON, World, bodies, claims};
+use crate::ssf::world::{SOON, World, bodies, claims};
+use support::eventually;
+use support::outbound::{Receiver, Step, http};
 
 /// The central statements of the first release, as it prepares them.
 const OLDER_RELEASE: &str = include_str!("../data/releases/48af2fe.statements.sql");

@@ -8,7 +8,7 @@ use postrider::identity::{
 use postrider::ssf::{AccountDisabledReason, EventType, StreamStatus, SubjectClaim, SubjectFormat};
 use serde_json::json;
 
-use crate::world::{ISSUER, World, bodies, claims, joserfc, link_keys, push};
+use crate::ssf::world::{ISSUER, World, bodies, claims, joserfc, link_keys, push};
 
 const CAEP: &str = "https://schemas.openid.net/secevent/caep/event-type/";
 const RISC: &str = "https://schemas.openid.net/secevent/risc/event-type/";

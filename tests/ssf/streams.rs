@@ -9,7 +9,7 @@ use postrider::outbound::{AddressPolicy, DestinationError};
 use postrider::signing::SigningAlgorithm;
 use postrider::ssf::{EventType, StreamStatus, SubjectFormat};
 
-use crate::world::World;
+use crate::ssf::world::World;
 
 #[tokio::test]
 async fn a_stream_that_could_never_be_delivered_to_or_that_anybody_could_read_is_not_registered() {

@@ -21,9 +21,9 @@ use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, EngineConfig};
 use serde_json::{Value, json};
 
-use crate::peer::Peer;
-use crate::receivers::{Ca, Receiver, Step, config, http, loopback};
-use crate::support::{self, TestDatabase, eventually};
+use support::outbound::{Ca, Receiver, Step, config, http, loopback};
+use support::peer::Peer;
+use support::{TestDatabase, eventually};
 
 pub const ISSUER: &str = "https://idp.example/tenant";
 pub const SOON: Duration = Duration::from_secs(20);

@@ -3,8 +3,8 @@
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::job::PATIENCE;
-use crate::support::{self, eventually};
+use crate::surroundings::job::PATIENCE;
+use support::eventually;
 
 async fn mail(connection: &mut PgConnection, recipients: &[&str]) -> Result<Vec<Uuid>, sqlx::Error> {
     let call = sqlx::query_scalar("select postrider.send_mail($1, 'Hi', 'Hello', dedup_key => 'welcome')");

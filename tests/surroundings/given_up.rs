@@ -7,10 +7,10 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection, PgPool};
 use tokio::time::timeout;
 
-use crate::job::PATIENCE;
-use crate::support::relay::{Line, Relay};
-use crate::support::rewriting::Rewriting;
-use crate::support::{self, TestDatabase, eventually};
+use crate::surroundings::job::PATIENCE;
+use support::relay::{Line, Relay};
+use support::rewriting::Rewriting;
+use support::{TestDatabase, eventually};
 
 /// Its calls may take longer than the test, so only a signal ends them.
 fn pool(options: PgConnectOptions) -> PgPool {

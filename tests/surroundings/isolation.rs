@@ -3,8 +3,8 @@
 use postrider::{Recorded, Recorder, Subsystem, SubsystemConfig};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use crate::job::{Letter, Letters, PATIENCE, Written, greetings, status};
-use crate::support::{self, eventually};
+use crate::surroundings::job::{Letter, Letters, PATIENCE, Written, greetings, status};
+use support::eventually;
 
 /// Records an event with the retry that docs/embedding.md describes.
 async fn record(

@@ -15,7 +15,7 @@ use serde_json::json;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection};
 
-use crate::support::{TestDatabase, eventually};
+use support::{TestDatabase, eventually};
 
 /// Longer than anything takes, unless it is stuck.
 pub const PATIENCE: Duration = Duration::from_secs(30);

@@ -5,10 +5,10 @@ use sqlx::migrate::Migrate;
 use sqlx::{Connection, PgConnection};
 use tokio::time::timeout;
 
-use crate::job::PATIENCE;
-use crate::older::migrate_as_older_release;
-use crate::settings::set;
-use crate::support::{self, TestDatabase, eventually};
+use crate::surroundings::job::PATIENCE;
+use crate::surroundings::older::migrate_as_older_release;
+use crate::surroundings::settings::set;
+use support::{TestDatabase, eventually};
 
 /// Counts the advisory locks that sessions hold, or wait for if `granted` is false.
 async fn locks(database: &TestDatabase, granted: bool) -> i64 {

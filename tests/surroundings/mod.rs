@@ -1,13 +1,9 @@
 //! Postrider under common settings of roles, databases and servers. It either does all of its work, or refuses to start
 //! and names the setting.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "../support/mod.rs"]
-mod support;
-
-mod given_up;
 mod callers;
 mod faultless;
+mod given_up;
 mod isolation;
 mod job;
 mod migrating;

@@ -5,8 +5,7 @@ use std::time::Duration;
 use sqlx::migrate::{MigrateError, Migrator};
 use sqlx::{Connection, PgConnection};
 
-use crate::job::{greetings, work};
-use crate::support;
+use crate::surroundings::job::{greetings, work};
 
 static QUEUE: Migrator = sqlx::migrate!("migrations/queue");
 static IDENTITY: Migrator = sqlx::migrate!("migrations/identity");

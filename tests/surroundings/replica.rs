@@ -8,8 +8,8 @@ use postrider::{SetupError, Subsystem, SubsystemConfig};
 use sqlx::ConnectOptions;
 use std::time::Duration;
 
-use crate::job::{Letters, PATIENCE, greetings, work};
-use crate::support::eventually;
+use crate::surroundings::job::{Letters, PATIENCE, greetings, work};
+use support::eventually;
 
 #[tokio::test]
 async fn a_replica_is_refused_at_start_and_used_as_soon_as_it_is_the_primary() {

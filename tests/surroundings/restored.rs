@@ -13,8 +13,8 @@ use sqlx::Connection;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::job::{greetings, work};
-use crate::support::{self, TestDatabase};
+use crate::surroundings::job::{greetings, work};
+use support::TestDatabase;
 
 async fn run(program: &str, arguments: &[&str]) {
     let program = Binaries::find(None).unwrap().folder().join(program);

@@ -9,9 +9,9 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions};
 use tokio::process::Command;
 
-use crate::job::{Letters, PATIENCE, greetings, work};
-use crate::older::{OLDER, migrate_as_older_release};
-use crate::support::{self, TestDatabase};
+use crate::surroundings::job::{Letters, PATIENCE, greetings, work};
+use crate::surroundings::older::{OLDER, migrate_as_older_release};
+use support::TestDatabase;
 
 /// Runs `test` as a new role that may log in and has these attributes and grants. Drops the role afterwards.
 async fn as_role<F: Future<Output = ()>>(
@@ -115,7 +115,7 @@ async fn the_grants_of_the_manual_cover_the_functions_and_a_missing_one_is_named
     let database = database().await;
     as_role(&database, "", &[], async |options| {
         let role = options.get_username();
-        let grants = crate::support::role::grants_of_the_manual(role);
+        let grants = support::role::grants_of_the_manual(role);
         sqlx::raw_sql(AssertSqlSafe(grants)).execute(database.pool()).await.unwrap();
         calls_every_function(&options).await;
 

@@ -6,10 +6,10 @@ use postrider::queue::{connect_options, pool_options};
 use postrider::{Subsystem, SubsystemConfig};
 use sqlx::postgres::PgConnectOptions;
 
-use crate::job::{Letters, PATIENCE, migrate_and_work};
-use crate::settings::set;
-use crate::support::rewriting::Rewriting;
-use crate::support::{self, eventually};
+use crate::surroundings::job::{Letters, PATIENCE, migrate_and_work};
+use crate::surroundings::settings::set;
+use support::eventually;
+use support::rewriting::Rewriting;
 
 async fn show(options: &PgConnectOptions, settings: &[&str]) -> Vec<Option<String>> {
     let pool = pool_options(Duration::from_secs(5)).connect_lazy_with(connect_options(options.clone()));

@@ -2,8 +2,8 @@
 
 use sqlx::{AssertSqlSafe, ConnectOptions};
 
-use crate::job::migrate_and_work;
-use crate::support::{self, TestDatabase};
+use crate::surroundings::job::migrate_and_work;
+use support::TestDatabase;
 
 /// Makes `settings` those of every new session in the database.
 pub async fn set(database: &TestDatabase, settings: &[&str]) {
@@ -18,6 +18,9 @@ pub async fn set(database: &TestDatabase, settings: &[&str]) {
 }
 
 async fn works_with(settings: &[&str]) {
+    if settings.concat().contains("de_DE") {
+        support::peer::needed();
+    }
     let database = support::empty_database().await;
     set(&database, settings).await;
     migrate_and_work(&database, database.options()).await;

@@ -9,9 +9,9 @@ use postrider::{Recorder, channels::Announcement};
 use postrider_actors::Status;
 use std::sync::Arc;
 
-use crate::job::{Letter, Letters, Written, channel_name, migrate_and_work};
-use crate::settings::set;
-use crate::support::{self, TestDatabase};
+use crate::surroundings::job::{Letter, Letters, Written, channel_name, migrate_and_work};
+use crate::surroundings::settings::set;
+use support::TestDatabase;
 
 /// Each function fails with its name when it is called. An argument type that PL/pgSQL cannot accept becomes text, or
 /// the function is left out.

@@ -7,7 +7,7 @@ use postrider::{SetupError, Subsystem, SubsystemConfig};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 use tokio::net::{TcpListener, TcpSocket};
 
-use crate::job::Letters;
+use crate::surroundings::job::Letters;
 
 /// Tokio's clock is paused here, so it jumps ahead whenever the test waits only for time.
 async fn is_refused_in_time(address: SocketAddr) {

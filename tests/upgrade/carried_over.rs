@@ -9,11 +9,11 @@ use serde_json::{Map, Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::letters::channel_name;
-use crate::receivers::Mood;
-use crate::support::{TestDatabase, migrate};
-use crate::world::World;
-use crate::{dump, released};
+use crate::upgrade::letters::channel_name;
+use crate::upgrade::receivers::Mood;
+use crate::upgrade::world::World;
+use crate::upgrade::{dump, released};
+use support::{TestDatabase, migrate};
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -98,7 +98,7 @@ async fn what_an_earlier_release_left_pending_is_delivered() {
         }
         site.succeed(&waiting.into_iter().filter(|row| !is_for_later(row)).chain(heads).collect::<Vec<_>>()).await;
         // An account that arrives at a destination causes new deliveries of its groups.
-        crate::support::eventually(SOON, "no new SCIM delivery is pending", async || {
+        support::eventually(SOON, "no new SCIM delivery is pending", async || {
             let is_new = |row: &&DeliveryRow| row.channel == "scim" && !before.contains_key(&row.id);
             site.rows().await.values().filter(is_new).all(|row| row.status != "pending")
         })

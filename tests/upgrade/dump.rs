@@ -10,7 +10,7 @@ use postrider::private_postgres::Binaries;
 use serde_json::Value;
 use sqlx::AssertSqlSafe;
 
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
 
 /// The time from the dump to its restore. By then leases have ended and retries are due.
 pub const DOWN_FOR: Duration = Duration::from_secs(600);

@@ -9,10 +9,10 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::program::{PATIENCE, command};
-use crate::released;
-use crate::support::{self, TestDatabase, eventually};
-use crate::under_load::{ROWS, indexes, large_database};
+use crate::upgrade::released;
+use crate::upgrade::under_load::{ROWS, indexes, large_database};
+use support::program::{PATIENCE, command};
+use support::{TestDatabase, eventually};
 
 /// A transaction that keeps a table in use, as `pg_dump` does.
 const READER: &str = "begin; select from postrider.deliveries limit 1";

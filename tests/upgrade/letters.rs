@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 
-use crate::receivers::Mood;
+use crate::upgrade::receivers::Mood;
 
 /// An event that causes these deliveries.
 #[derive(Serialize)]

@@ -14,16 +14,12 @@
 //!
 //! ```sh
 //! make api KEEP=NAME
-//! POSTRIDER_KEEP_RELEASE=NAME scripts/with-postgres.sh cargo test --bin postrider --test upgrade -- a_database_in_use the_names_of
+//! POSTRIDER_KEEP_RELEASE=NAME scripts/with-postgres.sh cargo test --bin postrider --test program -- a_database_in_use the_names_of
 //! ```
 //!
 //! The statements are copied from the source by hand.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod carried_over;
-#[path = "../outbound/support/dns.rs"]
-#[allow(dead_code)]
-mod dns;
 mod dump;
 mod giving_way;
 mod http;
@@ -31,16 +27,10 @@ mod letters;
 mod names;
 mod openapi;
 mod past;
-#[path = "../cli/program.rs"]
-#[allow(dead_code)]
-mod program;
 mod receivers;
-mod releases;
 mod rolling;
 mod secrets;
-#[path = "../support/mod.rs"]
-mod support;
 mod under_load;
 mod world;
 
-use releases::{keep, released};
+use support::releases::{keep, released};

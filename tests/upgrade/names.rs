@@ -19,13 +19,13 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use postrider::HISTOGRAM_BUCKETS;
 use serde_json::Value;
 
-use crate::dns::{Dns, Found};
-use crate::program::{Scratch, Serve, run};
-use crate::receivers::Mood;
-use crate::releases::{Part, keep_names, kept, promised, released};
-use crate::support::{TestDatabase, migrate};
-use crate::world::{ISSUER, World, signing_key_files};
-use crate::{dump, http};
+use crate::upgrade::receivers::Mood;
+use crate::upgrade::world::{ISSUER, World, signing_key_files};
+use crate::upgrade::{dump, http};
+use support::outbound::dns::{Dns, Found};
+use support::program::{Scratch, Serve, run};
+use support::releases::{Part, keep_names, kept, promised, released};
+use support::{TestDatabase, migrate};
 
 const SOON: Duration = Duration::from_secs(30);
 

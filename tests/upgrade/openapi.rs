@@ -4,7 +4,7 @@ use postrider::queue::Operator;
 use postrider::web::api::tokens::{self, Scope};
 use postrider::web::api::{Api, router};
 
-use crate::{http, support};
+use crate::upgrade::http;
 
 #[tokio::test]
 async fn the_document_of_the_api_can_be_kept_for_later_releases() {

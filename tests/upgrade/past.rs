@@ -22,11 +22,11 @@ use postrider_actors::{DeliveryId, Queue, RecordOptions, Search, Verdict};
 use serde_json::json;
 use sqlx::PgConnection;
 
-use crate::letters::{Written, channel_name, letter};
-use crate::receivers::Mood;
-use crate::support::{self, TestDatabase, eventually};
-use crate::world::{World, loopback};
-use crate::{dump, keep, secrets};
+use crate::upgrade::letters::{Written, channel_name, letter};
+use crate::upgrade::receivers::Mood;
+use crate::upgrade::world::{World, loopback};
+use crate::upgrade::{dump, keep, secrets};
+use support::{TestDatabase, eventually};
 
 /// The lease outlasts the test's deliveries, and ends within `dump::DOWN_FOR`.
 const LEASE: Duration = Duration::from_secs(300);

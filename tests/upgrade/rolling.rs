@@ -2,8 +2,8 @@
 
 use sqlx::{AssertSqlSafe, Connection, Row};
 
-use crate::support::{self, migrate};
-use crate::{dump, released};
+use crate::upgrade::{dump, released};
+use support::migrate;
 
 /// New columns have defaults, and no constraint refuses the rows of an earlier release.
 #[tokio::test]

@@ -15,11 +15,11 @@ use postrider::webhooks::{EndpointSettings, Endpoints};
 use serde_json::Value;
 use sqlx::PgConnection;
 
-use crate::dump::{self, Tokens};
-use crate::receivers::Mood;
-use crate::support::{eventually, migrate};
-use crate::world::{World, loopback, seal_key, webhook_key};
-use crate::{http, released};
+use crate::upgrade::dump::{self, Tokens};
+use crate::upgrade::receivers::Mood;
+use crate::upgrade::world::{World, loopback, seal_key, webhook_key};
+use crate::upgrade::{http, released};
+use support::{eventually, migrate};
 
 const SOON: Duration = Duration::from_secs(60);
 

@@ -7,9 +7,9 @@ use async_trait::async_trait;
 use postrider::queue::migration_sql;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use crate::support::logins::{Failure, Logins, Records, Rule, Settings, Verdict};
-use crate::support::{self, TestDatabase, role};
-use crate::{dump, released};
+use crate::upgrade::{dump, released};
+use support::logins::{Failure, Logins, Records, Rule, Settings, Verdict};
+use support::{TestDatabase, role};
 
 /// Enough for concurrent builds of the indexes.
 pub const ROWS: u32 = 5000;

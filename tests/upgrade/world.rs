@@ -25,10 +25,10 @@ use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{ChannelPolicy, EngineConfig};
 use serde_json::Value;
 
-use crate::http;
-use crate::letters::Letters;
-use crate::receivers::{Mood, Receivers};
-use crate::support::TestDatabase;
+use crate::upgrade::http;
+use crate::upgrade::letters::Letters;
+use crate::upgrade::receivers::{Mood, Receivers};
+use support::TestDatabase;
 
 const AUTHORIZATION: &str = "Bearer of-the-tests";
 pub const ISSUER: &str = "https://id.example";

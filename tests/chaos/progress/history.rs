@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::support::logins::Verdict;
+use support::logins::Verdict;
 
 #[derive(Debug, Clone, Default)]
 pub struct History {

@@ -15,8 +15,8 @@ use super::plan::{Kind, TRAFFIC};
 use super::receivers::{BEFORE_MARK, address};
 use super::replicas::ISSUER;
 use super::world::{Fallible, World};
-use crate::dice::Dice;
 use crate::logins::OTHER_HOST;
+use support::dice::Dice;
 
 /// One transaction of a host.
 struct Request {

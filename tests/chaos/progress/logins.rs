@@ -13,7 +13,7 @@ use super::history::Message;
 use super::plan::{Kind, TRAFFIC};
 use super::world::World;
 use crate::logins::OTHER_HOST;
-use crate::support::logins::{Excuse, Failure, Logins, Records, Settings};
+use support::logins::{Excuse, Failure, Logins, Records, Settings};
 
 /// Few enough logins that a slow, ordered endpoint keeps up with them.
 const WORK: Duration = Duration::from_millis(250);

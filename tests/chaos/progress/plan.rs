@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::dice::Dice;
+use support::dice::Dice;
 
 /// Hosts record for this long. Every fault has ended by then.
 pub const TRAFFIC: Duration = Duration::from_secs(8);

@@ -20,7 +20,7 @@ use postrider_actors::{Backoff, EngineConfig, RestartIntensity};
 use sqlx::PgPool;
 
 use super::plan::Unlike;
-use crate::support::eventually;
+use support::eventually;
 
 pub const ISSUER: &str = "https://id.example";
 pub const BACKOFF: Backoff = Backoff { first: Duration::from_millis(100), cap: Duration::from_millis(500) };

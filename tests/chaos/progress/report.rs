@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::history::History;
 use super::plan::Plan;
 use super::rules::{judge, longest_wait};
-use crate::support::logins::Verdict;
+use support::logins::Verdict;
 
 #[derive(Default)]
 pub struct Report {

@@ -26,8 +26,8 @@ use super::plan::{Kind, Plan, Receiver};
 use super::receivers::{self, Log};
 use super::replicas::{BACKOFF, Shared, Timing, loopback};
 use super::{hosts, logins, operator};
-use crate::dice::Dice;
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
+use support::dice::Dice;
 
 /// How often replicas learn of each other.
 const HEARTBEAT: Duration = Duration::from_secs(3);
@@ -70,7 +70,7 @@ pub fn run(plan: Plan, timing: Timing) -> History {
 }
 
 async fn create_role(database: &TestDatabase, role: &str) -> PgPool {
-    let statements = format!("create role {role} login; {}", crate::support::role::grants_of_the_manual(role));
+    let statements = format!("create role {role} login; {}", support::role::grants_of_the_manual(role));
     sqlx::raw_sql(AssertSqlSafe(statements)).execute(&mut database.connect().await).await.unwrap();
     PgPoolOptions::new().max_connections(8).connect_lazy_with(database.options().username(role))
 }
@@ -156,7 +156,7 @@ async fn play(world: &Rc<World>) -> History {
     let (mut tasks, mut dice) = (JoinSet::new(), Dice::new(world.plan.seed, 1));
     let busy = world.plan.receivers.iter().enumerate().flat_map(|(index, one)| (0..one.busy_hosts).map(move |_| index));
     for busy_with in busy.map(Some).chain([None, None]) {
-        let (world, dice) = (Rc::clone(world), Dice::new(dice.next(), 0));
+        let (world, dice) = (Rc::clone(world), Dice::new(dice.roll(), 0));
         tasks.spawn_local(async move {
             match busy_with {
                 Some(receiver) => hosts::keep_busy(&world, receiver, dice).await,

@@ -4,8 +4,8 @@ use serde_json::json;
 use sqlx::Connection;
 
 use super::{Answer, Client, Site};
-use crate::program::PATIENCE;
-use crate::support::eventually;
+use support::eventually;
+use support::program::PATIENCE;
 
 const JSON: &str = "Content-Type: application/json\r\n";
 

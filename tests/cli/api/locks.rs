@@ -4,8 +4,8 @@ use serde_json::json;
 use sqlx::Connection;
 
 use super::{Answer, Client, Site};
-use crate::program::PATIENCE;
-use crate::support::eventually;
+use support::eventually;
+use support::program::PATIENCE;
 
 /// The sessions that wait for a lock in a statement about endpoints.
 const WAITING: &str = "select count(*) from pg_stat_activity

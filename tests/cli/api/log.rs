@@ -7,8 +7,6 @@ use postrider::queue::{self, Log};
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::support;
-
 /// The owners `a` and `b` have 35 of the rows, in all statuses. Ten rows share each time.
 const ROWS: &str = "
     insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status, status_since)
@@ -46,7 +44,7 @@ async fn walk(connection: &mut PgConnection, log: &Log, limit: u32) -> (Vec<Uuid
 
 #[tokio::test]
 async fn the_pages_of_a_log_miss_nothing_and_each_reads_a_bounded_part_of_the_table() {
-    let database = support::database().await;
+    let database = support::granted_database().await;
     sqlx::raw_sql(ROWS).execute(database.pool()).await.unwrap();
     let connection = &mut queue::connect(&database.options(), Duration::from_secs(60)).await.unwrap();
     let expected = async |status: &str| -> Vec<Uuid> {

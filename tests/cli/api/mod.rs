@@ -15,9 +15,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::dns::{Dns, Found};
-use crate::program::{Done, PATIENCE, Scratch, Serve, run};
-use crate::support::{self, TestDatabase};
+use support::TestDatabase;
+use support::outbound::dns::{Dns, Found};
+use support::program::{Done, PATIENCE, Scratch, Serve, run};
 
 /// A rate that no test reaches by chance.
 const UNLIMITED: [&str; 2] = ["--api-per-second", "100000"];
@@ -31,7 +31,7 @@ struct Site {
 
 impl Site {
     async fn new() -> Self {
-        let (scratch, database) = (Scratch::new(), support::database().await);
+        let (scratch, database) = (Scratch::new(), support::granted_database().await);
         let key = scratch.arg("webhook.key");
         run(&["keys", "generate-link-key", &key]).await.ok();
         Self { scratch, database, dns: Dns::saying(Found::at(&[])).await, key }

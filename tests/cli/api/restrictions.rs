@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{Client, Site};
-use crate::program::PATIENCE;
-use crate::support::eventually;
-use crate::world::Receiving;
+use crate::cli::world::Receiving;
+use support::eventually;
+use support::program::PATIENCE;
 
 const URL: &str = "https://acme.example.com/in";
 

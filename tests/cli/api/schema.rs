@@ -4,8 +4,8 @@ use serde_json::json;
 use tokio::process::Command;
 
 use super::{Client, Site};
-use crate::peer::installed;
-use crate::program::Done;
+use support::peer::installed;
+use support::program::Done;
 
 const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance,\
                       response_schema_conformance";

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::{Client, Site};
-use crate::program::{PATIENCE, run_command};
-use crate::receiver::{Step, http};
-use crate::support::eventually;
-use crate::world::Receiving;
+use crate::cli::world::Receiving;
+use support::eventually;
+use support::outbound::receiver::{Step, http};
+use support::program::{PATIENCE, run_command};
 
 /// Runs the manual's commands one after the other.
 struct Shell {
@@ -40,6 +40,7 @@ impl Shell {
 
 #[tokio::test]
 async fn a_customer_adds_tests_reads_the_log_changes_the_url_and_replays_with_curl() {
+    support::peer::needed(); // curl
     let site = Site::new().await;
     let answer = |status: &str| vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))];
     let old = Receiving::scripted(&site.scratch, vec![answer("200 OK"), answer("410 Gone")]).await;

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 
-use crate::outbound::Ca;
+use support::outbound::Ca;
 
 pub use log::{Log, Seen};
 

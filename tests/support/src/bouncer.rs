@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use sqlx::postgres::PgConnectOptions;
 
-use crate::support::{TestDatabase, eventually};
+use crate::{TestDatabase, eventually};
 
 const PORT: u16 = 6432;
 
@@ -99,6 +99,7 @@ fn password(database: &TestDatabase) -> String {
 }
 
 fn program() -> &'static str {
+    crate::peer::needed();
     ["/usr/sbin/pgbouncer", "/usr/local/sbin/pgbouncer", "/usr/bin/pgbouncer", "/usr/local/bin/pgbouncer"]
         .into_iter()
         .find(|program| Path::new(program).exists())

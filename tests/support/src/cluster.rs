@@ -3,7 +3,7 @@
 use std::env;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Mutex, OnceLock};
 
 use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
@@ -19,7 +19,7 @@ pub async fn migrate(connection: &mut PgConnection) {
 
 fn migrations() -> [PathBuf; 4] {
     ["queue", "identity", "functions/queue", "functions/identity"]
-        .map(|folder| Path::new(env!("CARGO_MANIFEST_DIR")).join("migrations").join(folder))
+        .map(|folder| crate::repository("migrations").join(folder))
 }
 
 /// The URL of one of the cluster's databases, as a superuser.

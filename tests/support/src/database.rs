@@ -11,23 +11,31 @@ use super::role;
 
 /// A migrated database for one test. It is dropped with this value, even if sessions are still connected.
 pub async fn database() -> TestDatabase {
-    let database = TestDatabase::create(template().await).await;
-    database.grant(role::grants_of_the_manual(role::NAME)).await;
-    database
+    TestDatabase::create(template().await).await
 }
 
 /// A database without Postrider's migrations, for tests of the migrations themselves.
 pub async fn empty_database() -> TestDatabase {
-    let database = TestDatabase::create("template0").await;
-    // The manual asks for this much from the role that migrates.
-    database.grant(format!("grant create on database {} to {}", database.name, role::NAME)).await;
-    database
+    TestDatabase::create("template0").await
+}
+
+/// Like [`database`], for the program. Its [URL](TestDatabase::url) has a role with only the [rights of the manual](role).
+pub async fn granted_database() -> TestDatabase {
+    database().await.granting(role::grants_of_the_manual(role::NAME)).await
+}
+
+/// Like [`empty_database`], with a role that has only what the manual asks from the role that migrates.
+pub async fn empty_granted_database() -> TestDatabase {
+    let database = empty_database().await;
+    let grant = format!("grant create on database {} to {}", database.name, role::NAME);
+    database.granting(grant).await
 }
 
 /// See [`database`].
 pub struct TestDatabase {
     name: String,
     pool: PgPool,
+    is_granted: bool,
     dropped: bool,
 }
 
@@ -38,16 +46,16 @@ impl TestDatabase {
         execute(&mut connection, format!("create database {name} template {template}")).await;
         connection.close().await.unwrap();
         let pool = PgPoolOptions::new().max_connections(10).connect_lazy_with(administration().database(&name));
-        Self { name, pool, dropped: false }
+        Self { name, pool, is_granted: false, dropped: false }
     }
 
-    async fn grant(&self, statements: String) {
-        if role::is_used() {
-            let mut connection = self.connect().await;
-            role::create(&mut connection).await;
-            sqlx::raw_sql(AssertSqlSafe(statements)).execute(&mut connection).await.unwrap();
-            connection.close().await.unwrap();
-        }
+    async fn granting(mut self, statements: String) -> Self {
+        let mut connection = self.connect().await;
+        role::create(&mut connection).await;
+        sqlx::raw_sql(AssertSqlSafe(statements)).execute(&mut connection).await.unwrap();
+        connection.close().await.unwrap();
+        self.is_granted = true;
+        self
     }
 
     /// A pool of up to ten connections, made when they are first needed. Each call returns the same one.
@@ -65,10 +73,9 @@ impl TestDatabase {
         administration().database(&self.name)
     }
 
-    /// A URL for other processes. Both sqlx and libpq understand it. Where a suite runs the program, it has only the
-    /// [rights of the manual](role).
+    /// A URL for other processes. Both sqlx and libpq understand it.
     pub fn url(&self) -> String {
-        if role::is_used() { role::log_in(&self.superuser_url()) } else { self.superuser_url() }
+        if self.is_granted { role::log_in(&self.superuser_url()) } else { self.superuser_url() }
     }
 
     /// A URL for what the database's owner does: dumps, grants, and changes of the schema.

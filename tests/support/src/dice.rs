@@ -11,11 +11,11 @@ impl Dice {
     /// Each part of a run has a stream of its own.
     pub fn new(seed: u64, part: u64) -> Self {
         let mut dice = Self { state: seed ^ part.wrapping_mul(0x9e37_79b9_7f4a_7c15), turns: 0 };
-        dice.next();
+        dice.roll();
         dice
     }
 
-    pub fn next(&mut self) -> u64 {
+    pub fn roll(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.state;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -25,7 +25,7 @@ impl Dice {
 
     /// A number from zero to just below `limit`.
     pub fn below(&mut self, limit: u64) -> u64 {
-        self.next() % limit.max(1)
+        self.roll() % limit.max(1)
     }
 
     pub fn percent(&mut self, share: u64) -> bool {

@@ -1,8 +1,6 @@
 //! Helpers that the integration tests share: a database for each test, and waiting for a condition.
 //!
-//! ```ignore
-//! mod support; // in tests/some_test/main.rs: #[path = "../support/mod.rs"] mod support;
-//!
+//! ```text
 //! #[tokio::test]
 //! async fn a_committed_event_has_its_deliveries() {
 //!     let database = support::database().await;
@@ -16,23 +14,35 @@
 //!
 //! If you use a cluster of your own, the template (`postrider_template_*`) stays in it, and so do the databases (`t_*`)
 //! of tests that were killed.
-// Each test uses only some of these helpers.
-#![allow(dead_code, unused_imports)]
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+// Helpers fail by panicking, and many start a server, which is no default.
+#![allow(clippy::new_without_default)]
 
+pub mod bouncer;
 mod cases;
 mod cluster;
 mod database;
+pub mod dice;
 pub mod logins;
+pub mod node;
+pub mod outbound;
+pub mod peer;
+pub mod program;
 pub mod relay;
+pub mod releases;
 pub mod rewriting;
 pub mod role;
 
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 pub use cases::Cases;
 pub use cluster::migrate;
-pub use database::{TestDatabase, database, empty_database};
+pub use database::{TestDatabase, database, empty_database, empty_granted_database, granted_database};
+
+/// A path in the repository.
+pub fn repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap().join(path)
+}
 
 /// Polls `condition` until it holds, and panics with `description` if it does not within `deadline`. Tests wait in this
 /// way for everything that gives them no signal.

@@ -1,12 +1,12 @@
 //! Applications in Node.js that use packages of other projects. Each is a script in `tests/peers`.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 
 use serde_json::Value;
 
-use crate::peer::{installed, script};
-use crate::receivers::Ca;
+use crate::outbound::Ca;
+use crate::peer::{command, installed, script};
 
 /// Serves over TLS until it is dropped or the test's process ends.
 pub struct Application {
@@ -20,7 +20,7 @@ impl Application {
     pub fn start(name: &str, ca: &Ca, mut settings: Value) -> Self {
         let packages = installed().join("node_modules");
         assert!(packages.exists(), "{} is missing: run scripts/install-test-peers.sh", packages.display());
-        let mut process = Command::new("node")
+        let mut process = command("node")
             .arg(script(name))
             .env("NODE_PATH", packages)
             .env("NODE_EXTRA_CA_CERTS", ca.path())

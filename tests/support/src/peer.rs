@@ -1,6 +1,4 @@
-//! Independent implementations in Python, each in a process of its own.
-// Each test uses only some of these helpers.
-#![allow(dead_code)]
+//! The programs and packages of other projects that `make test-peers` installs, and scripts in Python that use them.
 
 use std::env;
 use std::io::{BufRead, BufReader, Write};
@@ -9,10 +7,23 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use serde_json::Value;
 
+/// Call this before a test uses anything that `scripts/install-test-peers.sh` installs. It fails the test under `make test`,
+/// also on a machine that has it all.
+pub fn needed() {
+    let is_forbidden = env::var_os("POSTRIDER_TEST_WITHOUT_PEERS").is_some();
+    assert!(!is_forbidden, "this test needs more than PostgreSQL: add its name to tests/peers/tests.txt");
+}
+
+/// The command for an installed program.
+pub fn command(program: &str) -> Command {
+    needed();
+    Command::new(program)
+}
+
 /// The folder that `scripts/install-test-peers.sh` fills.
 pub fn installed() -> PathBuf {
-    env::var_os("POSTRIDER_TEST_PEERS")
-        .map_or_else(|| [env!("CARGO_MANIFEST_DIR"), "target", "peers"].iter().collect(), PathBuf::from)
+    needed();
+    env::var_os("POSTRIDER_TEST_PEERS").map_or_else(|| crate::repository("target/peers"), PathBuf::from)
 }
 
 /// The Python with everything that `scripts/install-test-peers.sh` installs. Without it the test fails, because a check
@@ -25,7 +36,7 @@ pub fn python() -> PathBuf {
 
 /// The path of a script in `tests/peers`.
 pub fn script(name: &str) -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "tests", "peers", name].iter().collect()
+    crate::repository("tests/peers").join(name)
 }
 
 /// A running script that answers each line of JSON with another. It ends when this value is dropped.

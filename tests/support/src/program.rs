@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use crate::support::eventually;
+use crate::eventually;
 
 /// Longer than anything takes that is not stuck.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -76,8 +76,13 @@ impl Done {
     }
 }
 
+/// The program that Cargo built with the tests. They are in the folder `deps` beside it.
+fn path() -> PathBuf {
+    std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("postrider")
+}
+
 pub fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_postrider"));
+    let mut command = Command::new(path());
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("POSTRIDER_") || name.starts_with("PG")) {
         if name != "POSTRIDER_PG_BIN" {
             command.env_remove(name);

@@ -17,7 +17,7 @@ pub fn released(ending: &str) -> Vec<(String, PathBuf)> {
 }
 
 fn folder() -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "tests", "data", "releases"].iter().collect()
+    crate::repository("tests/data/releases")
 }
 
 /// The release whose files are being written, if any.

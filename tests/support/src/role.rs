@@ -6,14 +6,9 @@ pub const NAME: &str = "postrider_test_app";
 
 /// The statements under "Rights" in the manual, for `role`.
 pub fn grants_of_the_manual(role: &str) -> String {
-    let (_, rights) = include_str!("../../docs/install.md").split_once("## Rights").unwrap();
+    let (_, rights) = include_str!("../../../docs/install.md").split_once("## Rights").unwrap();
     let grants = rights.split("```sql").nth(1).unwrap().split("```").next().unwrap();
     grants.replace(" to app;", &format!(" to {role};"))
-}
-
-/// Whether this suite runs the program. The suites of the library make their own roles, and compare privileges.
-pub fn is_used() -> bool {
-    matches!(env!("CARGO_CRATE_NAME"), "cli" | "interop" | "scim")
 }
 
 /// Creates the role, unless another test has.

@@ -11,8 +11,8 @@
 use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use crate::shadows::SHADOWS;
-use crate::support::{self, TestDatabase};
+use crate::surroundings::shadows::SHADOWS;
+use support::TestDatabase;
 
 /// The planner's settings that a function fixes together. Without `jit`, a step that is switched off but needed would be
 /// compiled in each call.
@@ -129,6 +129,7 @@ async fn run(database: &TestDatabase, collation: &str, settings: &str) -> Run {
 
 #[tokio::test]
 async fn every_function_does_the_same_by_its_indexes_whatever_the_callers_collation_and_settings() {
+    support::peer::needed(); // the German locale
     let database = support::database().await;
     let connection = &mut database.connect().await;
     execute(connection, SHADOWS).await;

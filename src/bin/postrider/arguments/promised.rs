@@ -6,12 +6,8 @@ use std::collections::BTreeSet;
 
 use clap::{Arg, Command, CommandFactory};
 
-use self::releases::{Part, keep_names, promised};
 use super::Arguments;
-
-#[path = "../../../../tests/upgrade/releases.rs"]
-#[allow(dead_code)]
-mod releases;
+use support::releases::{Part, keep_names, promised};
 
 #[test]
 fn the_names_of_earlier_releases_are_still_there() {

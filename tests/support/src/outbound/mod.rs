@@ -1,11 +1,11 @@
 //! Helpers of the tests: vectors, receivers and a name server.
 
-mod captured;
-mod dns;
+pub mod captured;
+pub mod dns;
 mod files;
-mod receiver;
+pub mod receiver;
 mod unanswering;
-mod vectors;
+pub mod vectors;
 
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
 //! Reads the CSV vectors of tests/data, and decodes their escapes.
 
 use std::collections::HashMap;
-use std::path::Path;
 
 use chrono::{DateTime, TimeZone, Utc};
 
@@ -9,7 +8,7 @@ pub type Row = HashMap<String, String>;
 
 /// The rows of a file, by column name.
 pub fn rows(file: &str) -> Vec<Row> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(file);
+    let path = crate::repository("tests/data").join(file);
     let rows: Vec<Row> = csv::Reader::from_path(path).unwrap().deserialize().map(Result::unwrap).collect();
     assert!(rows.len() > 100, "{file} is cut short");
     rows
