@@ -8,7 +8,8 @@ declare
     accounts uuid[];
 begin
     if pg_collation_for(mailbox) <> '"default"' then
-        select * into names, mailboxes from postrider_identity.erase_accounts(account, mailbox collate "default");
+        select r.names, r.mailboxes into names, mailboxes
+          from postrider_identity.erase_accounts(account, mailbox collate "default") r;
         return;
     end if;
     accounts := array(

@@ -10,8 +10,8 @@ create or replace function postrider.draw_ordinals(
 as $$
 begin
     if pg_collation_for(of_channel) <> '"default"' then
-        select * into last_ordinal, waits, held_until from postrider.draw_ordinals(
-            of_channel collate "default", of_key, added);
+        select r.last_ordinal, r.waits, r.held_until into last_ordinal, waits, held_until from postrider.draw_ordinals(
+            of_channel collate "default", of_key, added) r;
         return;
     end if;
     insert into postrider.delivery_orderings as o (channel, ordering_key, last_ordinal, unfinished, drawn_in, draws)

@@ -19,7 +19,7 @@ declare
     ids       uuid[];
 begin
     if pg_collation_for(account) <> '"default"' then
-        select * into erased, remaining from postrider.erase(account collate "default", address, channels);
+        select r.erased, r.remaining into erased, remaining from postrider.erase(account collate "default", address, channels) r;
         return;
     end if;
     if coalesce(named, mailbox) is null or mailbox !~ '^[^<>]+@[^<>[:space:],]+$' then

@@ -10,7 +10,8 @@ declare
     seen   uuid;
 begin
     if pg_collation_for(of_channel) <> '"default"' then
-        select * into waiting, free_token from postrider.find_duplicate(of_channel collate "default", of_key);
+        select r.waiting, r.free_token into waiting, free_token
+          from postrider.find_duplicate(of_channel collate "default", of_key) r;
         return;
     end if;
     loop
