@@ -7,17 +7,31 @@ may_install() {
     command -v apt-get >/dev/null && { [ "$(id -u)" = 0 ] || sudo -n true 2>/dev/null; }
 }
 
+# Runs apt-get as root. While another process has one of apt's locks, as the automatic updates of a new machine do, it
+# tries again for up to ten minutes. apt's own option for this does not cover the lock of the lists.
+apt_get() { # arguments
+    local errors deadline=$((SECONDS + 600)) has_said=
+    until errors=$(as_root env LC_ALL=C DEBIAN_FRONTEND=noninteractive apt-get "$@" </dev/null 2>&1 >/dev/null); do
+        if [[ $errors != *"Could not get lock"* ]] || [ "$SECONDS" -ge "$deadline" ]; then
+            echo "$errors" >&2
+            return 1
+        fi
+        [ -n "$has_said" ] || echo "Waiting for another process that uses apt" >&2
+        has_said=yes
+        sleep 2
+    done
+}
+
 apt_updated=
 # Never removes a package: one that conflicts with an installed package is not installed.
 install() { # packages
     may_install || return 1
     echo "Installing with apt-get: $*"
     if [ -z "$apt_updated" ]; then
-        as_root apt-get update -qq </dev/null || echo "apt-get update failed; going on with the lists at hand" >&2
+        apt_get update -qq || echo "apt-get update failed; going on with the lists at hand" >&2
         apt_updated=yes
     fi
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-remove --no-install-recommends "$@" \
-        </dev/null >/dev/null
+    apt_get install -y -qq --no-remove --no-install-recommends "$@"
 }
 
 # Installs packages that would start their services at once and at every boot, without starting them. Debian's

@@ -59,15 +59,17 @@ install_node() { install nodejs npm; }
 # Exim's package conflicts with Postfix's. Only its program is taken, without the setuid bit that it has there, and the
 # libraries that it needs. It looks up its own user at the start, which libnss-wrapper provides.
 have_wrapper() { compgen -G '/usr/lib/*/libnss_wrapper.so' >/dev/null; }
-have_exim() { [ -x "$folder/bin/exim4" ] && have_wrapper; }
+# Not `grep -q`: it ends at the first match, and pipefail then reports the SIGPIPE of ldd.
+lacks_library() { [[ $(ldd "$1") == *"not found"* ]]; }
+have_exim() { [ -x "$folder/bin/exim4" ] && ! lacks_library "$folder/bin/exim4" && have_wrapper; }
 install_exim() {
     have_wrapper || install libnss-wrapper || return 1
     local unpacked=$folder/exim program=$folder/exim/usr/sbin/exim4 libraries
     rm -rf "$unpacked" && mkdir "$unpacked"
     download() { (cd "$unpacked" && apt-get download -qq -o APT::Sandbox::User=root exim4-daemon-light); }
-    download || { as_root apt-get update -qq && download; } || return 1
+    download || { apt_get update -qq && download; } || return 1
     dpkg -x "$unpacked"/*.deb "$unpacked" && chmod 755 "$program" || return 1
-    if ldd "$program" | grep -q 'not found'; then
+    if lacks_library "$program"; then
         mapfile -t libraries < <(dpkg -f "$unpacked"/*.deb Depends | tr ',' '\n' | sed -n 's/^ *\(lib[^ ]*\).*/\1/p')
         install --no-upgrade "${libraries[@]}" || return 1
     fi

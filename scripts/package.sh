@@ -49,7 +49,7 @@ image() {
     local packages=$work/packages layout=$work/layout bundle=$work/bundle package file
     mkdir "$packages"
     download() { (cd "$packages" && apt-get download -qq -o APT::Sandbox::User=root libc6 libgcc-s1 ca-certificates >&2); }
-    download || { as_root apt-get update -qq >&2 && download; }
+    download || { apt_get update -qq && download; }
     for package in "$packages"/*.deb; do dpkg -x "$package" "$root"; done
     # Since Debian 13 the libraries are only below /usr, and another package has the links that the loader's path needs.
     for file in lib lib64; do
