@@ -7,6 +7,12 @@
 mod database_url;
 #[path = "../../src/bin/postrider/failure.rs"]
 mod failure;
+#[path = "../../src/bin/postrider/secrecy.rs"]
+mod secrecy;
+#[path = "../../src/bin/postrider/shell.rs"]
+mod shell;
+#[path = "../../src/bin/postrider/suggestions.rs"]
+mod suggestions;
 #[path = "../../src/bin/postrider/tell.rs"]
 mod tell;
 

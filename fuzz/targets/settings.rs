@@ -5,8 +5,14 @@
 
 #[path = "../../src/bin/postrider/failure.rs"]
 mod failure;
+#[path = "../../src/bin/postrider/secrecy.rs"]
+mod secrecy;
 #[path = "../../src/bin/postrider/settings/mod.rs"]
 mod settings;
+#[path = "../../src/bin/postrider/shell.rs"]
+mod shell;
+#[path = "../../src/bin/postrider/suggestions.rs"]
+mod suggestions;
 #[path = "../../src/bin/postrider/systemd.rs"]
 mod systemd;
 #[path = "../../src/bin/postrider/tell.rs"]
