@@ -1,5 +1,5 @@
-# Targets: make demo, deb, image, packages, test, test-postgres, test-install, interop, chaos, progress, upgrades,
-# simulate, fuzz, api, bench, lint, clean.
+# Targets: make demo, deb, image, packages, test, test-peers, test-postgres, test-install, interop, chaos, progress,
+# upgrades, simulate, fuzz, api, bench, lint, clean.
 
 CARGO ?= cargo
 # .ci/run adds --locked.
@@ -8,14 +8,17 @@ ifneq ($(shell command -v cargo-nextest 2>/dev/null),)
 RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
 # Without the suites that another release of PostgreSQL cannot change: they use no database, or try files, settings,
 # pages and third-party programs. The statements behind them are in the other suites.
-ON_POSTGRES = -E 'not (package(postrider-actors) | binary(/^(content|mail|outbound|signing|smtp|interop)$$/) \
-	| kind(bin) | (binary(cli) & test(/^(admin|bad_settings|docs|examples|exit_codes|guides|health|hosts|keys|mail)::/)) \
-	| (binary(cli) & test(/^(monitoring|night|packages|reload|test_messages|variants)::/)))'
+ON_POSTGRES = -E 'not (package(postrider-actors) | kind(bin) \
+	| (binary(channels) & test(/^(content|mail|outbound|signing|smtp|interop)::/)) \
+	| test(/^cli::(admin|bad_settings|docs|examples|exit_codes|guides|health|hosts|keys|mail)::/) \
+	| test(/^cli::(monitoring|night|packages|reload|secrecy|test_messages|variants)::/))'
+# Many tests wait for most of their time, so run two for each core.
+export NEXTEST_TEST_THREADS ?= $(shell echo $$((2 * $$(nproc))))
 else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --examples
 endif
 
-.PHONY: demo deb image packages test test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
+.PHONY: demo deb image packages test test-peers test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
 demo: prerequisites
@@ -32,9 +35,16 @@ packages: prerequisites peers
 	$(CARGO) build $(CARGO_FLAGS) --bin postrider
 	@scripts/build-packages.sh target/debug/postrider target/package
 
-test: prerequisites peers
-	scripts/with-postgres.sh $(RUN_TESTS)
+PEER_TESTS = $(shell grep '^[a-z]' tests/peers/tests.txt)
+
+# Runs every test that needs only PostgreSQL, and installs nothing else.
+test: prerequisites
+	@POSTRIDER_TEST_WITHOUT_PEERS=yes scripts/with-postgres.sh $(RUN_TESTS) -- $(addprefix --skip ,$(PEER_TESTS))
 	$(CARGO) test $(CARGO_FLAGS) --workspace --doc
+
+# Runs the other tests. It installs third-party servers, frameworks and a browser: see scripts/install-test-peers.sh.
+test-peers: prerequisites peers
+	@scripts/with-postgres.sh $(RUN_TESTS) -- $(PEER_TESTS)
 
 # Runs the suites that use a database on another release of PostgreSQL: make test-postgres VERSION=14
 test-postgres-18: VERSION = 18
@@ -50,7 +60,7 @@ test-install: prerequisites
 # Tests with third-party servers, started for each test: Apache with mod_auth_openidc, Postfix, Exim, scim2-server, and
 # applications in Node.js.
 interop: prerequisites peers
-	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test interop --test scim
+	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test channels -- interop:: scim::
 
 # Fuzzes input from peers and third parties: URLs, addresses, HTTP answers, SMTP replies, Retry-After. For longer: make
 # fuzz SECONDS=600
@@ -85,7 +95,7 @@ progress: prerequisites
 # size needs 5 GB in /var/tmp.
 upgrades: prerequisites
 	POSTRIDER_UPGRADE_ROWS="$(or $(ROWS),1000000)" POSTRIDER_PG_DURABLE=yes \
-		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test upgrade -- no_login_notices_an_upgrade --nocapture
+		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test program -- no_login_notices_an_upgrade --nocapture
 
 # Measures the cost of Postrider beside bare SQL and other queues on the same PostgreSQL: docs/performance.md. It takes
 # half an hour on two cores that do nothing else, after the build. make bench ONLY=drain,ceiling runs some cases,
@@ -109,7 +119,7 @@ api: prerequisites peers
 		$(CARGO) test $(CARGO_FLAGS) --workspace --doc
 	@python3 scripts/api.py target/api $(if $(KEEP),--keep $(RELEASES)/$(KEEP).api,$(RELEASES)/*.api)
 	@POSTRIDER_OPENAPI_FILE="$(CURDIR)/target/api/lists/openapi.json" \
-		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test upgrade openapi::
+		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test program upgrade::openapi::
 	@python3 scripts/interfaces/openapi.py target/api/lists/openapi.json >target/api/lists/now.openapi
 	@target/peers/bin/python scripts/interfaces/python_package.py packaging/python >target/api/lists/now.python
 	@node scripts/interfaces/node_package.mjs packaging/node >target/api/lists/now.node
