@@ -1,6 +1,6 @@
-//! The order in which a statement that needs whole tables locks them.
+//! The order of locks on whole tables.
 
-/// The order in which the recording functions first use the tables. Other tables come after these.
+/// The recording functions first use the tables in this order. Other tables come after these.
 pub(crate) const LOCK_ORDER: [&str; 14] = [
     "accounts",
     "sessions",

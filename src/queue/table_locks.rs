@@ -17,7 +17,7 @@ pub(crate) fn lock_tables(relations: &[&str]) -> String {
     format!("do $locks$ {} $locks$", block(&text_array(relations), PATIENCE))
 }
 
-/// The same as a block of PL/pgSQL, for the names in the expression `relations`.
+/// Like [`lock_tables`], as a block of PL/pgSQL for the names in the expression `relations`.
 pub(in crate::queue) fn block(relations: &str, patience: Duration) -> String {
     format!(
         include_str!("table_locks.sql"),

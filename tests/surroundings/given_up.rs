@@ -12,7 +12,7 @@ use support::relay::{Line, Relay};
 use support::rewriting::Rewriting;
 use support::{TestDatabase, eventually};
 
-/// Its calls may take longer than the test, so only a signal ends them.
+/// The pool's calls may take longer than the test, so only a signal ends them.
 fn pool(options: PgConnectOptions) -> PgPool {
     pool_options(PATIENCE * 10).max_connections(1).connect_lazy_with(connect_options(options))
 }

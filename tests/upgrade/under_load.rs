@@ -25,7 +25,10 @@ pub async fn large_database(file: &Path, rows: u32) -> TestDatabase {
          insert into postrider.events (id, kind, payload)
          select lpad(to_hex(n), 32, '0')::uuid, 'logged_in', to_jsonb(repeat('x', 300)) from generate_series(1, {rows} / 5) n"
     );
-    sqlx::raw_sql(AssertSqlSafe(fill)).execute(database.pool()).await.unwrap();
+    // Otherwise the logins' commits would wait for the disk to take these rows.
+    for statements in [&fill, "vacuum analyze", "checkpoint"] {
+        sqlx::raw_sql(AssertSqlSafe(statements)).execute(database.pool()).await.unwrap();
+    }
     database
 }
 

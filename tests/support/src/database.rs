@@ -19,7 +19,7 @@ pub async fn empty_database() -> TestDatabase {
     TestDatabase::create("template0").await
 }
 
-/// Like [`database`], for the program. Its [URL](TestDatabase::url) has a role with only the [rights of the manual](role).
+/// Like [`database`], for the program. The [URL](TestDatabase::url) has a role with only the [rights of the manual](role).
 pub async fn granted_database() -> TestDatabase {
     database().await.granting(role::grants_of_the_manual(role::NAME)).await
 }

@@ -72,7 +72,7 @@ async fn texts(connection: &mut PgConnection, query: &str) -> Result<Vec<String>
     sqlx::query_scalar(AssertSqlSafe(query.to_owned())).persistent(false).fetch_all(connection).await
 }
 
-/// What a caller has seen.
+/// The observations of one caller.
 #[derive(Default)]
 struct Run {
     /// The result of each call, and then the rows that all have written.

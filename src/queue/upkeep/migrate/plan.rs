@@ -33,7 +33,7 @@ pub(super) struct Plan<'a>(Vec<(&'a str, Step<'a>)>);
 enum Step<'a> {
     Build(Index<'a>),
     DropIndex(&'a str),
-    /// Any other statement, with the tables in which it blocks hosts.
+    /// Any other statement, with the tables that it locks against hosts.
     Change(Vec<&'a str>),
 }
 
@@ -88,7 +88,7 @@ impl<'a> Plan<'a> {
         self.dropped().map(|name| format!("drop index concurrently if exists {name}{REPLACED}"))
     }
 
-    /// The tables in which the transaction blocks hosts. An index stands for its table.
+    /// The tables that the transaction locks against hosts. An index stands for its table.
     pub(super) fn locks(&self, indexes: Indexes) -> Vec<&'a str> {
         let of_step = |(_, step): &(_, Step<'a>)| match (step, indexes) {
             (Step::Change(tables), _) => tables.clone(),

@@ -4,7 +4,7 @@
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Statement<'a> {
     pub(super) text: &'a str,
-    /// Its keywords and names, without those in strings, comments and bodies of functions.
+    /// The keywords and names, without those in strings, comments and bodies of functions.
     pub(super) words: Vec<&'a str>,
 }
 
