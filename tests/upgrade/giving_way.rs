@@ -94,7 +94,8 @@ async fn a_migration_gives_up_in_the_end_and_names_the_transaction() {
 async fn a_login_that_uses_the_tables_in_the_opposite_order_does_not_deadlock() {
     let database = older().await;
     let (mut reader, _) = session(&database, "begin; select from postrider.webhook_endpoints").await;
-    let (mut tool, pid) = session(&database, "").await;
+    // The server must not resolve the deadlock for it.
+    let (mut tool, pid) = session(&database, "set deadlock_timeout = '1min'").await;
     let printed = tokio::spawn(async move { run(&mut tool, &migration_sql(true)).await });
     until_it_waits(&database, pid, "PgSleep").await;
     let (mut login, _) = session(&database, READER).await;

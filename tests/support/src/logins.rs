@@ -3,7 +3,7 @@
 //! A login is a transaction that writes a row of the host's own and records through Postrider. One session logs in as
 //! Postrider's role and one as a superuser. Each of the two also has an idle session in another database.
 //!
-//! ```ignore
+//! ```text
 //! let records = "select postrider.send_webhook('acme', 'user.login', jsonb_build_object('login', $1))";
 //! let logins = Logins::start(Settings::new(database.options(), "app"), records).await;
 //! // ... upgrade, or break things ...
