@@ -101,7 +101,7 @@ impl Login {
 impl Door {
     /// The value of [`BROWSER_COOKIE`] for a name, or `None` if there is no such name.
     ///
-    /// A password's hash is the same in every process, and changes with the password. Its salt keeps the value from helping to
+    /// A password's hash is the same in every process, and changes with the password. The salt keeps the value from helping to
     /// guess the password.
     fn browser_mark(&self, name: &str) -> Option<String> {
         let key =
