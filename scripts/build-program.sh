@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 glibc=2.28 most_bytes=30000000
 tools=$PWD/target/dist-tools
 target=$(uname -m)-unknown-linux-gnu
-program=$PWD/target/dist-build/$target/release/postrider
+program=$PWD/target/dist-build/$target/dist/postrider
 
 fail() { echo "build-program.sh: $1" >&2; exit 1; }
 
@@ -15,7 +15,7 @@ scripts/install-dist-tools.sh program >&2
 export PATH=$tools/bin:$PATH CARGO_INCREMENTAL=0 CARGO_ZIGBUILD_CACHE_DIR=$tools/cache ZIG_GLOBAL_CACHE_DIR=$tools/cache/zig
 # Messages of panics name source files, which would show the builder's home folder.
 export RUSTFLAGS="--remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo"
-cargo-zigbuild zigbuild --locked --release --bin postrider --target "$target.$glibc" --target-dir target/dist-build >&2
+cargo-zigbuild zigbuild --locked --profile dist --bin postrider --target "$target.$glibc" --target-dir target/dist-build >&2
 python3 scripts/dist/notices.py "$target" >"$program.notices"
 
 needed=$(scripts/needed-glibc.sh "$program") bytes=$(stat -c %s "$program")
