@@ -10,6 +10,18 @@ async fn demo(database: &TestDatabase) -> Done {
     run(&["demo", "--database-url", &database.url()]).await
 }
 
+/// A line without its times and counts, which differ from run to run.
+fn steady(line: &str) -> Vec<&str> {
+    line.split_whitespace().filter(|word| !word.parse::<f32>().is_ok_and(|number| number < 100.0)).collect()
+}
+
+/// The lines of the page's blocks of `text` that the demo did not print. The order varies, so it is not compared.
+fn not_printed<'a>(page: &'a str, output: &str) -> Vec<&'a str> {
+    let printed: Vec<_> = output.lines().map(steady).collect();
+    let shown = page.split("```text\n").skip(1).flat_map(|block| block.split("```").next().unwrap().lines());
+    shown.filter(|line| !line.ends_with('…') && !printed.contains(&steady(line))).collect()
+}
+
 #[tokio::test]
 async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones() {
     let scratch = Scratch::new();
@@ -20,6 +32,9 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
         ["the supervisor restarts it", "| Subject: ", "Everything went as expected", &format!("list --data {data}")]
     {
         assert!(output.contains(text), "{text:?} is not in:\n{output}");
+    }
+    for page in [include_str!("../../README.md"), include_str!("../../docs/demo.md")] {
+        assert_eq!(not_printed(page, &output), [""; 0], "the manual shows these lines, and the demo prints:\n{output}");
     }
     let listed = run(&["deliveries", "list", "--json", "--data", &data]).await.json();
     assert_eq!(listed.as_array().unwrap().len(), 16);

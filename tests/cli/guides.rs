@@ -228,7 +228,8 @@ fn bare(code: &str) -> String {
 fn the_code_of_each_page_is_compiled() {
     let read = |path: &str| std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     // The code of pages with `rust,no_run` is compiled as documentation tests.
-    let sources = bare(&["tests/cli/guides.rs", "examples/audit_witness.rs"].map(read).concat());
+    let sources =
+        bare(&["tests/cli/guides.rs", "examples/audit_witness.rs", "examples/first_mail.rs"].map(read).concat());
     let mut snippets = 0;
     for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap() {
         let name = page.unwrap().file_name().into_string().unwrap();

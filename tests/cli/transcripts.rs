@@ -1,9 +1,15 @@
 //! Follows each guide from top to bottom, and compares the output that it shows with the program's.
 //!
-//! Blocks of `sh` and `sql` must succeed. In a block of `console`, a command begins with `$`, and `…` stands for any lines. A
-//! block of `json` is the last message that the receiver got. `<!-- the receiver answers 503 -->` changes the receiver.
+//! * Blocks of `sh` and `sql` must succeed.
+//! * In a block of `console`, a command begins with `$`. `…` stands for any lines, or within a line for any words.
+//! * A block of `log` has the ends of lines that `serve` or `dev` writes.
+//! * A block of `json` is the last message that the receiver got, or the inbox of `dev`.
+//! * A comment, such as `<!-- the receiver answers 503 -->`, changes the receiver or the [`Scene`]. One that begins with `$`
+//!   runs a command that the guide's reader ran long ago.
 
-use std::collections::HashMap;
+mod scene;
+mod shown;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -14,34 +20,33 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use postrider::local::ca::Ca;
 use postrider::local::https::{Answer, Receiver};
+use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
-use sqlx::AssertSqlSafe;
 use tokio::process::Command;
-use uuid::Uuid;
 
+use self::scene::Scene;
+use self::shown::{Ids, matching};
+use support::eventually;
 use support::outbound::dns::{Dns, Found};
 use support::program::{PATIENCE, Scratch, Serve, command, run_command};
-use support::{TestDatabase, eventually};
 
 /// The guides' receivers. One local server plays all of them.
 const HOSTS: [&str; 2] = ["shop.example", "hooks.acme.example"];
+const RELAY: &str = "relay.example";
 const LOOPBACK: &str = "--allow-network-for-tests-and-demos 127.0.0.0/8";
 /// These commands change nothing, so they are repeated until `serve` has caught up with the guide.
-const LOOKS: [&str; 4] = [" list", " summary", " explain", " doctor"];
+const LOOKS: [&str; 6] = [" list", " summary", " explain", " doctor", " health", " audit"];
 
-struct Reader {
-    scratch: Scratch,
-    database: TestDatabase,
+/// Everything that a guide sends to.
+struct Outside {
     ca: Ca,
     names: Dns,
     receiver: Receiver,
     status: Arc<AtomicU16>,
-    serve: Option<Serve>,
-    /// The real id for each one in the guide.
-    ids: HashMap<String, String>,
+    relay: Mailbox,
 }
 
-impl Reader {
+impl Outside {
     async fn new() -> Self {
         let (ca, status) = (Ca::new(), Arc::new(AtomicU16::new(200)));
         let answer = Arc::clone(&status);
@@ -49,46 +54,101 @@ impl Reader {
             Answer::with(StatusCode::from_u16(answer.load(Ordering::SeqCst)).unwrap())
         });
         let (receiver, names) = (receiver.await.unwrap(), Dns::saying(Found::at(&["127.0.0.1"])).await);
-        let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
-        Self { scratch, database, ca, names, receiver, status, serve: None, ids: HashMap::new() }
+        let relay = Mailbox::start(Some(Arc::new(ca.certify(&[RELAY]).server_config()).into())).await.unwrap();
+        relay.require_login("USER", "PASSWORD");
+        Self { ca, names, receiver, status, relay }
     }
 
+    fn with_ports(&self, text: &str) -> String {
+        let text = text.replace(&format!("@{RELAY}"), &format!("@{RELAY}:{}", self.relay.address().port()));
+        let port = self.receiver.address().port();
+        HOSTS.iter().fold(text, |text, host| text.replace(&format!("//{host}"), &format!("//{host}:{port}")))
+    }
+
+    fn without_ports(&self, text: &str) -> String {
+        let text = text.replace(&format!("{RELAY}:{}", self.relay.address().port()), &format!("{RELAY}:465"));
+        let port = self.receiver.address().port();
+        HOSTS.iter().fold(text, |text, host| text.replace(&format!("{host}:{port}"), host))
+    }
+
+    /// The receiver's last message: the claims of a logout token, or else the body.
+    async fn received(&self) -> Value {
+        eventually(PATIENCE, "a message", async || !self.receiver.requests().is_empty()).await;
+        let body = String::from_utf8(self.receiver.requests().pop().unwrap().body.to_vec()).unwrap();
+        let claims = body.strip_prefix("logout_token=").and_then(|token| token.split('.').nth(1));
+        serde_json::from_slice(&claims.map_or(body.clone().into(), |part| BASE64_URL_SAFE_NO_PAD.decode(part).unwrap()))
+            .unwrap()
+    }
+}
+
+struct Reader {
+    serve: Option<Serve>,
+    is_dev: bool,
+    scratch: Scratch,
+    scene: Scene,
+    outside: Outside,
+    /// The lines that have set variables so far. Each command has a new shell, which repeats them.
+    exports: String,
+    ids: Ids,
+}
+
+impl Reader {
     fn shell(&self, line: &str) -> Command {
         let mut line = self.ids.iter().fold(line.to_owned(), |line, (shown, real)| line.replace(shown, real));
-        for host in HOSTS {
-            line = line.replace(&format!("//{host}"), &format!("//{host}:{}", self.receiver.address().port()));
-        }
         if [" add ", " serve ", " set "].iter().any(|verb| line.contains(verb)) {
             line = format!("{line} {LOOPBACK}");
         }
         let program = command(&[]);
-        let folder = Path::new(program.as_std().get_program()).parent().unwrap();
+        let folder = Path::new(program.as_std().get_program()).parent().unwrap().display();
+        let script = self.outside.with_ports(&format!("{}exec {line} 1>&2", self.exports));
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", &format!("exec {line} 1>&2")]).current_dir(self.scratch.path(".")).kill_on_drop(true);
-        shell
-            .stdin(std::process::Stdio::null())
-            .env_clear()
-            .env("PATH", folder)
-            .env("DATABASE_URL", self.database.url());
-        shell.env("POSTRIDER_LISTEN", "127.0.0.1:0").env("POSTRIDER_OPERATOR", "ada");
-        shell
-            .env("POSTRIDER_NAME_SERVER", self.names.address().to_string())
-            .env("POSTRIDER_EXTRA_ROOTS", self.ca.path());
+        shell.args(["-ec", &script]).current_dir(self.scratch.path(".")).stdin(std::process::Stdio::null());
+        shell.kill_on_drop(true).env_clear().envs([
+            ("PATH", &*format!("{folder}:{folder}/examples:/usr/bin:/bin")),
+            ("DATABASE_URL", &self.scene.url),
+            ("POSTRIDER_LISTEN", self.serve.as_ref().map_or("127.0.0.1:0", Serve::address)),
+            ("POSTRIDER_OPERATOR", "ada"),
+            ("POSTRIDER_NAME_SERVER", &self.outside.names.address().to_string()),
+            ("POSTRIDER_EXTRA_ROOTS", self.outside.ca.path().to_str().unwrap()),
+        ]);
         shell
     }
 
     async fn run(&mut self, line: &str) {
-        if line.starts_with("postrider serve") {
+        if line.starts_with("postrider serve") || line == "postrider dev" {
             self.serve = Some(Serve::of(&self.scratch, self.shell(line)).await);
+            self.is_dev = line == "postrider dev";
+        } else if line.starts_with("export POSTRIDER_") || line.starts_with(". ") {
+            self.exports += &format!("{line}\n");
         } else if !line.starts_with("export DATABASE_URL") {
             run_command(self.shell(line)).await.ok();
         }
     }
 
+    async fn play(&mut self, direction: &str) {
+        if let Some(status) = direction.strip_prefix("the receiver answers ") {
+            self.outside.status.store(status.parse().unwrap(), Ordering::SeqCst);
+        } else if let Some(line) = direction.strip_prefix("$ ") {
+            self.run(line).await;
+        } else {
+            self.scene.play(direction).await;
+        }
+    }
+
+    /// Gives hosts and ports the names that they have in the guide.
+    fn as_in_the_guide(&self, text: &str) -> String {
+        let text = self.outside.without_ports(text);
+        self.scene.aliases.iter().fold(text, |text, (real, shown)| text.replace(real, shown))
+    }
+
     async fn compare(&mut self, line: &str, shown: &[&str]) {
-        let (began, port) = (Instant::now(), format!(":{}", self.receiver.address().port()));
+        let line = match line.strip_prefix("cargo run --quiet --example ") {
+            Some(example) => built(example).await,
+            None => line,
+        };
+        let began = Instant::now();
         loop {
-            let printed = run_command(self.shell(line)).await.stderr.replace(&port, "");
+            let printed = self.as_in_the_guide(&run_command(self.shell(line)).await.stderr);
             let is_about_the_test = |line: &&str| line.contains("--allow-network") || line.contains("LOOSENED");
             let printed: Vec<&str> = printed.lines().filter(|line| !is_about_the_test(line)).collect();
             if let Some(ids) = matching(shown, &printed, self.ids.clone()) {
@@ -100,58 +160,50 @@ impl Reader {
         }
     }
 
-    /// The last message: the claims of a logout token, or else the body.
-    async fn received(&self) -> Value {
-        eventually(PATIENCE, "a message", async || !self.receiver.requests().is_empty()).await;
-        let body = String::from_utf8(self.receiver.requests().pop().unwrap().body.to_vec()).unwrap();
-        let claims = body.strip_prefix("logout_token=").and_then(|token| token.split('.').nth(1));
-        serde_json::from_slice(&claims.map_or(body.clone().into(), |part| BASE64_URL_SAFE_NO_PAD.decode(part).unwrap()))
-            .unwrap()
+    async fn find_in_the_log(&self, end: &str) {
+        let (serve, shown) = (self.serve.as_ref().unwrap(), format!("… {end}"));
+        eventually(PATIENCE, end, async || {
+            let log = self.as_in_the_guide(&serve.stderr());
+            log.lines().any(|line| matching(&[&shown], &[line], Ids::new()).is_some())
+        })
+        .await;
+    }
+
+    async fn compare_json(&self, shown: &str) {
+        let real = if self.is_dev { self.inbox().await } else { self.outside.received().await };
+        let [shown, real] = [serde_json::from_str::<Value>(shown).unwrap(), real].map(|json| format!("{json:#}"));
+        let [one, other]: [Vec<&str>; 2] = [shown.lines().collect(), real.lines().collect()];
+        assert!(matching(&one, &other, Ids::new()).is_some(), "{real}\nand not\n{shown}");
+    }
+
+    /// The inbox of `dev`, once it has a message and no delivery waits.
+    async fn inbox(&self) -> Value {
+        let inbox = async || self.serve.as_ref().unwrap().get("/inbox/messages").await.2;
+        eventually(PATIENCE, "all mail is sent", async || {
+            let pending = run_command(self.shell("postrider deliveries list --status pending --json")).await;
+            pending.stderr.trim() == "[]" && inbox().await != "[]"
+        })
+        .await;
+        serde_json::from_str(&inbox().await).unwrap()
     }
 }
 
-/// Returns `ids` with those that the lines add, if the lines are as shown.
-fn matching(shown: &[&str], printed: &[&str], mut ids: HashMap<String, String>) -> Option<HashMap<String, String>> {
-    match (shown, printed) {
-        ([], []) => Some(ids),
-        (["…", rest @ ..], _) => (0..=printed.len()).find_map(|from| matching(rest, &printed[from..], ids.clone())),
-        ([one, shown @ ..], [other, printed @ ..]) => {
-            let (one, other) = (words(one), words(other));
-            let is_same = |(shown, real): (&String, &String)| match shown.parse::<Uuid>() {
-                Ok(_) => real.parse::<Uuid>().is_ok() && ids.entry(shown.clone()).or_insert(real.clone()) == real,
-                Err(_) => shown == real,
-            };
-            let is_same = one.len() == other.len() && one.iter().zip(&other).all(is_same);
-            if is_same { matching(shown, printed, ids) } else { None }
-        }
-        _ => None,
-    }
+/// Builds an example, so that the guide's shell finds it by this name. The tests' own build has done that, as a rule.
+async fn built(example: &str) -> &str {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.current_dir(env!("CARGO_MANIFEST_DIR")).args(["build", "--quiet", "--example", example]).kill_on_drop(true);
+    run_command(cargo).await.ok();
+    example
 }
 
-/// The words of a line. Times, keys and the number of attempts differ from run to run, so they all become one word.
-fn words(line: &str) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
-    let all = line.split([' ', ',', '"', '`', '(', ')']).map(|word| word.trim_end_matches('.'));
-    for word in all.filter(|word| !word.is_empty()) {
-        let is_number = word.starts_with(|c: char| c.is_ascii_digit()) && word.parse::<Uuid>().is_err();
-        let is_time = is_number && (word.len() >= 8 || word.ends_with(['s', 'm', 'h', 'd']));
-        let is_key = word.len() >= 43 && !word.contains(':');
-        if is_time || is_key || words.last().is_some_and(|last| last == "Attempt" || last == "pending") {
-            words.push("~".to_owned());
-        } else {
-            words.push(word.to_owned());
-        }
-    }
-    words
-}
-
-async fn follow(page: &str) {
-    let text = std::fs::read_to_string(format!("{}/docs/{page}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    let (mut reader, text) = (Reader::new().await, text.replace("\\\n", " "));
+async fn follow(page: &str, scene: Scene, outside: Outside) {
+    let text = std::fs::read_to_string(support::repository("docs").join(page)).unwrap().replace("\\\n", " ");
+    let (scratch, exports, ids) = (Scratch::new(), String::new(), Ids::new());
+    let mut reader = Reader { serve: None, is_dev: false, scratch, scene, outside, exports, ids };
     let (mut lines, mut compared) = (text.lines(), 0);
     while let Some(line) = lines.next() {
-        if let Some(status) = line.strip_prefix("<!-- the receiver answers ") {
-            reader.status.store(status[..3].parse().unwrap(), Ordering::SeqCst);
+        if let Some(direction) = line.strip_prefix("<!-- ").and_then(|rest| rest.strip_suffix(" -->")) {
+            reader.play(direction).await;
         }
         let Some(language) = line.strip_prefix("```") else { continue };
         let block: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
@@ -161,39 +213,68 @@ async fn follow(page: &str) {
                     reader.run(line).await;
                 }
             }
-            "sql" => {
-                sqlx::raw_sql(AssertSqlSafe(block.join("\n"))).execute(reader.database.pool()).await.unwrap();
-            }
+            "sql" => reader.scene.sql(&block.join("\n")).await,
             "console" => {
                 for step in block.chunk_by(|_, next| !next.starts_with("$ ")) {
                     reader.compare(&step[0][2..], &step[1..]).await;
                     compared += 1;
                 }
             }
-            "json" => {
-                let shown: Value = serde_json::from_str(&block.concat()).unwrap();
-                let [shown, real] = [shown, reader.received().await].map(|json| format!("{json:#}"));
-                let [one, other]: [Vec<&str>; 2] = [shown.lines().collect(), real.lines().collect()];
-                assert!(matching(&one, &other, HashMap::new()).is_some(), "{real}\nand not\n{shown}");
+            "log" => {
+                for end in block {
+                    reader.find_in_the_log(end).await;
+                }
             }
+            "json" => reader.compare_json(&block.concat()).await,
             _ => {}
         }
     }
     assert!(compared > 0, "{page} shows no output");
-    reader.serve.unwrap().terminate().await;
+    reader.serve.take().unwrap().terminate().await;
+}
+
+async fn follow_in_an_empty_database(page: &str) {
+    follow(page, Scene::empty().await, Outside::new().await).await;
+}
+
+#[tokio::test]
+async fn the_first_mail_in_sql_arrives_as_shown() {
+    follow_in_an_empty_database("first-mail-sql.md").await;
+}
+
+#[tokio::test]
+async fn the_first_mail_in_rust_arrives_as_shown() {
+    follow_in_an_empty_database("first-mail-rust.md").await;
+}
+
+#[tokio::test]
+async fn mail_in_production_works_as_shown() {
+    follow_in_an_empty_database("mail-in-production.md").await;
 }
 
 #[tokio::test]
 async fn logout_for_an_existing_provider_works_as_shown() {
-    follow("existing-provider.md").await;
+    follow_in_an_empty_database("existing-provider.md").await;
 }
 
 #[tokio::test]
 async fn webhooks_for_customers_work_as_shown() {
-    follow("customer-webhooks.md").await;
+    follow_in_an_empty_database("customer-webhooks.md").await;
 }
 
 #[tokio::test]
 async fn a_night_with_a_dead_receiver_goes_as_shown() {
-    follow("dead-receiver.md").await;
+    follow_in_an_empty_database("dead-receiver.md").await;
+}
+
+#[tokio::test]
+async fn a_failover_goes_as_shown() {
+    follow("through-a-failover.md", Scene::with_a_standby().await, Outside::new().await).await;
+}
+
+#[tokio::test]
+async fn an_upgrade_from_0_2_0_goes_as_shown() {
+    let outside = Outside::new().await;
+    let scene = Scene::of_0_2_0(&outside.with_ports("https://hooks.acme.example/in")).await;
+    follow("rolling-upgrade.md", scene, outside).await;
 }
