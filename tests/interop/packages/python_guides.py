@@ -35,8 +35,8 @@ class Guides(unittest.TestCase):
         self.assertIn("no-reply@example.com", arrived(address, "Test email")["from"])
 
     def test_the_quick_start_of_fastapi_sends_one_mail_for_one_member(self) -> None:
-        _, start, request = printed("docs/fastapi.md", "sh")
-        path, body = re.fullmatch(r"curl http://127.0.0.1:8000(\S+) --json '(.*)'\n", request).groups()
+        (_, start), [requests] = printed("docs/fastapi.md", "sh"), printed("docs/fastapi.md", "console")
+        path, body = re.match(r"\$ curl http://127.0.0.1:8000(\S+) --json '(.*)'\n", requests).groups()
         uvicorn = (*start.splitlines()[-1].split(), "--port", "0", "--no-access-log")
         Path("main.py").write_text(printed("docs/fastapi.md", "python")[0])
         with running(sys.executable, "-m", *uvicorn, log="app.log") as server:

@@ -99,6 +99,7 @@ class Reader:
     def __init__(self, folder: Path, variables: dict[str, str]) -> None:
         self.options = {"cwd": folder, "env": variables, "stdin": subprocess.DEVNULL, **AS_READER}
         self.folder, self.addresses = folder, {}
+        self.logs: dict[str, Path] = {}
 
     def completed(self, block: str) -> subprocess.CompletedProcess[str]:
         for printed, real in self.addresses.items():
@@ -108,6 +109,19 @@ class Reader:
     def types(self, block: str) -> None:
         done = self.completed(block)
         assert done.returncode == 0, f"{block}{done.stdout}{done.stderr}"
+
+    def compares(self, transcript: str) -> None:
+        """Each command begins with `$ `, and the lines below it are its output."""
+        for step in re.split(r"^\$ ", transcript, flags=re.MULTILINE)[1:]:
+            command, _, shown = step.partition("\n")
+            done = self.completed(command)
+            assert done.stdout.strip() == shown.strip(), f"{step}{done.stdout}{done.stderr}"
+
+    def reads_in_dev(self, lines: str) -> None:
+        deadline = time.monotonic() + PATIENCE
+        while lines not in self.logs["127.0.0.1:8642"].read_text():
+            assert time.monotonic() < deadline, f"dev does not say: {lines}"
+            time.sleep(0.05)
 
     @contextlib.contextmanager
     def serves(self, block: str, printed: str, listens: str) -> Iterator[None]:
@@ -119,7 +133,7 @@ class Reader:
                     while not (found := re.search(listens, Path(log.name).read_text())):
                         assert shell.poll() is None and time.monotonic() < deadline, block
                         time.sleep(0.05)
-                    self.addresses[printed] = found[1]
+                    self.addresses[printed], self.logs[printed] = found[1], Path(log.name)
                     yield
                 except Exception as error:
                     error.add_note(Path(log.name).read_text())
@@ -154,7 +168,11 @@ def follow(page: str, heading: str, subject: str, reader: Reader) -> None:
     with contextlib.ExitStack() as terminals:
         for words, language, block in re.findall(r"(.*?)^```(\w+)\n(.*?)^```", section, re.MULTILINE | re.DOTALL):
             server = next((server for server in SERVERS if block.rstrip().endswith(server[0])), None)
-            if language != "sh":
+            if language == "console":
+                reader.compares(block)
+            elif language == "text":
+                reader.reads_in_dev(block)
+            elif language != "sh":
                 reader.saves(re.findall(r"`([\w/]+\.(?:py|mjs))`", words)[-1], block)
             elif server:
                 terminals.enter_context(reader.serves(block, *server[1:]))

@@ -129,10 +129,14 @@ class Drivers(unittest.TestCase):
 
 class Libraries(unittest.TestCase):
     def test_each_library_keeps_the_contract_and_only_its_committed_mail_arrives(self) -> None:
+        [shown] = printed("docs/nodemailer.md", "text")
         for file in ("contract", "nodemailer", "content"):
-            run("node", f"{file}.test.js", TEST_VERDICTS=str(VERDICTS), TEST_REPLICA=REPLICA)
-        [shown] = examples("node-mail.md", "Tests", "text")
+            run("node", f"{file}.test.js", TEST_VERDICTS=str(VERDICTS), TEST_REPLICA=REPLICA, TEST_SHOWN=shown)
+        shown = "".join(printed("docs/node-mail.md", "text"))
         self.assertEqual(run("node", "manual-mail.js", POSTRIDER_SEAL_KEY=Path(SEAL_KEY).read_text()), shown.strip())
+        # The manual's replaced codes. `deliver` expects every delivery to succeed.
+        with psycopg.connect(postrider.url) as connection:
+            connection.execute("delete from postrider.deliveries where last_error = 'superseded'")
         Path("own-templates").mkdir()
         Path("own-templates/join.txt.hbs").write_text("Subject: Join\n\nHello {{name}}, your code is contract-42\n")
         Path("own-templates/join.json").write_text('{"name": "Ada"}')

@@ -122,8 +122,10 @@ for (const [release, createTransport] of Object.entries(RELEASES)) {
   });
 }
 
-test("the manual's examples run, and the link that Auth.js mails signs its user in", async () => {
+test("the manual's examples run, and the link that Auth.js mails signs its user in", async (context) => {
+  const log = context.mock.method(console, "log", () => {});
   const { providers, end } = await import("./manual-nodemailer.js");
+  assert.equal(log.mock.calls.map((call) => `${call.arguments.join(" ")}\n`).join(""), process.env.TEST_SHOWN);
   const user = { id: "1", email: "authjs@club.test", emailVerified: null };
   const tokens: VerificationToken[] = [];
   const adapter: Adapter = {
