@@ -86,7 +86,8 @@ fn blocks(page: &str) -> Vec<(&str, &str)> {
 
 #[tokio::test]
 async fn the_example_of_the_manual_has_the_output_that_it_shows() {
-    let (scratch, blocks) = (Scratch::new(), blocks(include_str!("../../docs/templates.md")));
+    let (guide, _) = include_str!("../../docs/templates.md").split_once("## What a template can use").unwrap();
+    let (scratch, blocks) = (Scratch::new(), blocks(guide));
     let [.., (_, call), (_, arrives), (wrong_field, error)] = blocks[..] else { panic!("too few blocks") };
     let named = |folder: &str| -> Vec<(&str, &str)> {
         blocks.iter().filter_map(|(line, code)| Some((line.strip_suffix("`:")?.split_once(folder)?.1, *code))).collect()
