@@ -36,8 +36,8 @@ pub(super) struct LimitArguments {
     /// The most attempts of one channel in a second, over all replicas. Default: no limit.
     #[arg(long, env = "POSTRIDER_CHANNEL_PER_SECOND", value_name = "N")]
     channel_per_second: Option<NonZeroU32>,
-    /// Hold a receiver automatically after this many attempts in a row without an answer. It is released when a test
-    /// delivery succeeds. Default: never.
+    /// Hold a receiver automatically after this many attempts in a row that end with a retry. It is released when a
+    /// test delivery succeeds. Default: never.
     #[arg(long, env = "POSTRIDER_HOLD_AFTER", value_name = "N")]
     hold_after: Option<NonZeroU32>,
 }
