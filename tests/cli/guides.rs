@@ -115,6 +115,19 @@ fn a_client_for_tests() -> Anything<HttpsClient> {
     Ok(client)
 }
 
+#[allow(dead_code)] // changes the whole process; tests/identity/transaction_pool.rs does the same behind PgBouncer
+async fn through_a_transaction_pool(options: PgConnectOptions) -> Anything<()> {
+    use sqlx::{ConnectOptions, Connection};
+
+    postrider::queue::pooler::record_through_transaction_pool();
+    let mut connection = options.extra_float_digits(None).connect().await?;
+
+    let mut transaction = connection.begin().await?;
+    postrider::channels::webhook::send(&mut transaction, "acme", "invoice.paid", &json!({ "invoice": 7 })).await?;
+    transaction.commit().await?;
+    Ok(())
+}
+
 #[allow(dead_code)]
 async fn in_a_stricter_transaction(pool: PgPool, recorder: Recorder, event: impl Event) -> Result<(), RecordError> {
     loop {

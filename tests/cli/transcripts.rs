@@ -278,3 +278,8 @@ async fn an_upgrade_from_0_2_0_goes_as_shown() {
     let scene = Scene::of_0_2_0(&outside.with_ports("https://hooks.acme.example/in")).await;
     follow("rolling-upgrade.md", scene, outside).await;
 }
+
+#[tokio::test]
+async fn a_delivery_that_waits_is_explained_as_shown() {
+    follow_in_an_empty_database("troubleshooting.md").await;
+}
