@@ -152,7 +152,7 @@ upgrades: prerequisites
 # SCALE=0.1 is a quick look, and FULL=1 adds the cases scale and soak.
 BENCH = $(CARGO) bench $(CARGO_FLAGS) --bench figures
 bench: prerequisites
-	@scripts/install-bench-peers.sh
+	@scripts/install-bench-peers.sh "$(ONLY)"
 	$(BENCH) --no-run
 	PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes POSTRIDER_BENCH_ONLY="$(ONLY)" \
 		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" POSTRIDER_BENCH_FULL="$(FULL)" \

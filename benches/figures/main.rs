@@ -21,8 +21,11 @@ mod hosting;
 mod http_peer;
 mod https;
 mod idle;
+mod live;
+mod login;
 mod memory;
 mod ordered;
+mod peer_site;
 mod peers;
 mod pgbench;
 mod pickup;
@@ -40,6 +43,7 @@ mod site;
 mod small;
 mod soak;
 mod table;
+mod ten_silent;
 mod wal;
 mod worker;
 
@@ -69,8 +73,8 @@ async fn measure(settings: &Settings) {
         };
     }
     cases!(
-        served, far_relay, sealed, silent, busy_hosts, small, ceiling, drain, ordered, peers, http_peer, record,
-        pickup, growth, fairness, https, features, wal, memory, idle, herd, scale, soak
+        login, served, live, ten_silent, far_relay, sealed, silent, busy_hosts, small, ceiling, drain, ordered, peers,
+        http_peer, record, pickup, growth, fairness, https, features, wal, memory, idle, herd, scale, soak
     );
     report.finish(settings).await;
 }

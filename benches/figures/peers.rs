@@ -44,7 +44,9 @@ pub enum Runtime {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-enum Order {
+pub enum Order {
+    /// Starts to run the jobs that others add.
+    Work,
     Fill(i64),
     /// The answer is jobs a second.
     Drain(i64),
@@ -99,7 +101,8 @@ impl Peer {
         Latency::of(milliseconds.into_iter().map(|one| Duration::from_secs_f64(one.max(0.0) / 1000.0)).collect())
     }
 
-    async fn start(&self, configure: impl FnOnce(&mut Command)) -> (TestDatabase, Process) {
+    /// Starts the peer in a new database, where it creates its tables.
+    pub async fn start(&self, configure: impl FnOnce(&mut Command)) -> (TestDatabase, Process) {
         let database = support::empty_database().await;
         let mut command = self.command();
         configure(command.arg(database.url()).arg(PAYLOAD));

@@ -96,6 +96,11 @@ pub async fn start() -> (Process, Listening) {
     (process, listening)
 }
 
+/// The time of each 200 from the receivers that answer at once.
+pub async fn accepted_at_once(receiver: &mut Process) -> Moments {
+    receiver.ask::<Accepted>(&Order::TellAccepted).await.remove(&Kind::Fast).unwrap_or_default()
+}
+
 pub async fn run() {
     let ca = Ca::new();
     let mut tls = ca.certify(&["*.receivers.example", "127.0.0.1"]).server_config();

@@ -1,6 +1,9 @@
 //! Measures the program with its defaults from commit to receiver, beside a webhook sender on graphile-worker.
 
-use crate::peers::{GOAL, GRAPHILE_WORKER};
+use postrider::signing::SigningAlgorithm::{Es256, Rs256};
+
+use crate::peer_site::{JOBS, posting};
+use crate::peers::GRAPHILE_WORKER;
 use crate::receiver::{self, Kind};
 use crate::report::Report;
 use crate::settings::Settings;
@@ -8,15 +11,19 @@ use crate::site::{Message, Site};
 
 const RECEIVERS: i64 = 200;
 /// The peer's jobs at once. The second number is that of Postrider's slots.
-const PEERS_JOBS: [usize; 2] = [256, 512];
+const PEERS_JOBS: [usize; 2] = [JOBS, 512];
+/// The least ratio to the peer with the first of these.
+const GOAL: f64 = 2.5;
 
 pub async fn run(settings: &Settings, report: &mut Report) {
     for (what, message, receivers, kind, count) in [
         ("webhooks to 200 endpoints that take 100 ms", Message::Webhook, RECEIVERS, Kind::Slow, 30_000),
         ("webhooks to 200 endpoints that answer at once", Message::Webhook, RECEIVERS, Kind::Fast, 50_000),
         ("webhooks to one endpoint that takes 100 ms", Message::Webhook, 1, Kind::Slow, 4_000),
-        ("logout tokens to 200 clients that take 100 ms", Message::Logout, RECEIVERS, Kind::Slow, 30_000),
-        ("logout tokens to 200 clients that answer at once", Message::Logout, RECEIVERS, Kind::Fast, 50_000),
+        ("logout tokens to 200 clients that take 100 ms", Message::Logout(Es256), RECEIVERS, Kind::Slow, 30_000),
+        ("logout tokens to 200 clients that answer at once", Message::Logout(Es256), RECEIVERS, Kind::Fast, 50_000),
+        ("RS256 tokens to 200 clients that take 100 ms", Message::Logout(Rs256), RECEIVERS, Kind::Slow, 8_000),
+        ("RS256 tokens to 200 clients that answer at once", Message::Logout(Rs256), RECEIVERS, Kind::Fast, 8_000),
         ("mail to a relay that takes 100 ms", Message::Mail, 1, Kind::Slow, 1_000),
         ("mail to a relay that answers at once", Message::Mail, 1, Kind::Fast, 5_000),
     ] {
@@ -36,12 +43,12 @@ pub async fn run(settings: &Settings, report: &mut Report) {
         for (jobs, rates) in peers.iter().zip(&theirs) {
             report.add("served", format!("{what}: peer with {jobs} at once"), "/s", rates);
             let ratio = report.ratio("served", format!("{what}: to that peer"), &ours, rates);
-            if *jobs == PEERS_JOBS[0] {
+            if *jobs == JOBS {
                 ratio.at_least(GOAL);
             }
         }
     }
-    for message in [Message::Webhook, Message::Logout, Message::Mail] {
+    for message in [Message::Webhook, Message::Logout(Es256), Message::Mail] {
         let mut site = Site::start(message).await;
         site.add(0..RECEIVERS, Kind::Fast, false).await;
         site.latency(0..RECEIVERS, 500).await.add(report, "served", &format!("{message:?}, call to answer"));
@@ -51,12 +58,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 
 async fn peer(jobs: usize, kind: Kind, count: i64) -> f64 {
     let (receiver, listening) = receiver::start().await;
-    let posting = [
-        ("POST_TO", listening.url_by_address(kind)),
-        ("NODE_EXTRA_CA_CERTS", listening.roots),
-        ("JOBS", jobs.to_string()),
-    ];
-    let rate = GRAPHILE_WORKER.drain(count, |command| _ = command.envs(posting)).await;
+    let rate = GRAPHILE_WORKER.drain(count, posting(&listening, kind, jobs)).await;
     receiver.end().await;
     rate
 }

@@ -15,17 +15,19 @@ use tokio::time::{Instant, sleep};
 
 use crate::pickup::Latency;
 use crate::process::{Moments, Process, now};
-use crate::receiver::{self, Accepted, Kind, Listening, Order};
+use crate::receiver::{self, Kind, Listening};
 use crate::rows::{self, PAYLOAD};
 use support::TestDatabase;
 use support::program::{Scratch, Serve, run};
 
 const LOOPBACK: &str = "127.0.0.0/8";
+/// The time between two calls of a host that records 50 messages a second.
+pub const PACE: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Message {
     Webhook,
-    Logout,
+    Logout(SigningAlgorithm),
     Mail,
 }
 
@@ -52,7 +54,8 @@ impl Site {
         let (scratch, database) = (Scratch::new(), rows::database(&[]).await);
         let (receiver, listening) = receiver::start().await;
         let (signing, key) = (scratch.arg("signing.pem"), scratch.arg("key"));
-        run(&["keys", "generate", &signing]).await.ok();
+        let algorithm = if let Message::Logout(algorithm) = message { algorithm } else { SigningAlgorithm::Es256 };
+        run(&["keys", "generate", "--algorithm", &algorithm.to_string(), &signing]).await.ok();
         run(&["keys", "generate-link-key", &key]).await.ok();
         let flags = [
             ["--database-url", &database.url()],
@@ -85,8 +88,8 @@ impl Site {
                         NewEndpoint { owner: id, url, event_types, description: "", is_ordered, per_second: None };
                     add_endpoint(connection, &new, &policy).await.unwrap();
                 }
-                Message::Logout => {
-                    let (backchannel_logout_uri, algorithm) = (Some(url.as_str()), SigningAlgorithm::Es256);
+                Message::Logout(algorithm) => {
+                    let backchannel_logout_uri = Some(url.as_str());
                     let new = NewClient { id, name: id, backchannel_logout_uri, session_required: false, algorithm };
                     register_client(connection, &new, &policy).await.unwrap();
                 }
@@ -100,7 +103,7 @@ impl Site {
     pub async fn record(&self, receivers: Range<i64>, count: i64) {
         let call = match self.message {
             Message::Webhook => &format!("send_webhook(receiver, 'invoice.paid', '{PAYLOAD}')"),
-            Message::Logout => "log_out('248289761001', session => n::text, client => receiver)",
+            Message::Logout(_) => "log_out('248289761001', session => n::text, client => receiver)",
             Message::Mail => {
                 r#"send_email(n || '@rcpt.example', 'address_added', '{"handle": "ada", "page": "https://idp.example"}')"#
             }
@@ -130,15 +133,25 @@ impl Site {
     /// The time from the host's call to the answer of a fast receiver, at 50 messages a second. For mail it ends when that
     /// answer is recorded.
     pub async fn latency(&mut self, receivers: Range<i64>, count: usize) -> Latency {
-        let mut pace = tokio::time::interval(Duration::from_millis(20));
+        self.record_at_pace(receivers, count).await;
+        self.latency_of_recorded(count).await
+    }
+
+    /// Records each message in a transaction of its own, to `receivers` in turns.
+    pub async fn record_at_pace(&self, receivers: Range<i64>, count: usize) {
+        let mut pace = tokio::time::interval(PACE);
         for receiver in receivers.cycle().take(count) {
             pace.tick().await;
             self.record(receiver..receiver + 1, 1).await;
         }
+    }
+
+    /// Like [`Site::latency`], for messages that are already recorded. `count` of them must succeed.
+    pub async fn latency_of_recorded(&mut self, count: usize) -> Latency {
         self.until(&format!("count(*) = {count} from postrider.deliveries where status = 'succeeded'")).await;
         let answered = match self.message {
             Message::Mail => self.moments("status_since").await,
-            _ => self.receiver.ask::<Accepted>(&Order::TellAccepted).await.remove(&Kind::Fast).unwrap(),
+            _ => receiver::accepted_at_once(&mut self.receiver).await,
         };
         Latency::between(&self.moments("created_at").await, &answered)
     }

@@ -42,11 +42,11 @@ pub fn number(value: f64) -> String {
         small if small < 100.0 => 1,
         _ => 0,
     };
-    let text = format!("{value:.decimals$}");
+    let text = format!("{:.decimals$}", value.abs());
     let whole = text.split('.').next().unwrap_or_default().len();
     let digits = text.chars().enumerate().flat_map(|(place, digit)| {
         let apart = place > 0 && place < whole && (whole - place).is_multiple_of(3);
         apart.then_some(',').into_iter().chain([digit])
     });
-    digits.collect()
+    (value < 0.0).then_some('-').into_iter().chain(digits).collect()
 }

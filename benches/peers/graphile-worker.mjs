@@ -1,6 +1,7 @@
 // graphile-worker with the settings of its page on performance: a local queue, and completions in batches.
 // The local queue is as large as in the benchmark of its Rust port, which was faster than 500.
-// With POST_TO, each job is a signed webhook on a kept connection, and JOBS of them run at once.
+// With POST_TO, each job is a signed webhook on a kept connection, and JOBS of them run at once. A job may name its own
+// id and url.
 import { createHmac, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { Agent, request } from 'node:https'
@@ -17,8 +18,8 @@ const agent = new Agent({ keepAlive: true, maxFreeSockets: Number(JOBS) })
 async function bench (job) {
   begins(job)
   if (!POST_TO) return
-  const [id, text] = [randomUUID(), JSON.stringify(job)]
-  const sent = request(POST_TO, { agent, method: 'POST' })
+  const [id, text] = [job.id ?? randomUUID(), JSON.stringify(job)]
+  const sent = request(job.url ?? POST_TO, { agent, method: 'POST' })
   sent.setHeader('webhook-id', id)
   sent.setHeader('webhook-signature', createHmac('sha256', 'key').update(id).update(text).digest('base64'))
   const [answer] = await once(sent.end(text), 'response')

@@ -30,6 +30,7 @@ export async function serve (peer) {
       console.error(`${process.argv[1]}: ${line} timed out with ${begun.count} jobs started`)
       process.exit(1)
     }, ORDER_TIMEOUT_MS)
+    if (line === '"Work"') answer(await peer.work().then(() => null))
     if (Fill) answer(await peer.fill(Fill).then(() => null))
     if (Drain) answer(await drain(peer, Drain))
     if (PickUp) answer(await pickUp(peer, PickUp))
