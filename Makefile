@@ -1,5 +1,5 @@
 # Targets: make demo, dist, deb, image, packages, test, test-peers, test-postgres, test-install, interop, chaos, progress,
-# upgrades, simulate, fuzz, api, bench, lint, clean.
+# upgrades, rolling-upgrade, simulate, fuzz, api, bench, lint, clean.
 
 CARGO ?= cargo
 # .ci/run adds --locked.
@@ -146,6 +146,16 @@ progress: prerequisites
 upgrades: prerequisites
 	POSTRIDER_UPGRADE_ROWS="$(or $(ROWS),1000000)" POSTRIDER_PG_DURABLE=yes \
 		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test program -- no_login_notices_an_upgrade --nocapture
+
+# Replaces two replicas of an earlier release while hosts log in, and checks that every message arrives. It takes under a
+# minute, after building the commit FROM from git. OLD=FILE and NEW=FILE use programs that are already built.
+.PHONY: rolling-upgrade
+rolling-upgrade: FROM = 07036b7
+rolling-upgrade: prerequisites
+	$(if $(NEW),,$(CARGO) build $(CARGO_FLAGS) --bin postrider)
+	@old=$$($(if $(OLD),echo "$(OLD)",scripts/build-commit.sh "$(FROM)")) && \
+		PYTHONPATH=tests/chart:benches/capacity POSTRIDER_PG_DURABLE=yes \
+		scripts/with-postgres.sh python3 -B tests/rolling_upgrade/run.py "$$old" "$(or $(NEW),target/debug/postrider)"
 
 # Measures the cost of Postrider beside bare SQL and other queues on the same PostgreSQL: docs/performance.md. It takes
 # half an hour on two cores that do nothing else, after the build. make bench ONLY=drain,ceiling runs some cases,

@@ -37,6 +37,14 @@ for folder in tests/chart benches/capacity scripts/dist; do
     "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$folder"
 done
 
+# The rolling upgrade, which also imports from two of these folders.
+folder=tests/rolling_upgrade
+ruff=(--quiet --no-cache --config packaging/python/pyproject.toml)
+ruff+=(--config "src = ['$folder', 'tests/chart', 'benches/capacity']" "$folder")
+"$tools/bin/ruff" format --check "${ruff[@]}"
+"$tools/bin/ruff" check "${ruff[@]}"
+MYPYPATH=tests/chart:benches/capacity "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$folder"
+
 # The portals with generated clients. The test that generates the clients also checks the types.
 ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/clients)
 "$tools/bin/ruff" format --check "${ruff[@]}"

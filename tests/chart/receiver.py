@@ -56,7 +56,9 @@ class Receiver:
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.roots, key)
-        server.socket = context.wrap_socket(server.socket, server_side=True)
+        # Many connections can come at once, so let them queue, and leave each handshake to its own thread.
+        server.socket.listen(1024)
+        server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.url = f"https://127.0.0.1:{server.server_port}"
 
