@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 6;
+pub(crate) const REVISION: i32 = 7;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type Function = (&'static str, &'static str);
@@ -12,7 +12,8 @@ macro_rules! functions {
     };
 }
 
-/// The functions that need only the schema `postrider`: the queue's own, and those of the channels.
+/// The functions that need only the schema `postrider`: the queue's own, and those of the channels. The `expressions` come last,
+/// because PostgreSQL resolves their names when it creates them.
 pub(crate) const QUEUE: &[Function] = functions! {
     "queue": [
         "cancel_replaced",
@@ -31,10 +32,10 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "infer_hold_kind",
         "last_delivery_ids",
         "last_unfinished_ordinal",
-        "new_id",
         "read_traceparent",
         "record_deliveries",
         "record_delivery",
+        "refuse_broken_rule",
         "refuse_destination",
         "results",
         "schedule",
@@ -43,9 +44,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "with_attempt",
     ]
     "channels": [
-        "account_id",
         "built_in_fields",
-        "built_in_max_age",
         "channel_of_bulk_mail",
         "check_mail_attachments",
         "check_mail_content",
@@ -58,7 +57,6 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "key_of_subject",
         "log_out_client",
         "mail_address",
-        "mail_owner",
         "metadata_of_reference",
         "name_digest",
         "new_destination",
@@ -67,6 +65,12 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "sender_of_mime",
         "unfit_field",
         "without_secret",
+    ]
+    "expressions": [
+        "account_id",
+        "built_in_max_age",
+        "mail_owner",
+        "new_id",
     ]
 };
 

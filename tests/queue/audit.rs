@@ -94,7 +94,8 @@ fn breakages() -> Vec<(FindingKind, Broken, String)> {
                 + "; insert into postrider.delivery_releases (channel, ordering_key, postponed_at)
                      values ('laws', 'key', now() - interval '61 s')",
         ),
-        (Kind::RuleMissing, Nobody, "alter table postrider.deliveries drop constraint deliveries_attempts".to_owned()),
+        (Kind::RuleMissing, Nobody, "drop trigger deliveries_attempts on postrider.deliveries".to_owned()),
+        (Kind::RuleMissing, Nobody, "alter table postrider.deliveries disable trigger deliveries_status".to_owned()),
         (Kind::RuleMissing, Nobody, "drop index postrider.deliveries_order".to_owned()),
     ]
 }
@@ -128,7 +129,8 @@ async fn each_kind_of_broken_promise_is_found_and_its_delivery_named() {
         // Two deliveries share this ordinal, and the audit may name either.
         let examples = if kind == FindingKind::DuplicateOrdinal { named.clone() } else { finding.examples.clone() };
         assert_eq!((finding.kind, finding.channel.as_deref(), examples), (kind, channel, named), "{statement}");
-        assert_eq!(finding.found, 1 + missing_before as u64 * u64::from(kind == FindingKind::RuleMissing));
+        let rules_before = kinds.iter().filter(|earlier| **earlier == FindingKind::RuleMissing).count();
+        assert_eq!(finding.found, 1 + rules_before as u64);
         assert_eq!(finding.rules.is_empty(), kind != FindingKind::RuleMissing);
         kinds.push(kind);
     }

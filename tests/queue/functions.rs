@@ -1,6 +1,6 @@
 //! `migrate` installs the SQL functions from `migrations/functions`.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -10,7 +10,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use crate::queue::migrations::sources;
 
 /// The revision in `src/model/functions.rs`, and the start of a digest of the functions that it stands for.
-const REVISION: (i32, &str) = (6, "63eb75e4");
+const REVISION: (i32, &str) = (7, "2571eec3");
 
 const REPLACED: &str = "create or replace function postrider.new_id() returns uuid language sql as 'select null::uuid'";
 
@@ -21,15 +21,19 @@ async fn is_replaced(connection: &mut PgConnection) -> bool {
 #[tokio::test]
 async fn every_function_of_a_migrated_database_has_the_text_of_its_file() {
     let database = support::database().await;
-    let installed =
-        "select proname::text, prosrc from pg_proc where pronamespace::regnamespace::text like 'postrider%'";
-    let mut installed: Vec<(String, String)> = sqlx::query_as(installed).fetch_all(database.pool()).await.unwrap();
-    installed.sort();
-    let files = sources("migrations/functions");
-    let body = |(path, text): &(String, String)| {
-        (path.rsplit(['/', '.']).nth(1).unwrap().to_owned(), text.split("$$").nth(1).unwrap().to_owned())
+    let installed = async || -> Vec<(String, String)> {
+        let all = "select proname::text, pg_get_functiondef(oid) from pg_proc
+                    where pronamespace::regnamespace::text like 'postrider%' order by proname";
+        sqlx::query_as(all).fetch_all(database.pool()).await.unwrap()
     };
-    assert_eq!(installed, Vec::from_iter(files.iter().map(body).collect::<BTreeMap<_, _>>()));
+    let (migrated, files) = (installed().await, sources("migrations/functions"));
+    let names = BTreeSet::from_iter(files.iter().map(|(path, _)| path.rsplit(['/', '.']).nth(1).unwrap()));
+    assert_eq!(Vec::from_iter(migrated.iter().map(|(name, _)| name)), Vec::from_iter(names));
+    // The server keeps no text of a function in SQL, so it compares its own readings.
+    for (path, text) in &files {
+        sqlx::raw_sql(AssertSqlSafe(text.clone())).execute(database.pool()).await.expect(path);
+    }
+    assert_eq!(installed().await, migrated);
 
     let revision = sqlx::query_scalar("select queue_functions from postrider.compatibility");
     let all: String = files.into_iter().map(|(_, text)| text).collect();

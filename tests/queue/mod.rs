@@ -38,6 +38,7 @@ mod policies;
 mod preparing;
 mod problems;
 mod relocation;
+mod rules;
 mod same_rules;
 mod scripted;
 mod search;

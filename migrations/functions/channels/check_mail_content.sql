@@ -9,48 +9,57 @@ as $$
 #variable_conflict use_variable
 declare
     -- The format's version, key id, nonce and tag, and the byte that tells MIME from JSON.
-    seal_bytes constant integer := 38;
-    notice     jsonb;
+    seal_bytes  constant integer := 38;
+    is_one_kind boolean;
+    notice      jsonb;
 begin
     if pg_collation_for(subject) <> '"default"' then
         return postrider.check_mail_content(
             subject collate "default", text, html, sender, reply_to, headers, template, fields, language, mime, sealed, attachments);
     end if;
-    if num_nonnulls(coalesce(subject, text, html), mime, sealed, case when sealed is null then template end) <> 1
-       or (subject is null) <> (coalesce(text, html) is null)
-       or (template is null and num_nonnulls(fields, language) > 0)
-       or (coalesce(mime, sealed) is not null and num_nonnulls(reply_to, attachments) > 0)
-       or (mime is not null and headers is not null)
-       or (sealed is not null and language is not null)
-       -- Beside a seal, headers can only repeat these two of a MIME message, so that their domains are checked.
-       or (sealed is not null and case when jsonb_typeof(headers) = 'object' then headers - '{From,Sender}'::text[] <> '{}'
-                                       else headers is not null end) then
+    if mime is not null then
+        is_one_kind := num_nonnulls(subject, text, html, reply_to, headers, template, fields, language, sealed, attachments) = 0;
+    elsif sealed is not null then
+        is_one_kind := num_nonnulls(subject, text, html, reply_to, language, attachments) = 0
+            and (fields is null or template is not null)
+            -- Beside a seal, headers can only repeat these two of a MIME message, so that their domains are checked.
+            and case when jsonb_typeof(headers) = 'object' then headers - '{From,Sender}'::text[] = '{}' else headers is null end;
+    elsif template is not null then
+        is_one_kind := coalesce(subject, text, html) is null;
+    else
+        is_one_kind := subject is not null and coalesce(text, html) is not null and fields is null and language is null;
+    end if;
+    if not is_one_kind then
         raise exception 'postrider: a mail needs exactly one kind of content'
             using errcode = 'invalid_parameter_value',
                   hint = 'Pass a subject with text or html, or a template with its fields and language, or mime, or sealed. '
                          'With the last two, reply_to, headers and attachments belong inside.';
     end if;
-    if (sender is not null and postrider.mail_address(sender) is null)
-       or (reply_to is not null and postrider.mail_address(reply_to) is null)
-       or greatest(octet_length(sender), octet_length(reply_to)) > 998 then
-        raise exception 'postrider: sender or reply_to is not an e-mail address'
-            using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';
+    if coalesce(sender, reply_to) is not null then
+        if (sender is not null and postrider.mail_address(sender) is null)
+           or (reply_to is not null and postrider.mail_address(reply_to) is null)
+           or greatest(octet_length(sender), octet_length(reply_to)) > 998 then
+            raise exception 'postrider: sender or reply_to is not an e-mail address'
+                using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';
+        end if;
     end if;
     if subject ~ E'[[:cntrl:]\\u2028\\u2029]' or octet_length(subject) > 998 then
         raise exception 'postrider: the subject has a line break, a control character or over 998 bytes'
             using errcode = 'invalid_parameter_value', hint = 'Pass one line of text.';
     end if;
-    if headers is not null and sealed is null then
-        perform postrider.check_mail_headers(headers);
-    elsif headers is not null then
-        perform postrider.check_mail_offered(h.value, null, null) from jsonb_each_text(headers) h;
-    end if;
     if attachments is not null then
         perform postrider.check_mail_attachments(attachments);
     end if;
-    if octet_length(sealed) < seal_bytes or substring(sealed for 1) <> decode('01', 'hex') then
-        raise exception 'postrider: sealed is not a sealed message'
-            using errcode = 'invalid_parameter_value', hint = 'Pass its bytes, not hex or base64. The first byte is 1.';
+    if sealed is not null then
+        if headers is not null then
+            perform postrider.check_mail_offered(h.value, null, null) from jsonb_each_text(headers) h;
+        end if;
+        if octet_length(sealed) < seal_bytes or substring(sealed for 1) <> decode('01', 'hex') then
+            raise exception 'postrider: sealed is not a sealed message'
+                using errcode = 'invalid_parameter_value', hint = 'Pass its bytes, not hex or base64. The first byte is 1.';
+        end if;
+    elsif headers is not null then
+        perform postrider.check_mail_headers(headers);
     end if;
     if template is not null then
         if template !~ '^[a-z0-9][a-z0-9_-]{0,63}$' or jsonb_typeof(fields) <> 'object'

@@ -39,6 +39,7 @@ declare
     channel   text := 'email';
     parts     jsonb;
     written   text;
+    -- Null for short texts.
     bytes     integer;
     body      bytea;
     message   jsonb;
@@ -49,7 +50,9 @@ declare
     -- An address that stands twice, as in To and Cc, gets one mail.
     distinct_ones text[] := '{}';
     owner     text;
-    wanted    postrider.new_delivery[] := '{}';
+    next_id   uuid := event_id;
+    own_key   text;
+    wanted    postrider.new_delivery[];
     ids       uuid[];
 begin
     if pg_collation_for(recipients) <> '"default"' then
@@ -66,7 +69,7 @@ begin
         account := nullif(account, '');
         dedup_key := nullif(dedup_key, '');
     end if;
-    if num_nonnulls(headers, template, fields, attachments) > 0 then
+    if coalesce(headers, fields, attachments) is not null or template is not null then
         headers := nullif(nullif(headers, 'null'), '{}');
         fields := coalesce(nullif(nullif(fields, 'null'), '{}'), case when template is not null then '{}'::jsonb end);
         attachments := nullif(nullif(attachments, 'null'), '[]');
@@ -76,35 +79,42 @@ begin
         raise exception 'postrider: a mail needs a list of 1 to 100 recipients'
             using errcode = 'invalid_parameter_value', hint = 'Pass them as array[''ada@example.com'']. For more, call it again.';
     end if;
-    if octet_length(dedup_key) > 400 or octet_length(account) > 500 then
-        raise exception 'postrider: the dedup_key has % bytes, and the account %',
-            coalesce(octet_length(dedup_key), 0), coalesce(octet_length(account), 0)
-            using errcode = 'invalid_parameter_value', hint = 'Use at most 400 for the key, and 500 for the account.';
+    if coalesce(dedup_key, account) is not null then
+        if octet_length(dedup_key) > 400 or octet_length(account) > 500 then
+            raise exception 'postrider: the dedup_key has % bytes, and the account %',
+                coalesce(octet_length(dedup_key), 0), coalesce(octet_length(account), 0)
+                using errcode = 'invalid_parameter_value', hint = 'Use at most 400 for the key, and 500 for the account.';
+        end if;
     end if;
     if replace and dedup_key is null then
         raise exception 'postrider: replace needs a dedup_key'
             using errcode = 'invalid_parameter_value', hint = 'Pass the same key, such as sign-in code, with each of these mails.';
     end if;
-    if max_age <= interval '0' then
-        raise exception 'postrider: max_age is not a positive interval'
-            using errcode = 'invalid_parameter_value', hint = 'Leave it out for the maximum age of the channel.';
+    if max_age is not null then
+        if max_age <= interval '0' then
+            raise exception 'postrider: max_age is not a positive interval'
+                using errcode = 'invalid_parameter_value', hint = 'Leave it out for the maximum age of the channel.';
+        end if;
+        max_age := least(max_age, interval '876000 hours');
     end if;
 
     -- The size comes before the checks that read the content, so that a refusal is quick.
-    if mime is null and sealed is null then
+    if mime is not null or sealed is not null then
+        bytes := coalesce(octet_length(mime), octet_length(sealed) - seal_bytes);
+    else
         parts := jsonb_strip_nulls(jsonb_build_object(
             'subject', subject, 'text', plain, 'html', html, 'reply_to', reply_to, 'template', template, 'language', language));
-        if num_nonnulls(headers, fields, attachments) > 0 then
+        if coalesce(headers, fields, attachments) is not null then
             parts := parts || (jsonb_build_object('headers', headers, 'fields', fields, 'attachments', attachments)
                                - array[case when headers is null then 'headers' end, case when fields is null then 'fields' end,
                                        case when attachments is null then 'attachments' end]);
         end if;
         -- Writing it costs time, and short texts alone reach no limit.
-        if num_nonnulls(headers, fields, attachments) > 0 or pg_column_size(parts) > 32768 then
+        if coalesce(headers, fields, attachments) is not null or pg_column_size(parts) > 32768 then
             written := parts::text;
+            bytes := octet_length(written);
         end if;
     end if;
-    bytes := coalesce(octet_length(written), octet_length(mime), octet_length(sealed) - seal_bytes, 0);
     if bytes > most_bytes then
         raise exception 'postrider: the message has % bytes', bytes
             using errcode = 'program_limit_exceeded',
@@ -125,15 +135,16 @@ begin
             'recipients', case when sealed is not null then recipients end,
             'template', template));
     else
-        message := case when fields is null then parts else jsonb_set(parts, '{fields}', fields) end;
+        message := parts;
+        if fields is not null then
+            message := jsonb_set(parts, '{fields}', fields);
+        end if;
         -- Replicas of 0.2.0 send only what is in the payload, so whatever fitted there stays.
         if attachments is not null or bytes > 260000 then
             body := 'J'::bytea || convert_to(case when fields is null then written else message::text end, 'UTF8');
             message := jsonb_strip_nulls(jsonb_build_object('template', template));
         end if;
     end if;
-    message := message || jsonb_strip_nulls(
-        jsonb_build_object('kind', 'mail', 'sender', sender, 'body', case when body is not null then event_id end));
 
     if bulk or bytes > most_urgent then
         channel := postrider.channel_of_bulk_mail();
@@ -162,14 +173,18 @@ begin
         continue when mailbox = any (distinct_ones);
         distinct_ones := distinct_ones || mailbox;
         owner := postrider.mail_owner(account, mailbox);
-        wanted := wanted || row(
-            case when cardinality(wanted) = 0 then event_id else postrider.new_id() end, channel, owner, coalesce(account, owner),
-            null,
+        if wanted is not null then
+            next_id := postrider.new_id();
+        end if;
+        if dedup_key is not null then
             -- A digest, because lists show the key.
-            case when dedup_key is not null then dedup_key || ' ' || left(encode(sha256(convert_to(mailbox, 'UTF8')), 'hex'), 32) end,
-            'account ' || owner,
-            jsonb_build_object('account', owner, 'message', message || jsonb_build_object('address', mailbox)),
-            delay, case when max_age is not null then least(max_age, interval '876000 hours') end, metadata, traceparent, replace
+            own_key := dedup_key || ' ' || left(encode(sha256(convert_to(mailbox, 'UTF8')), 'hex'), 32);
+        end if;
+        wanted := wanted || row(
+            next_id, channel, owner, coalesce(account, owner), null, own_key, 'account ' || owner,
+            jsonb_build_object('account', owner, 'message', message || jsonb_strip_nulls(jsonb_build_object(
+                'kind', 'mail', 'address', mailbox, 'sender', sender, 'body', case when body is not null then event_id end))),
+            delay, max_age, metadata, traceparent, replace
         )::postrider.new_delivery;
     end loop;
     ids := postrider.record_deliveries(event_id, wanted);

@@ -1,4 +1,4 @@
--- Inserts deliveries: the only statement that does, for Rust and for SQL. The caller has checked the values, and needs the
+-- Inserts deliveries: the only function that does, for Rust and for SQL. The caller has checked the values, and needs the
 -- privileges on the tables. Returns an id for each one. If a waiting delivery has the same dedup key, it is the id of that one,
 -- unless the new one `replaces` it.
 --
@@ -9,11 +9,12 @@ create or replace function postrider.record_deliveries(event uuid, wanted postri
 as $$
 declare
     -- In the caller's time zone, a day may not have 24 hours.
-    utc_now   constant timestamp := statement_timestamp() at time zone 'UTC';
-    one       postrider.new_delivery;
-    ids       uuid[] := '{}';
-    has_order boolean := false;
-    has_dedup boolean := false;
+    utc_now   timestamp;
+    one       postrider.new_delivery := wanted[1];
+    expires   timestamptz;
+    ids       uuid[];
+    has_order boolean;
+    has_dedup boolean;
     key       record;
     nth       integer;
     -- The places of the ordered ones, by their position in `wanted`.
@@ -24,6 +25,20 @@ declare
     token     uuid;
     inserted  bigint;
 begin
+    -- Most calls end here. Preparing a statement costs more than running it for one row, so this one is as short as it can be.
+    if cardinality(wanted) = 1 and one.ordering_key is null and one.dedup_key is null and one.delay = '0' then
+        if one.max_age is not null then
+            expires := (statement_timestamp() at time zone 'UTC' + one.max_age) at time zone 'UTC';
+        end if;
+        insert into postrider.deliveries
+               (id, event_id, channel, owner, subject, destination, payload, expires_at, metadata, traceparent)
+        values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'), expires,
+                one.metadata, one.traceparent);
+        return array[one.id];
+    end if;
+
+    utc_now := statement_timestamp() at time zone 'UTC';
+    ids := '{}';
     foreach one in array wanted loop
         ids := ids || one.id;
         has_order := has_order or one.ordering_key is not null;
@@ -81,7 +96,7 @@ begin
         get diagnostics inserted = row_count;
         exit when inserted = cardinality(wanted);
         -- Another host may have committed a delivery with this dedup key just now. The next round finds it.
-        if not has_dedup then
+        if has_dedup is not true then
             raise unique_violation using message = 'postrider: a unique index on postrider.deliveries refuses a delivery';
         end if;
     end loop;

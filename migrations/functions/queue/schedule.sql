@@ -35,9 +35,10 @@ begin
     end if;
     -- Transactions that notify commit one after another, so a busy channel is watched instead. They also cannot be prepared.
     -- The pattern has PostgreSQL's words for false. A cast would fail the transaction for any unknown word.
-    if watched is not true
-       and coalesce(current_setting('postrider.notify', true), '') !~* '^ *(off?|no?|0|f|fa|fal|false?) *$' then
-        perform pg_notify('postrider_wake', of_channel);
+    if watched is not true then
+        if (current_setting('postrider.notify', true) ~* '^ *(off?|no?|0|f|fa|fal|false?) *$') is not true then
+            perform pg_notify('postrider_wake', of_channel);
+        end if;
     end if;
     return statement_timestamp();
 end

@@ -16,8 +16,8 @@ pub async fn migrate(connection: &mut PgConnection) {
     postrider::migrate(connection).await.unwrap();
 }
 
-fn migrations() -> [PathBuf; 5] {
-    ["queue", "identity", "functions/queue", "functions/channels", "functions/identity"]
+fn migrations() -> [PathBuf; 6] {
+    ["queue", "identity", "functions/queue", "functions/channels", "functions/expressions", "functions/identity"]
         .map(|folder| crate::repository("migrations").join(folder))
 }
 

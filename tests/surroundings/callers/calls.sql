@@ -77,6 +77,7 @@ insert into postrider_identity.oidc_authorization_codes (code_digest, client_id,
 
 -- Mistakes. The messages count as results.
 delete from postrider_identity.sessions
+update postrider.deliveries set status = 'lost' where ctid = host.row_of('00000000000000000000000000000006')
 update postrider_identity.announcements set subject = 'Other news'
 select postrider.enqueue('LETTERS'::label, 'ida', 'home', '1')
 select postrider.tell_streams('session-revoked', 'Ida'::label, '{"x": "1", "y": "2", "a": "3", "zz": "4"}')

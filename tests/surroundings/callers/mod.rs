@@ -7,6 +7,9 @@
 //! - If it takes text, a first statement that calls it again with the default collation. PL/pgSQL gives the collation of
 //!   the arguments to every variable, and the indexes serve only the default one. The initial values of variables come
 //!   before that statement, so they must not search a table or a text.
+//!
+//! A function that is one expression needs neither if it is written as `language sql … return`. PostgreSQL then resolves its
+//! names and collations when it is created, and puts the expression in the place of each call.
 
 use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
@@ -22,7 +25,7 @@ const PLANNER: [&str; 5] = ["enable_seqscan", "enable_indexscan", "enable_nestlo
 const MOST_ROWS_READ: i64 = 100;
 /// These calls read whole channels, or all addresses, for every caller.
 const READ_MORE: [&str; 2] = [".erase(", ".erase_accounts("];
-const MISTAKES: usize = 4;
+const MISTAKES: usize = 5;
 
 /// Makes md5 an error, as it is on a server in FIPS mode.
 const WITHOUT_MD5: &str = "alter function md5(text) rename to refused; alter function md5(bytea) rename to refused";
@@ -182,7 +185,7 @@ async fn every_function_fixes_its_search_path_and_its_collation() {
                    p.prosrc ~ '\nbegin\n    if pg_collation_for\(\w+\) <> ''"default"'' then'
                    or not exists (select from pg_type t where t.oid = any (p.proargtypes) and t.typcollation <> 0))
                   ) as rule (lack, is_kept)
-            where {OURS} and rule.is_kept is not true"#
+            where {OURS} and p.prosqlbody is null and rule.is_kept is not true"#
     );
     assert_eq!(texts(connection, &lacking).await.unwrap(), [""; 0]);
 }

@@ -43,6 +43,8 @@ pub(super) async fn missing(connection: &mut PgConnection) -> Result<Option<Find
            from pg_catalog.unnest($1::text[]) as rule (name)
           where not exists (select from pg_catalog.pg_constraint c
                              where c.conname = rule.name and c.convalidated
+                               and not exists (select from pg_catalog.pg_trigger t
+                                                where t.tgconstraint = c.oid and t.tgenabled not in ('O', 'A'))
                                and c.conrelid in (pg_catalog.to_regclass('postrider.deliveries'),
                                                   pg_catalog.to_regclass('postrider.delivery_orderings')))
           union all
