@@ -95,7 +95,8 @@ pub async fn search(
     read(rows.fetch_all(connection).await?)
 }
 
-async fn find(
+/// The receivers that have one of `ids`, or this name.
+pub(crate) async fn find(
     receivers: &dyn Receivers,
     connection: &mut PgConnection,
     ids: &[&str],

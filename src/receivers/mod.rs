@@ -23,6 +23,7 @@ use sqlx::PgConnection;
 #[cfg(feature = "http")]
 pub(crate) use self::backlog::shorten_backlog;
 pub use self::error::{ReceiverError, refusal};
+pub(crate) use self::find::find;
 #[cfg(feature = "http")]
 pub(crate) use self::find::with_holds;
 pub use self::find::{Listed, get, list, named, names, search};

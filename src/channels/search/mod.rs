@@ -115,14 +115,24 @@ impl Criteria {
     /// The database failed.
     pub async fn search(&self, connection: &mut PgConnection) -> Result<DeliverySearch, sqlx::Error> {
         let mut search = DeliverySearch::new(self.filter.clone(), self.period);
+        // A search that stops early says how far it got. In the index of another receiver or of a recipient, that would tell
+        // a customer how many deliveries those get.
+        let endpoints = match self.texts.get(&Criterion::Customer) {
+            Some(customer) => Some(endpoints_of(connection, customer).await?),
+            None => None,
+        };
         for (criterion, value) in &self.texts {
             let values = vec![value.clone()];
             search = match criterion {
                 Criterion::Text => search.and(Term::without_index(TEXT, values)),
                 Criterion::EventType => search.and(of_event_type(value)),
-                Criterion::Customer => search.and(of_customer(connection, value).await?),
-                Criterion::Receiver => search.and(of_receiver(connection, value).await?),
+                // A channel of the host may use an endpoint's id as its owner too.
+                Criterion::Customer => {
+                    search.and(Term::owners(endpoints.clone().unwrap_or_default()).if_also("d.channel = 'webhook'"))
+                }
+                Criterion::Receiver => search.and(of_receiver(connection, value, endpoints.as_deref()).await?),
                 Criterion::Reference => search.and(Term::keys(&indexes::REFERENCE, values)),
+                Criterion::To | Criterion::MessageId if endpoints.is_some() => search.and(Term::owners(Vec::new())),
                 Criterion::To => search.and(of_recipient(connection, value).await?),
                 Criterion::MessageId => {
                     let bare = value.trim().trim_start_matches('<').trim_end_matches('>');
@@ -158,15 +168,26 @@ fn of_event_type(name: &str) -> Term {
     Term::without_index(condition, vec![name.to_owned()])
 }
 
-async fn of_customer(connection: &mut PgConnection, customer: &str) -> Result<Term, sqlx::Error> {
+async fn endpoints_of(connection: &mut PgConnection, customer: &str) -> Result<Vec<String>, sqlx::Error> {
     let endpoints = sqlx::query_scalar("select e.id::text from postrider.webhook_endpoints e where e.owner = $1");
-    // A channel of the host may use an endpoint's id as its owner too.
-    Ok(Term::owners(endpoints.bind(customer).fetch_all(connection).await?).if_also("d.channel = 'webhook'"))
+    endpoints.bind(customer).fetch_all(connection).await
 }
 
-async fn of_receiver(connection: &mut PgConnection, text: &str) -> Result<Term, sqlx::Error> {
-    let registered = registered(connection, text).await?.into_iter().map(|receiver| receiver.id);
-    Ok(Term::owners(registered.chain(as_owner(text)).collect()))
+/// The deliveries of the receivers that a text names: among `endpoints`, or else among all.
+async fn of_receiver(
+    connection: &mut PgConnection,
+    text: &str,
+    endpoints: Option<&[String]>,
+) -> Result<Term, sqlx::Error> {
+    let found = match endpoints {
+        Some(ids) => {
+            let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
+            known_as(receivers::find(&webhook::Endpoints, connection, &ids, None).await?, text)
+        }
+        None => registered(connection, text).await?,
+    };
+    let owners = found.into_iter().map(|receiver| receiver.id).chain(as_owner(text));
+    Ok(Term::owners(owners.filter(|owner| endpoints.is_none_or(|ids| ids.contains(owner))).collect()))
 }
 
 /// The owners that a text names by itself. Channels of the host register no receivers, and removed ones keep their deliveries.
@@ -178,13 +199,16 @@ fn as_owner(text: &str) -> Vec<String> {
 async fn registered(connection: &mut PgConnection, text: &str) -> Result<Vec<Receiver>, sqlx::Error> {
     let kinds: [&dyn receivers::Receivers; 4] =
         [&logout::Clients, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
-    let mut found = receivers::search(&kinds, connection, text, None, u32::MAX).await?;
+    Ok(known_as(receivers::search(&kinds, connection, text, None, u32::MAX).await?, text))
+}
+
+fn known_as(mut receivers: Vec<Receiver>, text: &str) -> Vec<Receiver> {
     let text = text.to_lowercase();
-    found.retain(|Receiver { id, name, url, .. }| {
+    receivers.retain(|Receiver { id, name, url, .. }| {
         let url = url.as_deref().and_then(|url| url.split('?').next());
         [Some(id.as_str()), Some(name), url].into_iter().flatten().any(|known| known.to_lowercase() == text)
     });
-    Ok(found)
+    receivers
 }
 
 async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<Term, sqlx::Error> {

@@ -157,6 +157,7 @@ async fn no_filter_or_cursor_shows_a_customer_the_deliveries_of_others() {
     for (query, of_all, of_acme) in [
         ("reference=INVOICE%207&limit=1", "acme 7, bank 7", "acme 7"),
         ("receiver=acme-bank", "bank 7", ""),
+        ("receiver=ACME%20(production)", "acme 7, acme 8", "acme 7, acme 8"),
         ("event_type=user.added", "bank 7", ""),
         ("to=ada", "reset, bulk", ""),
         (&format!("message_id={reset}@sender.example"), "reset", ""),
@@ -186,5 +187,27 @@ async fn no_filter_or_cursor_shows_a_customer_the_deliveries_of_others() {
     assert_eq!(site.names_in(&of_endpoint.join(" ")).await, "acme 7");
     for query in ["q=acme", "error=No", "since=yesterday"] {
         api.ask(&format!("GET /deliveries?{query}")).await.refused(400, "");
+    }
+}
+
+#[tokio::test]
+async fn a_customer_cannot_tell_how_many_deliveries_others_get() {
+    let (site, serve) = site().await;
+    // More than a page looks at: 11,200 for the bank and for Ada, and 1,100 of acme's in between.
+    site.sql(
+        "update postrider.deliveries set status = 'succeeded', last_error = null;
+         insert into postrider.deliveries
+         select copy.*
+           from postrider.deliveries d, generate_series(1, 12300) n, jsonb_populate_record(d, jsonb_build_object(
+                    'id', lpad(to_hex(n), 12, '0') || right(replace(d.id::text, '-', ''), 20))) copy
+          where d.metadata ->> 'name' in ('acme 7', 'bank 7', 'reset')
+            and (d.metadata ->> 'name' = 'acme 7') = (n between 10101 and 11200);
+         analyze postrider.deliveries",
+    )
+    .await;
+    let token = site.token(&["acme", "--customer", "acme"]).await;
+    for query in ["receiver=acme-bank", "to=ada@rcpt.example"] {
+        let page = Client { serve: &serve, token: &token }.ask(&format!("GET /deliveries?{query}")).await.is(200);
+        assert_eq!(page, json!({ "items": [], "next": null, "searched_back_to": null }), "{query}");
     }
 }
