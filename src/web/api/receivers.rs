@@ -218,7 +218,8 @@ async fn remove<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Statu
     let receiver = removable::<K>(&call, &mut connection, &id).await?;
     receivers::shorten_backlog(&mut connection, &receiver, Reason::ReceiverRemoved).await?;
     drop(connection);
-    let mut transaction = call.begin().await?;
+    // The removal holds ordering keys while it waits for the receiver's row, so it could deadlock with a host.
+    let mut transaction = call.begin_giving_way().await?;
     let receiver = removable::<K>(&call, &mut transaction, &id).await?;
     let inheritance = Inheritance::read(&call, &mut transaction, &receiver.id).await?;
     receivers::remove(&K::default(), &mut transaction, &receiver, &call.by()).await?;

@@ -56,10 +56,20 @@ async fn a_customers_slow_requests_take_one_connection_whatever_its_tokens_and_e
 
 #[tokio::test]
 async fn a_customer_who_removes_an_ordered_endpoint_gives_way_to_the_host_and_cancels_in_short_transactions() {
+    removes_beside_the_host(&["--customer", "acme"]).await;
+}
+
+#[tokio::test]
+async fn an_operator_who_removes_an_ordered_endpoint_gives_way_to_the_host_too() {
+    removes_beside_the_host(&[]).await;
+}
+
+/// `scope` has the flags of the token that removes the endpoint.
+async fn removes_beside_the_host(scope: &[&str]) {
     let site = Site::new().await;
     let serve = site.serve_idle(&[]).await;
-    let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];
-    let [operator, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
+    let tokens = [site.token(&["backend"]).await, site.token(&[&["remover"], scope].concat()).await];
+    let [operator, remover] = tokens.each_ref().map(|token| Client { serve: &serve, token });
     let ordered = json!({ "customer": "acme", "url": "https://acme.example.com/in", "is_ordered": true });
     let id = operator.add("/endpoints", ordered).await;
     site.sql("select count(postrider.send_webhook('acme', 'invoice.paid', '{}')) from generate_series(1, 1100)").await;
@@ -68,7 +78,7 @@ async fn a_customer_who_removes_an_ordered_endpoint_gives_way_to_the_host_and_ca
     let mut connection = site.database.connect().await;
     let mut host = connection.begin().await.unwrap();
     sqlx::query("update postrider.webhook_endpoints set description = 'paid'").execute(&mut *host).await.unwrap();
-    let removal = acme.begin(&format!("DELETE /endpoints/{id}"), "\r\n").await;
+    let removal = remover.begin(&format!("DELETE /endpoints/{id}"), "\r\n").await;
     eventually(PATIENCE, "the removal waits for the host", async || site.sql(WAITING).await == "1").await;
     let left = "select concat(count(*), ' up to ', max(ordinal)) from postrider.deliveries where status = 'pending'";
     assert_eq!(site.sql(left).await, "500 up to 500");
