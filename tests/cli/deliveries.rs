@@ -100,6 +100,18 @@ async fn json_is_an_array_of_objects_with_the_documented_fields() {
 }
 
 #[tokio::test]
+async fn metadata_keeps_every_digit_of_its_numbers() {
+    let database = support::granted_database().await;
+    let (url, id) = (database.url(), waiting(&database).await.to_string());
+    let stored = r#"{"sum": 1234567890.123456789, "order": 987654321098765432109}"#;
+    execute(&database, &format!("update postrider.deliveries set metadata = '{stored}'")).await;
+    for words in [&["show", &id][..], &["show", &id, "--json"], &["list", "--json"]] {
+        let printed = run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await.ok();
+        assert!(printed.contains(stored), "{printed}");
+    }
+}
+
+#[tokio::test]
 async fn deliveries_are_found_by_an_error_kind_of_a_hosts_own_channel() {
     let database = support::granted_database().await;
     let url = database.url();

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::channels::search::{Criteria, readings};
-use postrider::channels::topics;
 use postrider::identity::owner_of_mail;
 use postrider::queue::{DeliveryRow, messages};
-use serde::Serialize;
 use sqlx::PgConnection;
 
+use super::listed::Listed;
 use super::table::{Column, Table, cut, terminal_width};
 use super::which::FilterArguments;
 use super::{failed, known};
@@ -33,21 +32,6 @@ const COLUMNS: [Column; 9] = [
     Column { heading: "DESTINATION", least: 12 },
     Column { heading: "MESSAGE", least: 12 },
 ];
-
-#[derive(Serialize)]
-struct Listed {
-    #[serde(flatten)]
-    row: DeliveryRow,
-    event_type: Option<String>,
-}
-
-impl Listed {
-    /// The event type and the reference.
-    fn message(&self) -> String {
-        let parts: Vec<&str> = self.event_type.as_deref().into_iter().chain(self.row.reference()).collect();
-        parts.join(": ")
-    }
-}
 
 pub(super) async fn list(
     connection: &mut PgConnection,
@@ -125,10 +109,7 @@ async fn search(connection: &mut PgConnection, criteria: &Criteria, limit: u32) 
             "searched the deliveries recorded since {back_to}; older ones may match too, and --until gets there"
         ));
     }
-    let mut topics = topics(connection, &page.rows.iter().map(|row| row.id).collect::<Vec<_>>()).await?;
-    let listed =
-        |row: DeliveryRow| Listed { event_type: topics.remove(&row.id).and_then(|topic| topic.event_type), row };
-    Ok(page.rows.into_iter().map(listed).collect())
+    Listed::read(connection, page.rows).await
 }
 
 /// Prints two lines for each delivery, if the terminal is too narrow for the table.

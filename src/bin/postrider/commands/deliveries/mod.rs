@@ -5,6 +5,7 @@ mod explain;
 mod hold;
 mod known;
 mod list;
+mod listed;
 mod operate;
 mod owners;
 mod relocate;

@@ -3,13 +3,13 @@
 use std::fmt::Write;
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use postrider::channels::{Topic, topics};
-use postrider::queue::{self, Attempt, DeliveryRow, OperateError, messages};
+use postrider::queue::{self, Attempt, OperateError, messages};
 use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::list::database_now;
+use super::listed::Listed;
 use super::table::{Column, Table};
 use super::{failed, operate};
 use crate::failure::Failure;
@@ -29,22 +29,21 @@ const COLUMNS: [Column; 7] = [
 pub(super) async fn show(connection: &mut PgConnection, id: DeliveryId, json: bool) -> Result<String, Failure> {
     let now = database_now(connection).await?;
     let found = queue::get(connection, id).await.map_err(failed("reading the delivery"))?;
-    let row = found.ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
+    let mut listed =
+        Listed::read(connection, found.into_iter().collect()).await.map_err(failed("reading its details"))?;
+    let listed = listed.pop().ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
     let attempts = queue::attempt_log(connection, id).await.map_err(failed("reading its attempts"))?;
-    let mut topics = topics(connection, &[row.id]).await.map_err(failed("reading its event type"))?;
-    let Topic { event_type, .. } = topics.remove(&row.id).unwrap_or_default();
     if json {
-        return to_json(&Shown { row: &row, event_type, history: &attempts });
+        return to_json(&Shown { listed: &listed, history: &attempts });
     }
-    Ok(text(&row, event_type, now) + &timeline(&attempts))
+    Ok(text(listed, now) + &timeline(&attempts))
 }
 
 /// The output of `--json`. docs/cli.md documents its fields.
 #[derive(Serialize)]
 struct Shown<'a> {
     #[serde(flatten)]
-    row: &'a DeliveryRow,
-    event_type: Option<String>,
+    listed: &'a Listed,
     history: &'a [Attempt],
 }
 
@@ -69,7 +68,7 @@ fn timeline(attempts: &[Attempt]) -> String {
     format!("\n{}", table.render(None).unwrap_or_default())
 }
 
-fn text(row: &DeliveryRow, event_type: Option<String>, now: DateTime<Utc>) -> String {
+fn text(Listed { row, event_type, metadata }: Listed, now: DateTime<Utc>) -> String {
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
@@ -77,7 +76,7 @@ fn text(row: &DeliveryRow, event_type: Option<String>, now: DateTime<Utc>) -> St
         ("id", Some(row.id.to_string())),
         ("channel", Some(row.channel.clone())),
         ("event type", event_type),
-        ("status", Some(format!("{}, {}", row.status, messages::when(row, now)))),
+        ("status", Some(format!("{}, {}", row.status, messages::when(&row, now)))),
         ("attempts", Some(row.attempts.to_string())),
         ("last error", row.last_error.clone()),
         ("owner", Some(row.owner.clone())),
@@ -89,7 +88,7 @@ fn text(row: &DeliveryRow, event_type: Option<String>, now: DateTime<Utc>) -> St
         ("status since", Some(time(row.status_since))),
         ("due", row.due_at.map(time)),
         ("leased until", row.leased_until.map(time)),
-        ("metadata", row.metadata.as_ref().map(ToString::to_string)),
+        ("metadata", metadata.map(|metadata| metadata.to_string())),
     ];
     let mut text = String::new();
     for (name, value) in lines {
