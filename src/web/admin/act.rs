@@ -95,7 +95,7 @@ async fn choose(
         }
         filter.older_than = match (filter.older_than, elapsed) {
             (None, Duration::ZERO) => None,
-            (older_than, elapsed) => Some(older_than.unwrap_or_default() + elapsed),
+            (older_than, elapsed) => Some(older_than.unwrap_or_default().saturating_add(elapsed)),
         };
         let asked_for = criteria.filter.status.as_slice();
         let statuses = if asked_for.is_empty() { act.statuses() } else { asked_for };

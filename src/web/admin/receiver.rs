@@ -57,6 +57,24 @@ pub(super) async fn registered(connection: &mut PgConnection, channel: &str, own
     found.inspect_err(|error| tracing::debug!(%error, "cannot read the receiver")).ok()?
 }
 
+/// Whether it is an endpoint with unfinished deliveries that were recorded while it had another customer. A redirect would
+/// send them to the current one.
+pub(super) async fn has_former_customer(
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+) -> Result<bool, sqlx::Error> {
+    if receiver.channel.as_str() != names::WEBHOOK {
+        return Ok(false);
+    }
+    let exists = sqlx::query_scalar(
+        "select exists (
+             select from postrider.deliveries d
+              where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'
+                and d.subject <> (select e.owner from postrider.webhook_endpoints e where e.id = $1::uuid))",
+    );
+    exists.bind(&receiver.id).persistent(false).fetch_one(connection).await
+}
+
 /// The state of a receiver as a word and the style of its mark.
 pub(super) fn state(backlog: &Backlog) -> Value {
     let (word, mark) = match backlog {
@@ -109,7 +127,13 @@ pub(super) async fn parts(
                 if channel == names::SCIM { 0 } else { receivers::at_old_url(connection, receiver).await? };
             let generation = endpoint.map(|details| details.endpoint.generation);
             let edit = edit_path(channel, owner);
-            repair = json!({ "noun": kind.noun, "edit": edit, "generation": generation, "at_old_url": at_old_url });
+            repair = json!({
+                "noun": kind.noun,
+                "edit": edit,
+                "generation": generation,
+                "at_old_url": at_old_url,
+                "has_former_customer": at_old_url > 0 && has_former_customer(connection, receiver).await?,
+            });
         }
     }
     let tested = match visit.query.read("tested")? {

@@ -157,6 +157,20 @@ async fn a_form_saves_only_what_its_operator_changed() {
 }
 
 #[tokio::test]
+async fn a_new_url_does_not_get_the_messages_of_an_earlier_customer_by_default() {
+    let page = Page::start().await;
+    let (id, _) = page.add_endpoint(&[("url", "https://acme.example.com/")]).await;
+    page.trouble("acme", 1, "404", Some("2 hours")).await;
+    let form = async || page.get(&format!("{ENDPOINT}?owner={id}")).await;
+    shows(&form().await, &[], &["an earlier customer"]);
+    page.follow(&page.submit(&form().await, &[("customer", "globex")]).await).await;
+    shows(&form().await, &["an earlier customer"], &[]);
+    let saved = page.follow(&page.submit(&form().await, &[("url", "https://globex.example.com/")]).await).await;
+    assert_eq!(page.sql("select destination from postrider.deliveries").await, ["https://acme.example.com/"]);
+    shows(&saved, &["keep an earlier URL: 1", "an earlier customer"], &[]);
+}
+
+#[tokio::test]
 async fn clients_streams_and_destinations_are_added_edited_and_removed() {
     let page = Page::start().await;
     let url = page.receiving.uri();
@@ -253,4 +267,15 @@ async fn a_form_that_meets_a_lock_gives_way_and_keeps_what_was_typed() {
     shows(&kept, &["Another transaction has locked", typed[0].1], &[]);
     other.rollback().await.unwrap();
     shows(&page.follow(&page.submit(&kept, &[]).await).await, &["Saved.", typed[0].1], &[]);
+}
+
+#[tokio::test]
+async fn an_action_with_the_largest_age_changes_nothing() {
+    let page = Page::start().await;
+    page.add_endpoint(&[("url", "https://acme.example.com/")]).await;
+    page.trouble("acme", 1, "404", Some("2 hours")).await;
+    let (age, at) = (u64::MAX.to_string(), (chrono::Utc::now() - chrono::TimeDelta::minutes(1)).to_rfc3339());
+    let answer = page.post("/operations", &[("act", "cancel-all"), ("count", "1"), ("age", &age), ("at", &at)]).await;
+    assert!([200, 303].contains(&answer.0), "{}", answer.2);
+    assert_eq!(page.sql("select status from postrider.deliveries").await, ["failed"]);
 }

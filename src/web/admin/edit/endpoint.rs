@@ -62,7 +62,7 @@ impl Editable for Endpoints {
         let (customer, event_types) = (typed.text("customer"), typed.words("event_types"));
         if customer.is_some() && typed.text("url").is_some() && typed.form.get("redirect").is_some() {
             let why =
-                "the earlier customer's messages would go to the new URL; clear this box, or save one change at a time";
+                "the earlier customer's messages would go to the new URL; clear this box, or save the customer first";
             return Err(Mistake::at("redirect", why));
         }
         check_endpoint(customer.as_deref(), None).map_err(|error| Mistake::at("customer", error))?;

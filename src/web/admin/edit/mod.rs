@@ -23,7 +23,7 @@ use self::form::{Input, Mistake, Typed};
 use super::Admin;
 use super::fields::Fields;
 use super::problem::{Problem, in_words};
-use super::receiver::page_path;
+use super::receiver::{has_former_customer, page_path};
 use super::test_message;
 use super::visit::{Acting, Visit};
 use crate::channels::logout::Clients;
@@ -143,7 +143,9 @@ impl Form {
         let mut inputs = K::inputs(receiver.url.as_deref(), Some(&details));
         if receiver.url.is_some() {
             let label = "If the URL changes, send its pending and failed deliveries to the new one";
-            inputs.insert(1, Input::check("redirect", label, true));
+            let is_safe = !has_former_customer(&mut connection, &receiver).await?;
+            let warning = "Some were recorded for an earlier customer, and the current one would get them.";
+            inputs.insert(1, Input::check("redirect", label, is_safe).hint(if is_safe { "" } else { warning }));
         }
         let unfinished = [backlog.pending.to_string(), backlog.failed.to_string()];
         Ok(Self { receiver: Some(receiver), inputs, unfinished })
