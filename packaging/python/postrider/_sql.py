@@ -97,7 +97,9 @@ def _as_text(kind: str, value: Any) -> str:
     if kind == "interval":
         return f"{value.total_seconds() if isinstance(value, timedelta) else value:f} seconds"
     if kind.endswith("[]"):
-        return "{" + ",".join('"' + re.sub(r'["\\]', r"\\\g<0>", str(item)) + '"' for item in value) + "}"
+        # A text is iterable too, and would become a list of its letters.
+        items = [value] if isinstance(value, str) else value
+        return "{" + ",".join('"' + re.sub(r'["\\]', r"\\\g<0>", str(item)) + '"' for item in items) + "}"
     return str(value)
 
 

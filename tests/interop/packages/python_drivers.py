@@ -80,6 +80,8 @@ class Drivers(TestCase):
         self.assertEqual(result, Result(first, "email", "pending", 0, None, result.owner, result.created_at, None))
         self.assertEqual(recorder.erase(account=account, channels=["own"]), Erasure(erased=1, remaining=0))
         self.assertEqual(recorder.results([]), [])
+        with self.assertRaisesRegex(Exception, "cannot include a built-in one"):
+            recorder.erase(account=account, channels="email")
 
         self.assertEqual(recorder.send_webhook(42, "a.b", {"day": date(2030, 1, 2), "sum": Decimal("1.10")}), 1)
         [hook] = recorder.last_delivery_ids()
