@@ -21,7 +21,7 @@ pub struct Limits {
     pub channel_per_second: Option<NonZeroU32>,
     /// Holds an owner automatically after this many attempts in a row that ended with a retry, whatever their
     /// error. One delivery at a time then tests whether the receiver is well again, first after a minute, later
-    /// at most an hour apart. A success releases the owner. Its deliveries go on ageing meanwhile.
+    /// at most an hour apart. A success releases the owner. The held deliveries go on ageing.
     pub hold_after: Option<NonZeroU32>,
 }
 

@@ -46,7 +46,7 @@ pub struct Receiver {
     pub channel: ChannelName,
 }
 
-/// The receivers of one or more channels: their names and their test message.
+/// Names the receivers of one or more channels, and makes their test message.
 #[async_trait]
 pub trait Receivers: Send + Sync {
     /// The channels whose owners they are.

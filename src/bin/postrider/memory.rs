@@ -4,7 +4,7 @@
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const RETURNED_FROM: libc::c_int = 128 * 1024;
 
-/// Keeps glibc from raising that size with the first large buffer, after which the largest group or answer so far would
+/// Keeps glibc from raising that size with the first large buffer. Otherwise the largest group or answer so far would
 /// occupy memory for good.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(super) fn return_large_buffers() {

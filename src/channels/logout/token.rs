@@ -65,7 +65,7 @@ pub struct LogoutToken<'a> {
     pub client_id: &'a str,
     /// The `sub` and `sid` claims.
     pub subject: LogoutSubject<'a>,
-    /// The `jti` claim: the same in every attempt, so that a client can recognize a repeat.
+    /// The `jti` claim. Every attempt repeats it, so that a client can recognize a repeat.
     pub delivery: DeliveryId,
     /// The `iat` claim: the time of this attempt, cut to whole seconds. `exp` is [`LOGOUT_TOKEN_LIFETIME`] later.
     pub issued_at: DateTime<Utc>,

@@ -1,4 +1,4 @@
-//! Tells operators of a secret that a receiver refuses. Its deliveries only wait, so nothing else would say it in time.
+//! Warns operators when a receiver refuses a secret. The deliveries only wait, so no failure would show it in time.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};

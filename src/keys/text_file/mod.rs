@@ -24,7 +24,7 @@ pub enum TextProblem {
     /// The operating system refused to open or read the file.
     #[error("{}", cause(*.0))]
     Unreadable(
-        /// Its kind of error.
+        /// The kind of the system's error.
         io::ErrorKind,
     ),
     /// The file is larger than the limit, in bytes.
@@ -81,7 +81,7 @@ pub(crate) fn warn_if_others_can_read(path: &Path) {
     }
 }
 
-/// What an operator can do something about, in place of the operating system's words.
+/// Names the cause in words that an operator can act on, instead of the operating system's.
 pub(crate) fn cause(kind: io::ErrorKind) -> String {
     match kind {
         io::ErrorKind::NotFound => "the file does not exist".to_owned(),

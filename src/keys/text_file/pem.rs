@@ -9,11 +9,11 @@ const DASHES: &str = "-----";
 /// A section that cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Damaged {
-    /// The line in which it begins.
+    /// The number of the section's first line.
     pub(crate) line: usize,
 }
 
-/// Decodes all sections, each with the line in which it begins. Text around them is ignored, and so are indents. A text
+/// Decodes all sections, each with the number of its first line. Text around them is ignored, and so are indents. A text
 /// from a JSON file, whose line ends are written `\\n`, counts too.
 pub(crate) fn sections(text: &str) -> Result<Vec<(usize, Pem)>, Damaged> {
     let text = text.replace("\\n", "\n");

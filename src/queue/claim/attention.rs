@@ -36,7 +36,7 @@ struct Watched {
     /// Deliveries claimed since then.
     claimed: usize,
     promised_at: Option<Instant>,
-    /// A promise is to be made or renewed.
+    /// Whether a promise must be made or renewed.
     is_due: bool,
 }
 

@@ -71,7 +71,7 @@ pub fn error_in_words(error: &str) -> String {
 }
 
 /// Where the delivery stands: `due in 12s`, `being sent, 43s left`, `owner held or limited`, `for 3m`. Take `now` from
-/// the database: its clock sets the times of a delivery.
+/// the database, whose clock sets the times of a delivery.
 pub fn when(row: &DeliveryRow, now: DateTime<Utc>) -> String {
     if row.status != "pending" {
         return format!("for {}", length(now - row.status_since));

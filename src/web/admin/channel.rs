@@ -1,4 +1,4 @@
-//! The page of one channel, or of one receiver in it: its problems, its latest activity, and acts for all of it.
+//! The page of one channel or receiver. It shows problems and the latest activity, and acts on all deliveries at once.
 
 use axum::extract::Path;
 use axum::response::Response;

@@ -225,7 +225,7 @@ impl Filters {
 struct Among {
     /// Only those of this channel.
     channel: Option<String>,
-    /// Only those of this customer's endpoints. Its letter case counts. A customer's token implies it.
+    /// Only those of this customer's endpoints. Letter case matters. A customer's token implies it.
     customer: Option<String>,
     /// Only those of the receivers with this id, name or URL, in any letter case.
     receiver: Option<String>,

@@ -146,7 +146,7 @@ fn read(path: &Path) -> Result<String, Failure> {
         text_file::read(path, LARGEST_FILE).map_err(|error| error.problem)
     };
     let text = text.map_err(|problem| unusable(path, problem))?;
-    // Editors leave white space that nobody sees.
+    // Editors leave invisible white space.
     let lines: Vec<&str> = text.lines().map(str::trim_end).collect();
     Ok(lines.join("\n").trim_matches('\n').to_owned())
 }

@@ -1,4 +1,4 @@
-//! The demo: an identity provider sends logout tokens, mail and webhooks to local receivers, some of which misbehave.
+//! The demo: an identity provider sends logout tokens, mail and webhooks to local receivers. Some of them misbehave.
 //!
 //! The database, the actors, TLS and the signatures are real. Each part compares its results with the expected ones.
 

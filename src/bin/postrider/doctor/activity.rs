@@ -80,7 +80,7 @@ async fn snapshots(connection: &mut PgConnection) -> Result<Check, sqlx::Error> 
 /// A limit on connections, and how many of them are taken.
 #[derive(Debug, sqlx::FromRow)]
 struct Room {
-    /// What has the limit.
+    /// The server, database or role that has the limit.
     of: String,
     most: i64,
     used: i64,

@@ -1,4 +1,4 @@
-//! Explains a value that an argument does not take, by the source in which the user wrote it.
+//! Explains why an argument does not take a value, and says where the user wrote it.
 
 use std::error::Error;
 use std::ffi::OsString;

@@ -57,7 +57,7 @@ pub(super) use self::render::NotRendered;
 pub use self::render::{Letterhead, Rendered, Renderer};
 pub use self::words::{Alert, Announcement};
 
-/// Declares [`Content`]: its variants with their names, facts and samples.
+/// Declares [`Content`], with the name, facts and samples of each variant.
 macro_rules! contents {
     ($($(#[$meta:meta])* $variant:ident = $name:literal,)*) => {
         /// The content of one e-mail.

@@ -28,7 +28,7 @@ pub(super) struct Common {
     /// The URL for new deliveries. A read-only token does not see its query.
     #[schema(required)]
     pub(super) url: Option<String>,
-    /// Who began its hold, if it is held.
+    /// The kind of its hold, if it is held.
     #[schema(required)]
     pub(super) hold_kind: Option<HoldKind>,
     /// When its hold began, if it is held.

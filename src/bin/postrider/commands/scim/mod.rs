@@ -16,7 +16,7 @@ use crate::failure::Failure;
 pub(crate) enum ScimCommand {
     #[command(flatten)]
     Shared(Verb<DestinationFlags>),
-    /// The same verbs as directly below `scim`.
+    /// An alias for the verbs of `scim` itself.
     #[command(subcommand, hide = true)]
     Destinations(Verb<DestinationFlags>),
     /// Compare destinations with every account and group, and send the differences. Older deliveries that are pending
