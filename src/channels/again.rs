@@ -22,7 +22,7 @@ pub fn can_send_again(row: &DeliveryRow) -> bool {
 /// with the operator's name.
 ///
 /// # Errors
-/// [`can_send_again`] says no, the delivery or its endpoint is gone, or the database failed.
+/// [`can_send_again`] says no, the delivery or its endpoint is gone, the endpoint has another customer, or the database failed.
 pub async fn send_again(
     connection: &mut PgConnection,
     id: DeliveryId,
@@ -40,12 +40,13 @@ pub async fn send_again(
            from postrider.deliveries d
            join postrider.webhook_endpoints e
              on e.id = case when d.owner ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then d.owner::uuid end
-          where d.id = $1 and not e.is_ordered",
+          where d.id = $1 and not e.is_ordered and (d.subject <> e.owner) is not true",
     )
     .bind(id.as_uuid())
     .fetch_optional(&mut *transaction)
     .await?;
-    let copy = copy.ok_or_else(|| ReceiverError::refused("its endpoint was removed, or is ordered now"))?;
+    let copy = copy
+        .ok_or_else(|| ReceiverError::refused("its endpoint was removed, is ordered now, or has another customer"))?;
     let what = json!({ "delivery": id.to_string(), "copy": copy, "by": by.name() });
     queue::note_event(&mut transaction, "delivery_sent_again", &what).await?;
     transaction.commit().await?;

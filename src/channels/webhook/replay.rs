@@ -149,7 +149,8 @@ async fn retry(
 
 /// Sends the messages of a period again that an endpoint accepted, for a receiver that lost its data. The copies get new
 /// ids, so that it does not ignore them, and go to its current URL. A copy names the original in the metadata field
-/// `copy_of`, and is never copied again. Returns how many messages are recorded.
+/// `copy_of`, and is never copied again. Messages of the endpoint's former customers are left out. Returns how many
+/// messages are recorded.
 ///
 /// The newest ordered message must arrive last. So all ordered messages after the period are copied too, and the
 /// unfinished ones are replaced by new ones behind the copies.
@@ -168,11 +169,13 @@ pub async fn replay_accepted(
         .execute(&mut *transaction)
         .await?;
     let messages: Vec<(Uuid, bool, bool)> = sqlx::query_as(
-        "with originals as materialized (
+        "with endpoint as materialized (select e.owner, e.url from postrider.webhook_endpoints e where e.id = $1::uuid),
+         originals as materialized (
              select d.id, d.ordering_key is not null as is_ordered, d.created_at < coalesce($3, 'infinity'::timestamptz) as in_period
                from postrider.deliveries d
               where d.channel = 'webhook' and d.owner = $1 and d.status = 'succeeded' and d.metadata -> 'copy_of' is null
-                and d.created_at >= coalesce($2, '-infinity'::timestamptz)),
+                and d.created_at >= coalesce($2, '-infinity'::timestamptz)
+                and (d.subject <> (select e.owner from endpoint e)) is not true),
          reordered as (select exists (select from originals o where o.is_ordered and o.in_period) as is_needed),
          copied as materialized (
              select o.id from originals o where o.in_period or (o.is_ordered and (select is_needed from reordered))),
@@ -180,7 +183,8 @@ pub async fn replay_accepted(
              select d.id, d.ordinal
                from postrider.deliveries d
               where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'
-                and d.ordering_key is not null and (select is_needed from reordered)),
+                and d.ordering_key is not null and (select is_needed from reordered)
+                and (d.subject <> (select e.owner from endpoint e)) is not true),
          messages as materialized (
              select d.id, d.payload, d.subject, d.ordering_key, m.ordinal is not null as is_replaced,
                     case when m.ordinal is not null then d.metadata
@@ -194,11 +198,11 @@ pub async fn replay_accepted(
                 -- An unfinished copy needs no replacement if its original is copied again.
                 case when m.is_replaced and m.metadata ->> 'copy_of' in (select c.id::text from copied c) then false
                      else postrider.enqueue(
-                              'webhook', $1, (select e.url from postrider.webhook_endpoints e where e.id = $1::uuid), m.payload,
+                              'webhook', $1, (select e.url from endpoint e), m.payload,
                               subject => m.subject, ordering_key => m.ordering_key, metadata => m.metadata,
                               delay => greatest(m.delay, interval '0')) is not null end
            from messages m
-          where exists (select from postrider.webhook_endpoints e where e.id = $1::uuid)",
+          where exists (select from endpoint)",
     )
     .bind(endpoint.to_string())
     .bind(period.since)

@@ -63,4 +63,9 @@ async fn a_message_does_not_follow_its_endpoint_to_another_customer() {
     let replayed = site.run(&["webhooks", "replay", &id, "--since", "1h"]).await;
     assert!(replayed.stderr.contains("keep the old URL: 1"), "{replayed:?}");
     assert_eq!(destination(&site, &delivery).await, OLD);
+
+    site.sql(&format!("update postrider.deliveries set status = 'succeeded' where id = '{delivery}'")).await;
+    site.run(&["webhooks", "replay", &id, "--since", "1h", "--accepted"]).await.ok();
+    api.ask(&format!("POST /deliveries/{delivery}/send-again")).await.refused(409, "another customer");
+    assert_eq!(site.sql("select count(*)::text from postrider.deliveries").await, "1");
 }
