@@ -73,7 +73,8 @@ pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<
     let text = if arguments.json {
         to_json(&DoctorJson { version: env!("CARGO_PKG_VERSION"), checks: &checks })?
     } else {
-        tell(format!("{} checks: {failed} failed, {warned} warnings", checks.len()));
+        let warnings = if warned == 1 { "warning" } else { "warnings" };
+        tell(format!("{} checks: {failed} failed, {warned} {warnings}", checks.len()));
         checks.iter().map(line).collect()
     };
     Ok(Output { text: hide(&text), exit: (failed > 0).then_some(Exit::Found) })

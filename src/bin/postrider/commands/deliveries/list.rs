@@ -106,7 +106,7 @@ async fn search(connection: &mut PgConnection, criteria: &Criteria, limit: u32) 
     if let Some(back_to) = page.back_to {
         let back_to = back_to.to_rfc3339_opts(SecondsFormat::Secs, true);
         tell(format!(
-            "searched the deliveries recorded since {back_to}; older ones may match too, and --until gets there"
+            "searched the deliveries recorded since {back_to}; older ones may match too; --until finds those whose status is as old"
         ));
     }
     Listed::read(connection, page.rows).await
