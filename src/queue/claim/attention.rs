@@ -19,8 +19,10 @@ use crate::queue::rows::interval;
 /// A channel with this many claimed deliveries in a second is busy.
 const BUSY: usize = 50;
 const SECOND: Duration = Duration::from_secs(1);
-/// The wait between looks that were promised.
-const LOOK: Duration = Duration::from_millis(20);
+/// The wait between looks that were promised grows by this for each delivery in a second, because larger claims cost less.
+const LOOK_BY_RATE: Duration = Duration::from_micros(100);
+const SHORTEST_LOOK: Duration = Duration::from_millis(5);
+const LONGEST_LOOK: Duration = Duration::from_millis(20);
 /// How long a promise lasts. It is renewed after half of that.
 const PROMISE: Duration = Duration::from_secs(10);
 /// Looks go on for this long after the promise, because a transaction may commit after it has relied on it.
@@ -35,6 +37,8 @@ struct Watched {
     since: Instant,
     /// Deliveries claimed since then.
     claimed: usize,
+    /// Deliveries claimed in the second before.
+    before: usize,
     promised_at: Option<Instant>,
     /// Whether a promise must be made or renewed.
     is_due: bool,
@@ -45,14 +49,16 @@ impl Attention {
     pub(in crate::queue) fn claimed(&self, channel: &ChannelName, deliveries: usize) -> Option<Duration> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        let new = Watched { since: now, claimed: 0, promised_at: None, is_due: false };
+        let new = Watched { since: now, claimed: 0, before: 0, promised_at: None, is_due: false };
         let watched = all.entry(channel.clone()).or_insert(new);
         if now - watched.since > SECOND {
-            (watched.since, watched.claimed) = (now, 0);
+            (watched.since, watched.before, watched.claimed) = (now, watched.claimed, 0);
         }
         watched.claimed += deliveries;
         watched.is_due = watched.claimed >= BUSY && watched.promised_at.is_none_or(|at| now - at > PROMISE / 2);
-        watched.promised_at.filter(|at| now - *at < PROMISE + LATE_COMMIT).map(|_| LOOK)
+        let rate = u32::try_from(watched.claimed.max(watched.before)).unwrap_or(u32::MAX);
+        let look = (LOOK_BY_RATE * rate).clamp(SHORTEST_LOOK, LONGEST_LOOK);
+        watched.promised_at.filter(|at| now - *at < PROMISE + LATE_COMMIT).map(|_| look)
     }
 
     /// Whether to make a promise now. It counts as made, so that an error is not repeated at each claim.
@@ -92,4 +98,25 @@ async fn promise(queue: &PgQueue, channel: &ChannelName) -> Result<(), postrider
     .await
     .map(drop);
     held.end(answer)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_wait_between_promised_looks_follows_the_rate_within_its_bounds() {
+        let (attention, channel) = (Attention::default(), "busy".parse().unwrap());
+        let claimed = |deliveries| attention.claimed(&channel, deliveries).map(|wait| wait.as_millis());
+        assert_eq!(claimed(BUSY), None);
+        assert!(attention.takes_promise(&channel));
+        assert_eq!([claimed(0), claimed(70), claimed(5000)], [Some(5), Some(12), Some(20)]);
+        for wait in [20, 5] {
+            tokio::time::advance(SECOND + SHORTEST_LOOK).await;
+            assert_eq!(claimed(0), Some(wait));
+        }
+        tokio::time::advance(PROMISE).await;
+        assert_eq!(claimed(0), None);
+    }
 }
