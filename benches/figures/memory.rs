@@ -10,13 +10,13 @@ use crate::settings::Settings;
 use crate::site::{Message, Site};
 use support::eventually;
 
-const SLOTS: i64 = 512;
+const SLOTS: i64 = 768;
 
 pub async fn run(settings: &Settings, report: &mut Report) {
     let small = peak(1_024, settings.rows(100_000)).await;
-    report.add("memory", "peak, 512 webhooks of 1 KiB under way", "MiB", &[small]).at_most(128.0);
+    report.add("memory", "peak, 768 webhooks of 1 KiB under way", "MiB", &[small]).at_most(128.0);
     let large = peak(262_000, 3 * SLOTS).await;
-    report.add("memory", "peak, 512 webhooks of 256 KiB under way", "MiB", &[large]).at_most(512.0);
+    report.add("memory", "peak, 768 webhooks of 256 KiB under way", "MiB", &[large]).at_most(512.0);
 }
 
 async fn peak(bytes: i32, count: i64) -> f64 {

@@ -11,7 +11,7 @@ use crate::site::{Message, Site};
 
 const RECEIVERS: i64 = 200;
 /// The peer's jobs at once. The second number is that of Postrider's slots.
-const PEERS_JOBS: [usize; 2] = [JOBS, 512];
+const PEERS_JOBS: [usize; 2] = [JOBS, 768];
 /// The least ratio to the peer with the first of these.
 const GOAL: f64 = 2.5;
 

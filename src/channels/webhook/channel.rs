@@ -20,8 +20,8 @@ use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
 use crate::queue::{Effect, Reads, UNTIL_READABLE};
 
-/// Enough for 5,000 messages a second to endpoints that take 100 ms.
-const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+/// Enough to keep two cores busy with endpoints that take 100 ms. The largest messages must fit into 512 MiB.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
 
 const ID: HeaderName = HeaderName::from_static("webhook-id");
 const TIMESTAMP: HeaderName = HeaderName::from_static("webhook-timestamp");

@@ -165,8 +165,8 @@ fn backoff(text: &str) -> Result<(ChannelName, Backoff), String> {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Timing and sizes")]
 pub(super) struct EngineArguments {
-    /// The most attempts at a time of each sender. A channel has two senders. Default: webhook and backchannel_logout 256,
-    /// ssf_push 64, scim 32, email 16, announcement 2.
+    /// The most attempts at a time of each sender. A channel has two senders. Default: webhook 384,
+    /// backchannel_logout 256, ssf_push 64, scim 32, email 16, announcement 2.
     #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "N")]
     slots_per_sender: Option<NonZeroUsize>,
     /// The most deliveries in one claim or one write of outcomes.
