@@ -10,7 +10,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use crate::queue::migrations::sources;
 
 /// The revision in `src/model/functions.rs`, and the start of a digest of the functions that it stands for.
-const REVISION: (i32, &str) = (7, "2571eec3");
+const REVISION: (i32, &str) = (7, "c0920e6a");
 
 const REPLACED: &str = "create or replace function postrider.new_id() returns uuid language sql as 'select null::uuid'";
 
@@ -120,4 +120,20 @@ async fn a_built_in_channel_has_its_maximum_age_before_any_process_has_served_it
         let waits: f64 = sqlx::query_scalar(waits).bind(id).fetch_one(database.pool()).await.unwrap();
         assert_eq!(Duration::from_secs_f64(waits), channel.max_age, "{}", channel.name);
     }
+}
+
+/// The search reads the time of recording from an id.
+#[tokio::test]
+async fn new_ids_are_of_version_7_and_hold_the_time_in_which_they_were_made() {
+    let database = support::database().await;
+    let made = "select floor(extract(epoch from clock_timestamp()) * 1000)::bigint, postrider.new_id(),
+                       ceil(extract(epoch from clock_timestamp()) * 1000)::bigint
+                  from generate_series(1, 5000)";
+    let made: Vec<(i64, uuid::Uuid, i64)> = sqlx::query_as(made).fetch_all(database.pool()).await.unwrap();
+    for (before, id, after) in &made {
+        assert_eq!((id.get_version_num(), id.get_variant()), (7, uuid::Variant::RFC4122), "{id}");
+        // One more is allowed, because the time passes through a floating-point number.
+        assert!((before - 1..=after + 1).contains(&((id.as_u128() >> 80) as i64)), "{id} at {before}");
+    }
+    assert!(made.is_sorted_by_key(|(_, id, _)| id.as_u64_pair().0));
 }

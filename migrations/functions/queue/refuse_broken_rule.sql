@@ -5,7 +5,7 @@ as $$
 begin
     raise check_violation using
         message = format('postrider: the change of delivery %s breaks the rule %s', new.id, tg_name),
-        hint = 'Change deliveries with the commands of `postrider deliveries`. In psql, \d postrider.deliveries shows the rules.',
+        hint = 'Change deliveries with the command line or the admin page. In psql, \d postrider.deliveries shows the rules.',
         schema = tg_table_schema, table = tg_table_name, constraint = tg_name;
 end
 $$;
