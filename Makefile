@@ -13,7 +13,7 @@ ON_POSTGRES = -E 'not (package(postrider-actors) | kind(bin) \
 	| (binary(channels) & test(/^(content|mail|outbound|signing|smtp|interop)::/)) \
 	| test(/^cli::(admin|bad_settings|docs|examples|exit_codes|guides|health|hosts|keys|mail)::/) \
 	| test(/^patroni::/) \
-	| test(/^cli::(monitoring|night|packages|page::jobs|reload|secrecy|test_messages|variants)::/))'
+	| test(/^cli::(monitoring|night|packages|page::jobs|reload|secrecy|test_messages|transcripts|variants)::/))'
 # At any time, some four tests wait for a timer and use no core.
 export NEXTEST_TEST_THREADS ?= $(shell echo $$(($$(nproc) + 4)))
 else
