@@ -81,7 +81,7 @@ impl Orders {
 
     /// Takes the slots and limits that `serve` has for webhooks.
     pub fn as_serve(&mut self) {
-        (self.slots_per_sender, self.adaptive) = (256, true);
+        (self.slots_per_sender, self.adaptive) = (384, true);
     }
 
     pub fn policies(&self) -> Vec<ChannelPolicy> {
