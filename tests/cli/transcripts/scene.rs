@@ -1,4 +1,4 @@
-//! The database that a guide begins with, and what happens to it outside the guide's commands.
+//! Sets up the database of a guide, and plays events such as a stopped server.
 
 use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
