@@ -25,6 +25,8 @@ pub(crate) use self::failing::Failures;
 pub(crate) use self::failing::POSTRIDER;
 pub use self::headers::HeaderChanges;
 pub use self::key::WebhookKey;
+#[cfg(feature = "http")]
+pub(crate) use self::receivers::has_former_customer;
 pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
 pub use self::replay::{Replay, replay_accepted, replay_cancelled, replay_refused};
 pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret, rotate_secret};

@@ -172,3 +172,22 @@ impl ReceiverKind for Endpoints {
         sqlx::query(delete).bind(id).execute(connection).await.map(drop)
     }
 }
+
+/// Whether `receiver` is an endpoint with unfinished deliveries that were recorded while it had another customer. A redirect would
+/// send them to the current one.
+#[cfg(feature = "http")]
+pub(crate) async fn has_former_customer(
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+) -> Result<bool, sqlx::Error> {
+    if receiver.channel.as_str() != names::WEBHOOK {
+        return Ok(false);
+    }
+    let exists = sqlx::query_scalar(
+        "select exists (
+             select from postrider.deliveries d
+              where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'
+                and d.subject <> (select e.owner from postrider.webhook_endpoints e where e.id = $1::uuid))",
+    );
+    exists.bind(&receiver.id).persistent(false).fetch_one(connection).await
+}

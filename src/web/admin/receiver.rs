@@ -14,7 +14,7 @@ use crate::channels::logout::Clients;
 use crate::channels::receivers_of;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
-use crate::channels::webhook::{EndpointDetails, Endpoints, endpoint_page};
+use crate::channels::webhook::{EndpointDetails, Endpoints, endpoint_page, has_former_customer};
 use crate::model::names;
 use crate::queue::inspect::messages::at;
 use crate::queue::{self, Backlog};
@@ -55,24 +55,6 @@ pub(super) fn edit_path(channel: &str, owner: &str) -> Option<String> {
 pub(super) async fn registered(connection: &mut PgConnection, channel: &str, owner: &str) -> Option<Receiver> {
     let found = receivers::get(receivers_of(channel)?, connection, owner).await;
     found.inspect_err(|error| tracing::debug!(%error, "cannot read the receiver")).ok()?
-}
-
-/// Whether it is an endpoint with unfinished deliveries that were recorded while it had another customer. A redirect would
-/// send them to the current one.
-pub(super) async fn has_former_customer(
-    connection: &mut PgConnection,
-    receiver: &Receiver,
-) -> Result<bool, sqlx::Error> {
-    if receiver.channel.as_str() != names::WEBHOOK {
-        return Ok(false);
-    }
-    let exists = sqlx::query_scalar(
-        "select exists (
-             select from postrider.deliveries d
-              where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'
-                and d.subject <> (select e.owner from postrider.webhook_endpoints e where e.id = $1::uuid))",
-    );
-    exists.bind(&receiver.id).persistent(false).fetch_one(connection).await
 }
 
 /// The state of a receiver as a word and the style of its mark.

@@ -4,8 +4,9 @@ use sqlx::PgConnection;
 
 use super::call::Call;
 use super::problem::Refusal;
+use crate::channels::webhook::has_former_customer;
 use crate::model::names;
-use crate::queue::{self, HoldKind};
+use crate::queue::{self, DeliveryRow, DeliverySearch, HoldKind, Term};
 use crate::receivers::Receiver;
 
 /// Whether the token may see this owner of deliveries.
@@ -19,6 +20,34 @@ pub(super) async fn owns(
     let Some(id) = owner.parse::<uuid::Uuid>().ok().filter(|_| channel == names::WEBHOOK) else { return Ok(false) };
     let owns = "select exists (select from postrider.webhook_endpoints e where e.id = $1 and e.owner = $2)";
     sqlx::query_scalar(owns).bind(id).bind(customer).fetch_one(connection).await
+}
+
+/// Whether the token may see this delivery. One that was recorded while its endpoint had another customer stays that
+/// customer's, who is its subject.
+pub(super) async fn sees(call: &Call, connection: &mut PgConnection, row: &DeliveryRow) -> Result<bool, sqlx::Error> {
+    let is_anothers =
+        call.customer().zip(row.subject.as_deref()).is_some_and(|(customer, subject)| customer != subject);
+    Ok(!is_anothers && owns(call, connection, &row.channel, &row.owner).await?)
+}
+
+/// Leaves the deliveries of former customers out of a search among the token's endpoints.
+pub(super) fn narrow(call: &Call, search: DeliverySearch) -> DeliverySearch {
+    let Some(customer) = call.customer() else { return search };
+    search.and(Term::without_index("d.subject is null or d.subject = $0[1]", vec![customer.to_owned()]))
+}
+
+/// Refuses a redirect that would send the token's customer the deliveries of a former one.
+pub(super) async fn check_redirect(
+    call: &Call,
+    transaction: &mut PgConnection,
+    receiver: &Receiver,
+) -> Result<(), Refusal> {
+    if call.customer().is_some() && has_former_customer(transaction, receiver).await? {
+        return Err(Refusal::forbidden(
+            "some waiting deliveries were recorded for another customer; replay your own, or ask an operator to redirect them",
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses another endpoint if the customer has enough, or if it would get around an operator's hold.

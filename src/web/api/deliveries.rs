@@ -180,7 +180,7 @@ async fn show(
 async fn known(call: &Call, connection: &mut PgConnection, id: &str) -> Result<DeliveryRow, Refusal> {
     let Ok(id) = id.parse() else { return Err(Refusal::missing("delivery")) };
     match queue::get(connection, DeliveryId::from_uuid(id)).await? {
-        Some(row) if customer::owns(call, connection, &row.channel, &row.owner).await? => Ok(row),
+        Some(row) if customer::sees(call, connection, &row).await? => Ok(row),
         _ => Err(Refusal::missing("delivery")),
     }
 }
@@ -291,7 +291,8 @@ async fn page(
     paging: &Paging,
 ) -> Result<Json<DeliveryPage>, Refusal> {
     let after = paging.after()?.map(|(Place::Id(id) | Place::OfEarlierRelease(_, id))| id);
-    let page = criteria.search(connection).await?.page(connection, after, paging.limit()?).await?;
+    let search = customer::narrow(call, criteria.search(connection).await?);
+    let page = search.page(connection, after, paging.limit()?).await?;
     let items = show(call, connection, page.rows).await?;
     Ok(Json(DeliveryPage { items, next: page.next.and_then(cursor), searched_back_to: page.back_to }))
 }

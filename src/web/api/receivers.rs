@@ -201,6 +201,9 @@ async fn change<K: Resource>(
     let (url, mut settings) = K::settings(&call, given)?;
     let rate = K::restrict(&call, &mut transaction, Some(&receiver.id), url.as_deref(), &mut settings).await?;
     let change = Change { url, redirect_waiting: redirect_waiting.unwrap_or_default(), settings };
+    if change.redirect_waiting {
+        customer::check_redirect(&call, &mut transaction, &receiver).await?;
+    }
     receivers::change(&K::default(), &mut transaction, &receiver, &change, &call.policy(), &call.by()).await?;
     if change.url.is_some() {
         customer::note_url(&call, &mut transaction, &receiver.id, receiver.url.as_deref()).await?;

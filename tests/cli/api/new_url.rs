@@ -69,3 +69,30 @@ async fn a_message_does_not_follow_its_endpoint_to_another_customer() {
     api.ask(&format!("POST /deliveries/{delivery}/send-again")).await.refused(409, "another customer");
     assert_eq!(site.sql("select count(*)::text from postrider.deliveries").await, "1");
 }
+
+#[tokio::test]
+async fn the_token_of_a_new_customer_can_neither_read_nor_redirect_the_former_ones_messages() {
+    let site = Site::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let (backend, globex) = (site.token(&["backend"]).await, site.token(&["globex", "--customer", "globex"]).await);
+    let (backend, globex) = (Client { serve: &serve, token: &backend }, Client { serve: &serve, token: &globex });
+    let endpoint = format!("/endpoints/{}", backend.add("/endpoints", json!({ "customer": "acme", "url": OLD })).await);
+    let former = site.send("acme").await;
+    backend.send(&format!("PATCH {endpoint}"), json!({ "customer": "globex" })).await.is(200);
+    let own = site.send("globex").await;
+
+    for list in ["/deliveries".to_owned(), format!("{endpoint}/deliveries")] {
+        let page = globex.ask(&format!("GET {list}")).await.is(200);
+        assert_eq!((page["items"].as_array().unwrap().len(), &page["items"][0]["id"]), (1, &json!(own)), "{list}");
+    }
+    globex.ask(&format!("GET /deliveries/{own}")).await.is(200);
+    globex.ask(&format!("GET /deliveries/{former}")).await.is(404);
+    globex.ask(&format!("POST /deliveries/{former}/cancel")).await.is(404);
+    let redirect = format!("PATCH {endpoint}?redirect_waiting=true");
+    globex.send(&redirect, json!({ "url": NEW })).await.refused(403, "another customer");
+    assert_eq!(destination(&site, &former).await, OLD);
+
+    backend.ask(&format!("GET /deliveries/{former}")).await.is(200);
+    backend.send(&redirect, json!({ "url": NEW })).await.is(200);
+    assert_eq!(destination(&site, &former).await, NEW);
+}
