@@ -69,6 +69,14 @@ async fn an_owner_is_held_listed_and_released() {
 }
 
 #[tokio::test]
+async fn a_hold_of_a_channel_that_was_never_served_fails_because_it_would_hold_nothing() {
+    let database = support::granted_database().await;
+    let url = database.url();
+    let hold = ["deliveries", "hold", "--channel", "webhook", "--all", "--database-url", &url];
+    run(&hold).await.failed(3, &["channel webhook is not held", "nothing has served it yet"]);
+}
+
+#[tokio::test]
 async fn json_is_an_array_of_objects_with_the_documented_fields() {
     let database = support::granted_database().await;
     let url = database.url();

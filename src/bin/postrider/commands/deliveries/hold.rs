@@ -122,8 +122,14 @@ async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: 
     if queue::hold_channel(connection, channel, by).await.map_err(failed("holding the channel"))? {
         tell(format!("held channel {channel}, by {}; deliveries that are being sent may still arrive", by.name()));
         tell(format!("to start again: `postrider deliveries release --channel {channel} --all`"));
+    } else if queue::is_held(connection, channel, None).await.map_err(failed("reading the channel"))? {
+        tell(format!("channel {channel} is already held"));
     } else {
-        tell(format!("channel {channel} is already held, or no program has served it yet"));
+        return Err(Failure::new(
+            Exit::NotFound,
+            format!("channel {channel} is not held, because nothing has served it yet"),
+        )
+        .advise("hold it once a replica has started, or hold each of its owners now"));
     }
     Ok(String::new())
 }
