@@ -8,6 +8,7 @@ mod front;
 mod habits;
 mod interruptions;
 mod large_groups;
+mod late_members;
 mod mock;
 mod ordering;
 mod played;

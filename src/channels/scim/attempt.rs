@@ -117,14 +117,16 @@ impl Sending {
         }
         provisioner.note_members();
         let Provisioner { learnt, has_arrived, before, .. } = provisioner;
-        // An earlier attempt may have ended between the writing of its facts and the search for groups.
+        let has_succeeded = outcome == Outcome::Succeeded;
         let concerns_groups = match subject {
-            Subject::User(_) => has_arrived || lease.attempt > 1,
+            // Only this attempt knows of an arrival, whatever its outcome is. An earlier attempt may have ended between
+            // the writing of its facts and the search for groups.
+            Subject::User(_) => has_arrived || (has_succeeded && lease.attempt > 1),
             Subject::Group(_) => {
-                learnt.iter().any(|one| matches!(one, Learnt::Has(_, link) if !link.missing.is_empty()))
+                has_succeeded
+                    && learnt.iter().any(|one| matches!(one, Learnt::Has(_, link) if !link.missing.is_empty()))
             }
         };
-        let concerns_groups = concerns_groups && outcome == Outcome::Succeeded;
         if learnt.is_empty() && !concerns_groups {
             return outcome.into();
         }

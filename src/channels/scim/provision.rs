@@ -103,6 +103,11 @@ impl Provisioner<'_> {
         if lacks_members && link.as_ref().is_none_or(|link| content.only_adds(link)) {
             return Err(self.wait(&WAITING_FOR_MEMBERS));
         }
+        // An account that arrives finds its groups by this list, so it must be right even if no request follows.
+        if let Some(link) = link.as_mut().filter(|link| link.missing != content.missing) {
+            link.missing.clone_from(&content.missing);
+            self.learn(Learnt::Has(subject, link.clone()));
+        }
         match link {
             Some(link) if content.is_as_sent(&link) => {}
             Some(link) => self.update(content, link, true).await?,
