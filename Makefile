@@ -226,6 +226,8 @@ lint-builds: peers
 	@# What a host compiles that embeds the library alone, and with the pages.
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features -- -D warnings
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features http -- -D warnings
+	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
+	RUSTFLAGS="--cfg fuzzing" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(CARGO_FLAGS) --workspace --no-deps
 
 clean:

@@ -5,6 +5,8 @@
 
 #[path = "../../src/bin/postrider/failure.rs"]
 mod failure;
+#[path = "../../src/bin/postrider/given_keys.rs"]
+mod given_keys;
 #[path = "../../src/bin/postrider/secrecy.rs"]
 mod secrecy;
 #[path = "../../src/bin/postrider/settings/mod.rs"]

@@ -75,7 +75,7 @@ fuzz_target!(|said: &[u8]| {
             assert!(of_the_message || too_large);
         }
         Outcome::Retry { not_before, .. } => assert_eq!(not_before, None),
-        Outcome::Deferred { .. } => panic!("never of a relay"),
+        Outcome::Deferred { .. } | Outcome::Cancelled { .. } => panic!("never of a relay"),
     }
     // The client notices extra bytes only if they arrive before its next command. That depends on timing, so skip such
     // input.
