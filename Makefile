@@ -127,7 +127,7 @@ chaos: prerequisites
 		--exact nothing_is_lost_unexplained_or_out_of_order_whatever_breaks --nocapture
 
 # Takes four Patroni clusters through a switchover, a kill and a silent primary, and prints the table of docs/failover.md. It
-# takes about nine minutes. Its bounds need a machine that does little else.
+# takes about three minutes. Its bounds need a machine that does little else.
 .PHONY: failovers patroni
 failovers: prerequisites patroni
 	POSTRIDER_FAILOVERS_LONG=1 $(CARGO) test $(CARGO_FLAGS) --workspace --test chaos -- patroni:: --nocapture
