@@ -10,10 +10,10 @@ RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
 # Without the suites that another release of PostgreSQL cannot change: they use no database, or try files, settings,
 # pages and third-party programs. The statements behind them are in the other suites.
 ON_POSTGRES = -E 'not (package(postrider-actors) | kind(bin) \
-	| (binary(channels) & test(/^(content|mail|outbound|signing|smtp|interop)::/)) \
-	| test(/^cli::(admin|bad_settings|docs|examples|exit_codes|guides|health|hosts|keys|mail)::/) \
+	| (binary(channels) & test(/^(mail::(content|message|smtp)|outbound|keys|interop)::/)) \
+	| test(/^(commands::(exit_codes|health|keys|mail|night|test_messages)|serve::(monitoring|reload)|web::(admin|page::jobs))::/) \
 	| test(/^patroni::/) \
-	| test(/^cli::(monitoring|night|packages|page::jobs|reload|secrecy|test_messages|transcripts|variants)::/))'
+	| test(/^(manual::(docs|examples|guides|hosts|packages|transcripts)|settings::(bad_settings|secrecy|variants))::/))'
 # At any time, some four tests wait for a timer and use no core.
 export NEXTEST_TEST_THREADS ?= $(shell echo $$(($$(nproc) + 4)))
 else
@@ -87,7 +87,7 @@ test-install: prerequisites test-dist
 test-dist: prerequisites peers dist
 	@scripts/install-old-glibc.sh
 	scripts/with-postgres.sh python3 -B tests/install/files.py target/dist
-	target/peers/bin/python tests/interop/packages/try_quick_starts.py target/dist
+	target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py target/dist
 
 # Installs and upgrades the Helm chart against a Kubernetes API server, and runs its pods as processes. It needs micromamba,
 # mamba or conda, and promtool. It builds the program as `make test` does, so that nothing is compiled twice. PROGRAM=FILE
@@ -215,8 +215,8 @@ lint-source: prerequisites
 	@python3 scripts/check-imports.py
 	@python3 scripts/check-queue.py
 	@python3 scripts/check-docs.py
-	@for script in scripts/*.sh tests/interop/*.sh .ci/run; do bash -n "$$script" || exit 1; done
-	@if command -v shellcheck >/dev/null; then shellcheck scripts/*.sh tests/interop/*.sh .ci/run; fi
+	@for script in scripts/*.sh tests/channels/interop/*.sh .ci/run; do bash -n "$$script" || exit 1; done
+	@if command -v shellcheck >/dev/null; then shellcheck scripts/*.sh tests/channels/interop/*.sh .ci/run; fi
 	scripts/cargo-deny.sh $(CARGO_FLAGS) check --hide-inclusion-graph bans licenses sources
 
 # The book, the packages, the Rust documentation and other sets of features. Most of this uses one core.

@@ -3,7 +3,7 @@
 # TypeScript are type-checked when they run, against the installed tarball.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-tools=$PWD/target/peers tests=$PWD/tests/interop/packages
+tools=$PWD/target/peers tests=$PWD/tests/channels/interop/packages
 
 ruff=(--quiet --no-cache --config packaging/python/pyproject.toml packaging/python "$tests" tests/install)
 "$tools/bin/ruff" format --check "${ruff[@]}"

@@ -1,5 +1,5 @@
 //! Tests that the program still has every command, flag, flag value and environment variable of earlier releases.
-//! `tests/upgrade/names.rs` describes how these names are recorded.
+//! `tests/program/upgrade/names.rs` describes how these names are recorded.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;

@@ -1,0 +1,126 @@
+//! A relay that takes long to answer a message. RFC 5321 4.5.3.2.6 allows it ten minutes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use postrider::channels::Email;
+use postrider::directory::Notice;
+use postrider::identity::ReferenceDirectory;
+use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
+use postrider::queue::DeliveryRow;
+use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
+use postrider_actors::{Backoff, DeliveryId, EngineConfig};
+
+use crate::mail::delivery::idp::Idp;
+use crate::mail::delivery::world::SOON;
+use support::eventually;
+
+/// Starts the channel with limits so short that a slow answer outlasts the attempt and its lease.
+async fn start(idp: &Idp, answer_timeout: Option<Duration>) -> Subsystem {
+    let millis = Duration::from_millis;
+    let relay = Relay::parse(&format!("smtp+plain://{}", idp.mailbox.address())).unwrap();
+    let settings = SmtpConfig { total_timeout: millis(900), ..SmtpConfig::new(vec![relay], "sender.example") };
+    let mailer = idp.mailer(Some(Smtp::new(settings).unwrap()));
+    let mailer = match answer_timeout {
+        Some(time) => mailer.with_answer_timeout(time),
+        None => mailer,
+    };
+    let email: Arc<dyn Channel> = Arc::new(Email::new(Arc::new(ReferenceDirectory), idp.links.clone(), mailer));
+    let engine = EngineConfig {
+        lease: millis(1600),
+        send_timeout: millis(1000),
+        recording_margin: millis(500),
+        queue_timeout: millis(500),
+        poll_interval: millis(50),
+        backoff: Backoff { first: millis(1), cap: Duration::from_secs(3600) },
+        ..EngineConfig::default()
+    };
+    let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
+    Subsystem::spawn(idp.database.options(), Channels::new(vec![email]).unwrap(), config).await.unwrap()
+}
+
+/// Records a notice and returns its delivery.
+async fn notify(idp: &Idp) -> DeliveryId {
+    let (account, _) = idp.account_with_address("ada").await;
+    idp.notify(account, &Notice::PasskeyAdded { name: "Blue key".into() }).await;
+    let id = sqlx::query_scalar("select id from postrider.deliveries").fetch_one(idp.database.pool()).await.unwrap();
+    DeliveryId::from_uuid(id)
+}
+
+/// The time until the next attempt, once this many have ended.
+async fn wait_after(idp: &Idp, delivery: DeliveryId, attempts: i32) -> (DeliveryRow, i64) {
+    eventually(SOON, "the attempt has ended", async || {
+        let ended = "select attempt = $1 and claim_token is null from postrider.deliveries";
+        sqlx::query_scalar(ended).bind(attempts).fetch_one(idp.database.pool()).await.unwrap()
+    })
+    .await;
+    let wait = "select extract(epoch from due_at - now())::bigint from postrider.deliveries";
+    let wait = sqlx::query_scalar(wait).fetch_one(idp.database.pool()).await.unwrap();
+    (idp.row(delivery).await, wait)
+}
+
+#[tokio::test]
+async fn a_relay_that_answers_after_the_lease_gets_one_copy() {
+    let idp = Idp::new().await;
+    let delivery = notify(&idp).await;
+    idp.mailbox.answer_after(Duration::from_millis(2200));
+    let subsystem = start(&idp, None).await;
+    eventually(SOON, "it has the message", async || !idp.mailbox.received().is_empty()).await;
+    idp.settled().await;
+    let row = idp.row(delivery).await;
+    assert_eq!((row.status.as_str(), row.attempts), ("succeeded", 1));
+    assert_eq!(idp.mailbox.received().len(), 1, "copies");
+    subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_message_whose_answer_never_came_is_sent_again_late_and_seldom() {
+    let idp = Idp::new().await;
+    let delivery = notify(&idp).await;
+    idp.mailbox.answer_after(Duration::from_secs(600));
+    let subsystem = start(&idp, Some(Duration::from_millis(1))).await;
+    let (row, wait) = wait_after(&idp, delivery, 1).await;
+    assert_eq!((row.status.as_str(), row.last_error.as_deref()), ("pending", Some("timeout")));
+    assert!((3500..=3600).contains(&wait), "{wait} s instead of an hour");
+    let later = "due_at = now(), ready_at = now(), status_since = status_since - interval '3 hours'";
+    idp.execute(format!("update postrider.deliveries set {later}")).await;
+    let (_, wait) = wait_after(&idp, delivery, 2).await;
+    assert!((10_700..=10_820).contains(&wait), "{wait} s instead of three hours, its age");
+    let received = idp.mailbox.received();
+    assert!(received.len() == 2 && received[0].bytes == received[1].bytes, "the same message, with its Message-ID");
+    subsystem.shut_down().await;
+}
+
+/// The reply is Google's ("Gmail SMTP errors and codes").
+#[tokio::test]
+async fn a_full_mailbox_is_tried_again_but_not_soon() {
+    let idp = Idp::new().await;
+    let delivery = notify(&idp).await;
+    idp.mailbox.refuse_saying("ada@rcpt.example", "552 5.2.2 The email account that you tried to reach is over quota.");
+    let subsystem = start(&idp, None).await;
+    let (row, wait) = wait_after(&idp, delivery, 1).await;
+    assert_eq!((row.status.as_str(), row.last_error.as_deref()), ("pending", Some("mailbox_full")));
+    assert!((3500..=3600).contains(&wait), "{wait} s instead of an hour");
+    subsystem.shut_down().await;
+}
+
+/// With two round trips for each message, this number decides how many a distant relay gets in a second.
+#[tokio::test]
+async fn by_default_a_relay_that_accepts_them_gets_32_connections() {
+    let idp = Idp::new().await;
+    idp.mailbox.answer_after(Duration::from_secs(600));
+    idp.execute("select postrider.send_mail(array[n || '@rcpt.example'], 'Hi', 'Hello') from generate_series(1, 40) n")
+        .await;
+    let relay = Relay::parse(&format!("smtp+plain://{}", idp.mailbox.address())).unwrap();
+    // No attempt asks for more time, which would give its slot to another.
+    let long = Duration::from_secs(3000);
+    let smtp = Smtp::new(SmtpConfig { total_timeout: long, ..SmtpConfig::new(vec![relay], "sender.example") });
+    let email: Arc<dyn Channel> = Arc::new(Email::without_links(idp.mailer(Some(smtp.unwrap()))));
+    let engine =
+        EngineConfig { send_timeout: long, lease: 2 * long, shutdown_deadline: long, ..EngineConfig::default() };
+    let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
+    let _subsystem =
+        Subsystem::spawn(idp.database.options(), Channels::new(vec![email]).unwrap(), config).await.unwrap();
+    eventually(SOON, "each connection has a message", async || idp.mailbox.received().len() >= 32).await;
+    assert_eq!(idp.mailbox.connections(), 32);
+}

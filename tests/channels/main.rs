@@ -1,0 +1,10 @@
+//! Each channel, from the content of a message to its receiver.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod interop;
+mod keys;
+mod logout;
+mod mail;
+mod outbound;
+mod scim;
+mod ssf;

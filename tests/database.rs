@@ -1,9 +1,0 @@
-//! The queue and the reference domain, on PostgreSQL and in its surroundings.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod identity;
-mod pooler;
-mod private_postgres;
-mod queue;
-mod surroundings;
-mod test_support;

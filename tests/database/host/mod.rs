@@ -1,0 +1,6 @@
+//! `src/host`: the subsystem as a host embeds it.
+
+pub mod embedding;
+mod networks;
+mod policies;
+mod supervision;

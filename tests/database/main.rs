@@ -1,0 +1,12 @@
+//! The queue and the reference domain, on PostgreSQL and in its surroundings.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod host;
+mod identity;
+mod pooler;
+mod private_postgres;
+mod queue;
+mod schema;
+mod surroundings;
+mod telemetry;
+mod test_support;

@@ -1,0 +1,5 @@
+//! The schema, its functions, and the code that migrates them.
+
+mod functions;
+mod migrations;
+mod rules;

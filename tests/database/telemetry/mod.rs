@@ -1,0 +1,4 @@
+//! `src/telemetry`: metrics and observers.
+
+mod metrics;
+mod observing;

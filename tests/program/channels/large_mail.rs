@@ -1,0 +1,151 @@
+//! Attachments, and content that is too large for a payload.
+
+use mail_parser::{MessageParser, MimeHeaders};
+use postrider::channels::mail::{Attachment, Mail};
+use postrider::queue::PgQueue;
+use postrider_actors::{Queue, Retention};
+
+use crate::channels::any_mail::{Post, read, refusal, seal_key, text};
+use support::program::Scratch;
+
+const BODIES: &str = "select count(*)::text from postrider.bodies";
+
+/// Bytes of every value, which repeat only after a long time.
+fn file(bytes: u32) -> Vec<u8> {
+    (0..bytes).map(|nth| (nth.wrapping_mul(2_654_435_761) >> 24) as u8).collect()
+}
+
+#[tokio::test]
+async fn files_arrive_whole_with_their_names_and_types() {
+    let post = Post::start(Scratch::new(), "").await;
+    let mail = Mail::new("Invoice", "See the file.").with_html(r#"<img src="cid:logo">"#).to("ada@rcpt.example");
+    let mail = mail.with_attachment(Attachment::new("Rechnung für \"Mai\".pdf", "application/pdf", file(140_000)));
+    let mail = mail.with_attachment(Attachment::new("logo.png", "image/png", file(57)).inline("logo"));
+    let mail = mail.with_attachment(Attachment::new("empty.ics", "text/calendar; method=REQUEST", ""));
+    post.send(mail.with_reference("invoice 7")).await;
+    let received = post.arrived("ada@rcpt.example").await;
+    assert_eq!(read(&received), ["Invoice", "See the file.", r#"<img src="cid:logo">"#]);
+    let message = MessageParser::default().parse(&received.bytes).unwrap();
+    let [logo, invoice, empty] = &message.attachments().collect::<Vec<_>>()[..] else {
+        panic!("{}", received.header())
+    };
+    assert_eq!((logo.content_id(), logo.contents()), (Some("logo"), &file(57)[..]));
+    assert_eq!(invoice.attachment_name(), Some("Rechnung für \"Mai\".pdf"));
+    assert!(invoice.is_content_type("application", "pdf") && invoice.contents() == file(140_000));
+    assert_eq!((empty.content_type().unwrap().attribute("method"), empty.contents()), (Some("REQUEST"), &[][..]));
+    assert!(received.text().lines().all(|line| line.len() <= 78 && line.is_ascii()));
+    let stored =
+        "select concat(channel, ' ', metadata, ' ', octet_length(payload::text) < 300) from postrider.deliveries";
+    assert_eq!(text(&post.database, stored).await, r#"email {"reference": "invoice 7"} t"#);
+
+    // PostgreSQL writes base64 with line breaks of its own.
+    let from_sql = "select postrider.send_mail('{bob@rcpt.example}', 's', 't', attachments => jsonb_build_array(
+                        jsonb_build_object('filename', 'a.txt', 'content', encode(repeat('ab', 500)::bytea, 'base64'))))::text";
+    text(&post.database, from_sql).await;
+    let received = post.arrived("bob@rcpt.example").await;
+    let message = MessageParser::default().parse(&received.bytes).unwrap();
+    assert_eq!(message.attachment(0).unwrap().contents(), "ab".repeat(500).as_bytes());
+}
+
+#[tokio::test]
+async fn a_sealed_file_of_ten_megabytes_is_stored_once_and_erased_after_its_last_recipient() {
+    let (scratch, (secret, key), content) = (Scratch::new(), seal_key(3), file(10 << 20));
+    secret.write_file(&scratch.path("seal.key")).unwrap();
+    let settings = format!("POSTRIDER_SEAL_KEYS={}", scratch.arg("seal.key"));
+    let post = Post::start(scratch, &settings).await;
+    post.mailbox.refuse("bob@rcpt.example", 550);
+    let mail = Mail::new("Export", "Your data.").to("ada@rcpt.example").to("bob@rcpt.example");
+    let mail = mail.with_attachment(Attachment::new("data.zip", "application/zip", &content)).sealed(&key);
+    let ids = mail.send(&mut post.database.connect().await).await.unwrap();
+    let received = post.arrived("ada@rcpt.example").await;
+    assert!(MessageParser::default().parse(&received.bytes).unwrap().attachment(0).unwrap().contents() == content);
+    post.becomes(ids[0], "succeeded").await;
+    post.becomes(ids[1], "failed 550").await;
+    assert_eq!(
+        text(&post.database, "select string_agg(distinct channel, ' ') from postrider.deliveries").await,
+        "announcement"
+    );
+    assert_eq!(text(&post.database, BODIES).await, "1", "Bob's mail can still be retried");
+
+    let cancel = "update postrider.deliveries set status = 'cancelled' where status = 'failed' returning status";
+    text(&post.database, cancel).await;
+    assert_eq!(text(&post.database, BODIES).await, "0");
+}
+
+#[tokio::test]
+async fn a_large_finished_message_or_text_arrives_as_it_was() {
+    let post = Post::start(Scratch::new(), "").await;
+    // Exactly one read long, with the byte before it.
+    let mut mime = format!("Subject: s\r\n\r\n{}", ".123456789abcd\r\n".repeat(65_535));
+    mime.insert_str(mime.len() - 2, &"x".repeat((1 << 20) - 1 - mime.len()));
+    post.send(Mail::mime(mime.clone()).to("ada@rcpt.example")).await;
+    let long = "Grüße\n".repeat(50_000);
+    post.send(Mail::new("s", &long).to("bob@rcpt.example")).await;
+    assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&mime));
+    assert!(read(&post.arrived("bob@rcpt.example").await)[1] == long.trim_end());
+    assert_eq!(text(&post.database, BODIES).await, "2");
+}
+
+#[tokio::test]
+async fn a_body_lasts_as_long_as_one_of_its_deliveries() {
+    let database = support::granted_database().await;
+    let (connection, queue) = (&mut database.connect().await, PgQueue::new(database.pool().clone()));
+    let mail = Mail::new("s", "t").with_attachment(Attachment::new("a", "a/b", "c")).deduplicated_by("key");
+    let both = mail.clone().to("ada@rcpt.example").to("bob@rcpt.example");
+    both.clone().send(connection).await.unwrap();
+    both.send(connection).await.unwrap();
+    assert_eq!(text(&database, BODIES).await, "1", "the second mail is a duplicate for both");
+    for (address, left) in [("ada", "1"), ("bob", "0")] {
+        queue.clean_up(&Retention::default()).await.unwrap();
+        assert_eq!(text(&database, BODIES).await, "1");
+        text(&database, &format!("select erased::text from postrider.erase(address => '{address}@rcpt.example')"))
+            .await;
+        assert_eq!(text(&database, BODIES).await, left);
+    }
+
+    mail.to("eve@rcpt.example").send(connection).await.unwrap();
+    text(
+        &database,
+        "update postrider.deliveries set status = 'succeeded', status_since = '2020-01-01' returning status",
+    )
+    .await;
+    queue.clean_up(&Retention::default()).await.unwrap();
+    assert_eq!(text(&database, BODIES).await, "0");
+}
+
+#[tokio::test]
+async fn sql_and_a_seal_refuse_the_same_attachments() {
+    let (database, (_, key)) = (support::granted_database().await, seal_key(1));
+    let connection = &mut database.connect().await;
+    for (json, is_allowed) in [
+        (r#""filename": "a", "content": "YQ==\r\n", "content_type": null, "content_id": """#, true),
+        (r#""filename": "a", "content": "YR= ", "content_type": """#, false),
+        (r#""filename": "a", "content": "Y W\nJ j", "content_type": "text/plain ; a=\"b c\";d=e""#, true),
+        (r#""filename": "a", "content": "YQ==YQ==""#, false),
+        (r#""filename": "a", "content": "YQ""#, false),
+        (r#""filename": "a", "content": "Y-_j""#, false),
+        (r#""filename": "", "content": """#, false),
+        (r#""filename": "a\r\nBcc: b", "content": """#, false),
+        (r#""filename": "a", "content": "", "content_type": "pdf""#, false),
+        (r#""filename": "a", "content": "", "content_type": "a/b\r\nX: c""#, false),
+        (r#""filename": "a", "content": "", "content_type": "a/b; c=\"d;e\"""#, false),
+        (r#""filename": "a", "content": "", "content_type": "message/rfc822""#, true),
+        (r#""filename": "a", "content": "", "content_id": "<logo>""#, false),
+    ] {
+        let mail = Mail::new("s", "t")
+            .to("a@b.example")
+            .with_attachment(serde_json::from_str(&format!("{{{json}}}")).unwrap());
+        let sent = [mail.clone().send(connection).await.is_ok(), mail.sealed(&key).send(connection).await.is_ok()];
+        assert_eq!(sent, [is_allowed; 2], "{json}");
+    }
+    for (content, words) in [
+        (r#"'s', 't', attachments => '{"filename": "a"}'"#, "not a list"),
+        (r#"'s', 't', attachments => '[{"filename": "a", "content": "", "path": "b"}]'"#, "number 1 is malformed"),
+        (r#"mime => 'To: a', attachments => '[{"filename": "a", "content": ""}]'"#, "belong inside"),
+        ("'s', repeat('x', 16777217)", "at most 16777216"),
+        (r"'s', 't', reference => E'two\nlines'", "reference"),
+    ] {
+        let refused = refusal(&database, &format!("array['a@b.example'], {content}")).await;
+        assert!(refused.contains(words), "{content}: {refused}");
+    }
+}

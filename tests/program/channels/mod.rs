@@ -1,0 +1,11 @@
+//! `src/channels`, as `serve` runs them.
+
+pub mod any_mail;
+mod email;
+mod endpoints;
+mod large_mail;
+mod mail_templates;
+mod stream_management;
+mod template_fields;
+mod urgent_mail;
+pub mod webhooks;

@@ -1,0 +1,106 @@
+//! Mail that someone waits for: it passes a batch, and a new code replaces the old one.
+
+use std::time::Duration;
+
+use postrider::channels::mail::Mail;
+use postrider::queue::{self, Operator};
+use sqlx::{AssertSqlSafe, Connection};
+
+use crate::channels::any_mail::{Post, refusal, seal_key, text};
+use support::eventually;
+use support::program::{PATIENCE, Scratch};
+
+const BATCH: usize = 600;
+
+/// Records a mail after a batch, and returns how many of the batch arrived before it.
+async fn arrived_before_a_reset(post: &Post) -> usize {
+    let (connection, email) = (&mut post.database.connect().await, "email".parse().unwrap());
+    let by = Operator::new("kim").unwrap();
+    post.mailbox.answer_after(Duration::from_millis(200));
+    queue::hold_channel(connection, &email, &by).await.unwrap();
+    let batch = format!(
+        "select count(postrider.send_mail(array['to' || n || '@rcpt.example'], 'News', 'Text'))::text
+           from generate_series(1, {BATCH}) n"
+    );
+    text(&post.database, &batch).await;
+    post.send(Mail::new("Reset", "Link").to("reset@rcpt.example")).await;
+    queue::release_channel(connection, &email, &by).await.unwrap();
+    post.arrived("reset@rcpt.example").await;
+    post.mailbox.received().iter().position(|one| one.header().contains("reset@")).unwrap()
+}
+
+#[tokio::test]
+async fn a_mail_passes_the_batch_before_it_and_the_batch_arrives_too() {
+    let post = Post::start(Scratch::new(), "").await;
+    let before = arrived_before_a_reset(&post).await;
+    assert!(before < BATCH / 3, "{before} arrived first");
+    post.mailbox.answer_after(Duration::ZERO);
+    eventually(PATIENCE, "the batch", async || post.mailbox.received().len() == BATCH + 1).await;
+}
+
+#[tokio::test]
+async fn a_mail_passes_a_batch_while_owners_take_turns() {
+    let post = Post::start(Scratch::new(), "").await;
+    let owner = "00000000-0000-0000-0000-000000000001";
+    let connection = &mut post.database.connect().await;
+    let by = Operator::new("kim").unwrap();
+    queue::hold(connection, &"email".parse().unwrap(), owner, &by).await.unwrap();
+    let before = arrived_before_a_reset(&post).await;
+    assert!(before < BATCH / 3, "{before} arrived first");
+}
+
+#[tokio::test]
+async fn bulk_mail_has_a_channel_of_its_own_if_the_replicas_can_send_it_there() {
+    let post = Post::start(Scratch::new(), "").await;
+    let mail = Mail::new("News", "Text").to("ada@rcpt.example").bulk();
+    post.becomes(post.send(mail.clone()).await, "succeeded").await;
+    let last = "select channel from postrider.deliveries order by id desc limit 1";
+    assert_eq!(text(&post.database, last).await, "announcement");
+
+    let mut transaction = post.database.pool().begin().await.unwrap();
+    let as_of_0_2 = "update postrider.replicas set channels = channels #- '{announcement,offers}'";
+    sqlx::query(as_of_0_2).execute(&mut *transaction).await.unwrap();
+    mail.send(&mut transaction).await.unwrap();
+    transaction.commit().await.unwrap();
+    assert_eq!(text(&post.database, last).await, "email");
+}
+
+#[tokio::test]
+async fn a_new_code_replaces_the_waiting_one_of_its_recipient() {
+    let (database, (_, key)) = (support::granted_database().await, seal_key(1));
+    let code = |code: &str, to: &str| Mail::new("Code", code).to(format!("{to}@rcpt.example")).replacing("sign-in");
+    let connection = &mut database.connect().await;
+    for mail in [code("1", "ada").sealed(&key), code("2", "bob"), code("3", "ada")] {
+        mail.send(connection).await.unwrap();
+    }
+    let all = "select string_agg(concat_ws(' ', payload #>> '{message,text}', status, last_error, payload #>> '{message,sealed}'),
+                                 ', ' order by id)
+                 from postrider.deliveries";
+    assert_eq!(text(&database, all).await, "cancelled superseded, 2 pending, 3 pending");
+
+    let at_once = (0..8).map(|_| {
+        let (pool, mail) = (database.pool().clone(), code("4", "ada"));
+        tokio::spawn(async move { mail.send(&mut pool.acquire().await.unwrap()).await.unwrap() })
+    });
+    for host in at_once.collect::<Vec<_>>() {
+        host.await.unwrap();
+    }
+    let waiting = "select string_agg(payload #>> '{message,text}', ' ' order by id) from postrider.deliveries where status = 'pending'";
+    assert_eq!(text(&database, waiting).await, "2 4");
+    assert!(refusal(&database, "'{a@b.example}', 's', 't', replace => true").await.contains("needs a dedup_key"));
+}
+
+#[tokio::test]
+async fn replacing_does_not_fail_a_login_whose_snapshot_is_older_than_a_claim() {
+    let database = support::granted_database().await;
+    let (mail, connection) =
+        (Mail::new("Code", "1").to("ada@rcpt.example").replacing("key"), &mut database.connect().await);
+    mail.clone().send(connection).await.unwrap();
+    let mut login = connection.begin().await.unwrap();
+    let snapshot = "set transaction isolation level repeatable read; select from postrider.deliveries";
+    sqlx::raw_sql(AssertSqlSafe(snapshot)).execute(&mut *login).await.unwrap();
+    text(&database, "update postrider.deliveries set claim_token = id returning status").await;
+    mail.send(&mut login).await.unwrap();
+    login.commit().await.unwrap();
+    assert_eq!(text(&database, "select count(*)::text from postrider.deliveries where status = 'pending'").await, "2");
+}

@@ -1,0 +1,11 @@
+//! `src/bin/postrider/serve`: its start, its work, its metrics and its end.
+
+mod causes;
+mod dev;
+mod ends;
+mod monitoring;
+mod parts;
+mod reload;
+mod replicas;
+pub mod running;
+mod tls_faults;

@@ -1,0 +1,5 @@
+//! `src/web`: the admin page and the HTTP API.
+
+mod admin;
+mod api;
+mod page;
