@@ -31,6 +31,7 @@ pub mod relay;
 pub mod releases;
 pub mod rewriting;
 pub mod role;
+mod size;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -40,6 +41,7 @@ pub use cluster::migrate;
 pub use database::{
     TestDatabase, database, empty_database, empty_granted_database, granted_database, prepared_database,
 };
+pub use size::{is_full, sized};
 
 /// A path in the repository.
 pub fn repository(path: &str) -> PathBuf {
