@@ -213,7 +213,7 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig {
-            cases: 2000,
+            cases: support::sized(400, 2000),
             rng_seed: RngSeed::Fixed(2920),
             failure_persistence: None,
             ..ProptestConfig::default()

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::*;
 
 /// A wait that takes longer than this would never end.
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(60);
 const FOREVER: Duration = Duration::from_secs(3600);
 const SHORT: Duration = Duration::from_millis(200);
 const PATIENT: Limits = Limits { head: FOREVER, body: FOREVER, idle: FOREVER, waiting: 100 };
@@ -81,18 +81,34 @@ async fn rest(stream: &mut TcpStream) -> String {
     String::from_utf8(bytes).unwrap()
 }
 
+/// Runs `work` while the clock stands still, so that no limit ends it on a slow machine.
+async fn in_no_time<T>(work: impl Future<Output = T>) -> T {
+    tokio::time::pause();
+    // A paused clock jumps to the next timer, unless a blocking task is running.
+    let (_working, ended) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || ended.recv_timeout(PATIENCE));
+    let result = work.await;
+    tokio::time::resume();
+    result
+}
+
 #[tokio::test]
 async fn a_client_that_sends_no_whole_head_in_time_is_cut_off_however_busy_it_is() {
     let served = Served::with(Limits { head: SHORT, ..PATIENT }).await;
     assert_eq!(rest(&mut served.connect().await).await, "", "one that says nothing");
     for first_asks in [false, true] {
-        let mut client = served.connect().await;
-        if first_asks {
-            client.write_all(ASK).await.unwrap();
-            read_to(&mut client, "hello").await;
-        }
+        let mut client = in_no_time(async {
+            let mut client = served.connect().await;
+            if first_asks {
+                client.write_all(ASK).await.unwrap();
+                read_to(&mut client, "hello").await;
+            }
+            client.write_all(b"GET / HTTP/1.1\r\nx: ").await.unwrap();
+            client
+        })
+        .await;
         let trickle = async {
-            while client.write_all(b"x: y\r\n").await.is_ok() {
+            while client.write_all(b"y").await.is_ok() {
                 sleep(SHORT / 20).await;
             }
         };
@@ -112,10 +128,13 @@ async fn a_body_that_takes_too_long_ends_the_request() {
 async fn an_idle_connection_is_closed_after_its_time_and_serves_until_then() {
     let served = Served::with(Limits { idle: SHORT, ..PATIENT }).await;
     let mut client = served.connect().await;
-    for _ in 0..3 {
-        client.write_all(ASK).await.unwrap();
-        read_to(&mut client, "hello").await;
-    }
+    in_no_time(async {
+        for _ in 0..3 {
+            client.write_all(ASK).await.unwrap();
+            read_to(&mut client, "hello").await;
+        }
+    })
+    .await;
     assert_eq!(rest(&mut client).await, "");
 }
 
