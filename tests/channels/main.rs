@@ -1,6 +1,7 @@
 //! Each channel, from the content of a message to its receiver.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod clock;
 mod interop;
 mod keys;
 mod logout;

@@ -1,6 +1,7 @@
 //! The keys, the token and the values that the tests share.
 
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use chrono::{DateTime, Utc};
 use postrider::signing::{LogoutSubject, LogoutToken, SigningAlgorithm, SigningKey, SigningKeys};
@@ -32,7 +33,9 @@ pub fn key(name: &str) -> SigningKey {
 
 /// One key of each algorithm.
 pub fn keys() -> SigningKeys {
-    SigningKeys::new(KEY_FILES.iter().map(|(_, file)| key(file)).collect()).unwrap()
+    // Reading an RSA key checks it, which is slow.
+    static KEYS: OnceLock<SigningKeys> = OnceLock::new();
+    KEYS.get_or_init(|| SigningKeys::new(KEY_FILES.iter().map(|(_, file)| key(file)).collect()).unwrap()).clone()
 }
 
 pub fn delivery() -> DeliveryId {

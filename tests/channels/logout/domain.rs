@@ -177,7 +177,8 @@ async fn a_client_whose_algorithm_has_no_key_waits_for_one() {
     eventually(SOON, "it waits", async || world.row("rp").await.last_error.as_deref() == Some("signing_key")).await;
     subsystem.shut_down().await;
     assert_eq!((world.row("rp").await.status.as_str(), receiver.connections()), ("pending", 0));
-    world.keys = SigningKeys::new(vec![SigningKey::generate(SigningAlgorithm::Rs256).unwrap()]).unwrap();
+    let file = support::repository("tests/data/keys/rsa2048_pkcs8.pem");
+    world.keys = SigningKeys::new(vec![SigningKey::from_pem_file(&file).unwrap()]).unwrap();
     let subsystem = world.start().await;
     world.becomes("rp", "succeeded").await;
     subsystem.shut_down().await;

@@ -1,17 +1,15 @@
 //! The guarantees of docs/guarantees.md, by name, on the channel backchannel_logout.
 
-use std::time::Duration;
-
 use postrider::identity::delete_account;
 use postrider::queue;
 use postrider_actors::{ChildId, SenderIndex};
+use tokio_util::sync::CancellationToken;
 use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::logout::log::Log;
 use crate::logout::world::{SOON, World, token_of};
 use support::eventually;
-use support::outbound::Step;
+use support::outbound::{Step, capture_with};
 
 /// C31: the transaction that records the logout also deletes the account and its session. The client is deleted after
 /// it.
@@ -76,7 +74,7 @@ async fn at_least_once_a_worker_that_dies_lets_the_lease_run_out_and_another_sen
     receiver.client_gone().await;
     assert_eq!(world.row("rp").await.status, "pending");
     assert!(world.row("rp").await.leased_until.is_some());
-    world.execute("update postrider.deliveries set due_at = due_at - interval '60 seconds'").await;
+    world.execute("update postrider.deliveries set due_at = now()").await;
     let row = world.becomes("rp", "succeeded").await;
     subsystem.shut_down().await;
     assert_eq!(row.attempts, 2);
@@ -88,7 +86,8 @@ async fn at_least_once_a_worker_that_dies_lets_the_lease_run_out_and_another_sen
 async fn operators_win_a_cancel_in_mid_attempt_discards_its_outcome() {
     let world = World::new().await;
     let ok = support::outbound::http("200 OK", &["Content-Length: 0"], "");
-    let receiver = world.receiver(vec![vec![Step::Trickle(ok, Duration::from_millis(40))]]).await;
+    let hold = CancellationToken::new();
+    let receiver = world.receiver(vec![vec![Step::Await(hold.clone()), Step::Send(ok)]]).await;
     world.register("rp", &receiver, "/").await;
     let subsystem = world.start().await;
     world.tell(&["rp"]).await;
@@ -96,6 +95,7 @@ async fn operators_win_a_cancel_in_mid_attempt_discards_its_outcome() {
     let id = postrider_actors::DeliveryId::from_uuid(world.row("rp").await.id);
     let by = queue::Operator::new("root@night").unwrap();
     queue::cancel(&mut world.database.connect().await, id, &by).await.unwrap();
+    hold.cancel();
     // The attempt goes on and succeeds, but its outcome is discarded. Only the log mentions it.
     eventually(SOON, "its slot is free again", async || {
         subsystem.health().tree.actors.iter().all(|actor| actor.in_flight == 0)
@@ -130,8 +130,10 @@ async fn never_secret_no_token_url_or_peers_text_in_rows_logs_and_metrics() {
     let subscriber = tracing_subscriber::registry()
         .with(everything_of_ours)
         .with(tracing_subscriber::fmt::layer().with_ansi(false).with_writer(move || writer.clone()));
-    let _subscriber = subscriber.set_default();
-    let metrics = metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder().unwrap();
+    let _subscriber = capture_with(subscriber);
+    let metrics = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    // A global recorder would also count the attempts of other tests.
+    let _recording = metrics::set_default_local_recorder(&metrics);
 
     let world = World::new().await;
     let answer = support::outbound::http("400 peer-text", &["Content-Length: 9", "X: peer-text"], "peer-text");
@@ -170,7 +172,7 @@ async fn never_secret_no_token_url_or_peers_text_in_rows_logs_and_metrics() {
             .unwrap();
     let log = log.text();
     assert!(log.contains("postrider"), "the log was captured");
-    let metrics = metrics.render();
+    let metrics = metrics.handle().render();
     assert!(
         metrics.contains(r#"postrider_deliveries_attempts_total{channel="backchannel_logout",outcome="failed"} 2"#)
     );

@@ -8,9 +8,11 @@ use postrider::channel::{Channel, Channels};
 use postrider::outbound::{Bytes, Destination, HeaderMap, HttpsClient, judge};
 use postrider::queue::{Effect, Reads};
 use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder, Subsystem, SubsystemConfig};
-use postrider_actors::{Attempted, Backoff, ChannelName, EngineConfig, Lease, Outcome, QueueError, Reason, Transport};
+use postrider_actors::{Attempted, ChannelName, EngineConfig, Lease, Outcome, QueueError, Reason, Transport};
 use sqlx::PgConnection;
+use tokio_util::sync::CancellationToken;
 
+use crate::clock::patient_engine;
 use crate::logout::world::{SOON, World};
 use support::eventually;
 use support::outbound::{Step, config, http, loopback};
@@ -79,14 +81,9 @@ async fn what_a_send_prepares_is_committed_before_it_and_no_connection_is_held_m
         .await;
     // More sends hang at once than there are connections to prepare with.
     let ok = vec![Step::Send(http("200 OK", &["Content-Length: 0"], ""))];
-    let receiver = world.receiver([vec![vec![Step::AwaitClose]; 4], vec![ok]].concat()).await;
-    let engine = EngineConfig {
-        send_timeout: Duration::from_secs(3),
-        backoff: Backoff { first: Duration::from_millis(50), cap: Duration::from_millis(50) },
-        poll_interval: Duration::from_millis(50),
-        slots_per_sender: 2.try_into().unwrap(),
-        ..EngineConfig::default()
-    };
+    let hold = CancellationToken::new();
+    let receiver = world.receiver([vec![vec![Step::Await(hold.clone())]; 4], vec![ok]].concat()).await;
+    let engine = EngineConfig { slots_per_sender: 2.try_into().unwrap(), ..patient_engine() };
     let channel = Arc::new(Numbering(Arc::new(HttpsClient::new(config(&world.ca)).unwrap()))) as Arc<dyn Channel>;
     let channels = Channels::new(vec![channel]).unwrap();
     let urls = (0..4).map(|nth| format!("https://127.0.0.1:{}/{nth}", receiver.port())).collect();
@@ -101,8 +98,11 @@ async fn what_a_send_prepares_is_committed_before_it_and_no_connection_is_held_m
     assert_eq!(numbers.len(), 4, "committed before the send");
     let open = "select count(*) from pg_stat_activity
                  where datname = current_database() and application_name = 'postrider' and state like 'idle in transaction%'";
-    assert_eq!(sqlx::query_scalar::<_, i64>(open).fetch_one(&mut host).await.unwrap(), 0);
+    // The claimer may be in a transaction for a moment, but the sends hang until the test ends them.
+    let none_is_open = async || sqlx::query_scalar::<_, i64>(open).fetch_one(&mut host).await.unwrap() == 0;
+    eventually(SOON, "no transaction is open", none_is_open).await;
 
+    hold.cancel();
     eventually(SOON, "they arrive", async || world.rows().await.iter().all(|row| row.status == "succeeded")).await;
     subsystem.shut_down().await;
     let mut told: Vec<String> =

@@ -94,7 +94,7 @@ async fn check_33_a_client_that_hangs_holds_up_no_other() {
     let quick = world.answering(&["200 OK"]).await;
     world.register("slow", &slow, "/").await;
     world.register("quick", &quick, "/").await;
-    let subsystem = world.start_within(std::time::Duration::from_secs(15)).await;
+    let subsystem = world.start().await;
     world.tell(&["slow", "quick"]).await;
     world.becomes("quick", "succeeded").await;
     assert_eq!(world.row("slow").await.status, "pending");

@@ -2,10 +2,10 @@
 
 use postrider::actors::TraceParent;
 use postrider::identity::{RevokedBy, Sessions, revoke_sessions};
-use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::logout::log::Log;
 use crate::logout::world::World;
+use support::outbound::capture_with;
 
 const TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
@@ -14,16 +14,17 @@ async fn a_trace_leads_from_the_request_to_the_receiver_and_each_step_names_the_
     let log = Log::default();
     let writer = log.clone();
     let subscriber = tracing_subscriber::fmt().with_env_filter("postrider::delivery=debug").with_ansi(false);
-    let _subscriber = subscriber.with_writer(move || writer.clone()).finish().set_default();
+    let _subscriber = capture_with(subscriber.with_writer(move || writer.clone()).finish());
 
     let world = World::new().await;
     let receiver = world.answering(&["503 Service Unavailable", "200 OK"]).await;
     world.register("rp", &receiver, "/").await;
-    let subsystem = world.start().await;
     let which = Sessions::One(world.session(&["rp"]).await);
     let recorder = world.recorder().within(TRACEPARENT.parse::<TraceParent>().ok());
     let mut connection = world.database.connect().await;
     revoke_sessions(&mut connection, &recorder, which, RevokedBy::SignOut).await.unwrap().committed();
+    // A claimer that ran already could log its attempt before the host logs the commit.
+    let subsystem = world.start().await;
     let id = world.becomes("rp", "succeeded").await.id;
     subsystem.shut_down().await;
 

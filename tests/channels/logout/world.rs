@@ -12,15 +12,16 @@ use postrider::outbound::HttpsClient;
 use postrider::queue::{self, DeliveryRow, Listing};
 use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
-use postrider_actors::{Backoff, EngineConfig};
+use postrider_actors::EngineConfig;
 use serde_json::Value;
 use sqlx::PgConnection;
 
+use crate::clock::patient_engine;
 use support::outbound::{Ca, Receiver, Step, config, http, loopback};
 use support::{TestDatabase, eventually};
 
 pub const ISSUER: &str = "https://idp.example";
-pub const SOON: Duration = Duration::from_secs(20);
+pub const SOON: Duration = Duration::from_secs(60);
 
 pub struct World {
     /// The issuer of ID tokens and logout tokens.
@@ -36,7 +37,7 @@ impl World {
         let database = support::database().await;
         let key = |algorithm| SigningKey::generate(algorithm).unwrap();
         let keys = SigningKeys::new(vec![key(SigningAlgorithm::Es256), key(SigningAlgorithm::EdDsa)]).unwrap();
-        let account = create_account(&mut database.connect().await, "alice").await.unwrap();
+        let account = create_account(&mut database.pool().acquire().await.unwrap(), "alice").await.unwrap();
         Self { issuer: ISSUER.into(), database, ca: Ca::new(), keys, account }
     }
 
@@ -53,22 +54,11 @@ impl World {
         Recorder::new(self.channels())
     }
 
-    /// Starts the subsystem with this send timeout and with other waits short enough for a test.
-    pub async fn start_within(&self, send_timeout: Duration) -> Subsystem {
-        let millis = Duration::from_millis;
-        let engine = EngineConfig {
-            send_timeout,
-            backoff: Backoff { first: millis(50), cap: millis(50) },
-            poll_interval: millis(50),
-            slots_per_sender: 4.try_into().unwrap(),
-            ..EngineConfig::default()
-        };
+    /// Starts the subsystem with waits short enough for a test.
+    pub async fn start(&self) -> Subsystem {
+        let engine = EngineConfig { slots_per_sender: 4.try_into().unwrap(), ..patient_engine() };
         let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
         Subsystem::spawn(self.database.options(), self.channels(), config).await.unwrap()
-    }
-
-    pub async fn start(&self) -> Subsystem {
-        self.start_within(Duration::from_secs(10)).await
     }
 
     pub async fn receiver(&self, scripts: Vec<Vec<Step>>) -> Receiver {
@@ -89,12 +79,12 @@ impl World {
         let uri = format!("https://127.0.0.1:{}{path}", receiver.port());
         let backchannel_logout_uri = Some(uri.as_str());
         let client = NewClient { id, name: id, backchannel_logout_uri, session_required: true, algorithm };
-        register_client(&mut self.database.connect().await, &client, &loopback()).await.unwrap();
+        register_client(&mut self.database.pool().acquire().await.unwrap(), &client, &loopback()).await.unwrap();
     }
 
     /// Creates a session from which these clients have tokens.
     pub async fn session(&self, clients: &[&str]) -> SessionId {
-        let mut connection = self.database.connect().await;
+        let mut connection = self.database.pool().acquire().await.unwrap();
         let session = create_session(&mut connection, self.account).await.unwrap();
         for client in clients {
             let digest = format!("{}-{client}", session.0);
@@ -117,7 +107,7 @@ impl World {
     /// Signs out of a new session from which these clients have tokens, and commits.
     pub async fn tell(&self, clients: &[&str]) -> SessionId {
         let session = self.session(clients).await;
-        assert_eq!(self.sign_out(&mut self.database.connect().await, session).await, clients.len());
+        assert_eq!(self.sign_out(&mut self.database.pool().acquire().await.unwrap(), session).await, clients.len());
         session
     }
 

@@ -8,6 +8,7 @@ use hickory_resolver::proto::rr::RecordType;
 use postrider::outbound::{AddressPolicy, Destination, DestinationError, HttpsClient, HttpsConfig, judge};
 use postrider_actors::{Outcome, Reason};
 
+use crate::clock;
 use support::outbound::{
     Ca, Dns, Found, Receiver, client_asking, config, destination, http, impatient, post, post_fails, post_status,
 };
@@ -59,6 +60,7 @@ fn a_private_network_that_the_operator_opens_admits_its_receivers_and_no_metadat
 
 #[tokio::test]
 async fn c04_one_resolution_per_attempt_and_the_connection_goes_to_its_addresses_only() {
+    clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::answering(ca.certify(&["rebind.example"]), http("200 OK", &[], "")).await;
     let target = destination(&format!("https://rebind.example:{}/", receiver.port()));
@@ -81,6 +83,7 @@ async fn c04_one_resolution_per_attempt_and_the_connection_goes_to_its_addresses
 
 #[tokio::test]
 async fn c04_any_refused_address_refuses_the_whole_target() {
+    clock::simulate();
     let ca = Ca::new();
     for answer in [
         &["93.184.216.34", "10.0.0.5"][..],
@@ -97,6 +100,7 @@ async fn c04_any_refused_address_refuses_the_whole_target() {
 
 #[tokio::test]
 async fn c04_a_refused_address_refuses_the_target_though_another_of_it_would_answer() {
+    clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::answering(ca.certify(&["mixed.example"]), http("200 OK", &[], "")).await;
     let dns = Dns::saying(Found::at(&["127.0.0.1", "10.0.0.5"])).await;
@@ -204,6 +208,7 @@ async fn c53_the_check_at_send_does_not_rely_on_the_one_at_registration() {
 
 #[tokio::test]
 async fn c60_a_failing_look_up_is_a_retry_of_kind_dns_and_never_a_refusal() {
+    clock::simulate();
     let ca = Ca::new();
     let failures = [
         Found::Code(ResponseCode::ServFail),
@@ -224,6 +229,7 @@ async fn c60_a_failing_look_up_is_a_retry_of_kind_dns_and_never_a_refusal() {
 
 #[tokio::test]
 async fn c60_an_alias_of_an_internal_name_is_refused_for_its_address() {
+    clock::simulate();
     let ca = Ca::new();
     let internal = Found::Alias("internal.svc.cluster.local.", vec!["10.96.0.1".parse().unwrap()]);
     let dns = Dns::saying(internal).await;
@@ -233,6 +239,7 @@ async fn c60_an_alias_of_an_internal_name_is_refused_for_its_address() {
 
 #[tokio::test]
 async fn c60_a_look_up_blocks_no_thread() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::Silence).await;
     let client = impatient(HttpsConfig { name_server: Some(dns.address()), ..config(&ca) });

@@ -1,6 +1,6 @@
 //! Numbered cases about the HTTP client.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hickory_resolver::proto::op::ResponseCode;
 use postrider::outbound::{
@@ -8,10 +8,12 @@ use postrider::outbound::{
     header, judge,
 };
 use postrider_actors::{Outcome, Reason, ReplyCode};
+use tokio::time::Instant;
 
+use crate::clock;
 use support::outbound::{
     Ca, Captured, Dns, Found, Receiver, Step, Unanswering, at, client, config, destination, http, impatient, post,
-    post_fails, post_status,
+    post_fails, post_status, vacant,
 };
 
 fn code(number: u16) -> Reason {
@@ -49,6 +51,7 @@ async fn c09_an_interim_reply_is_never_taken_for_the_answer_nor_shifts_the_next_
 
 #[tokio::test]
 async fn c10_one_deadline_covers_a_head_that_trickles_in() {
+    clock::simulate();
     let ca = Ca::new();
     let head = http("200 OK", &[&"X: y\r\n".repeat(200)], "");
     let trickle = vec![Step::Trickle(head, Duration::from_millis(10))];
@@ -61,6 +64,7 @@ async fn c10_one_deadline_covers_a_head_that_trickles_in() {
 
 #[tokio::test]
 async fn c10_a_complete_success_stands_though_its_body_trickles_past_the_deadline() {
+    clock::simulate();
     let ca = Ca::new();
     let head = http("200 OK", &["Transfer-Encoding: chunked"], "");
     let body = "1\r\nx\r\n".repeat(1000).into_bytes();
@@ -218,6 +222,7 @@ async fn c57_trailers_without_end_leave_the_status_standing() {
 
 #[tokio::test]
 async fn c59_nothing_of_url_headers_or_bodies_is_logged_at_any_level() {
+    clock::simulate();
     let captured = Captured::default();
     let _guard = captured.everything_of_ours();
 
@@ -234,7 +239,7 @@ async fn c59_nothing_of_url_headers_or_bodies_is_logged_at_any_level() {
         "https://nonexistent.invalid/hook?token=SECRET123".to_owned(),
         "https://rp.example/hook?token=SECRET123".to_owned(),
         "https://10.0.0.1/hook?token=SECRET123".to_owned(),
-        here(1),
+        here(vacant().await),
         here(answering.port()),
         here(untrusted.port()),
         here(silent.port()),
@@ -271,6 +276,7 @@ fn c59_a_strict_client_has_nothing_to_warn_of() {
 
 #[tokio::test]
 async fn c10_a_connect_that_nobody_answers_ends_with_its_own_budget() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::at(&["127.0.0.1"])).await;
     let config = HttpsConfig { name_server: Some(dns.address()), ..config(&ca) };

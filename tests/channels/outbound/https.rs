@@ -1,7 +1,7 @@
 //! One attempt over the wire: the request, the reply, and when the attempt ends.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use postrider::outbound::{
     AddressPolicy, Bytes, HeaderMap, HttpsClient, HttpsConfig, HttpsSetupError, MAX_BODY_BYTES, Method, ReplyBody,
@@ -9,7 +9,9 @@ use postrider::outbound::{
 };
 use postrider_actors::Reason;
 use rustls::ServerConfig;
+use tokio::time::Instant;
 
+use crate::clock;
 use support::outbound::{
     Ca, Dns, Found, Receiver, Step, at, client, client_asking, config, destination, http, impatient, loopback, post,
     post_fails, post_status,
@@ -113,6 +115,7 @@ async fn a_body_is_read_in_full_up_to_the_limit_and_says_when_it_is_cut() {
 
 #[tokio::test]
 async fn a_body_that_stalls_is_cut_at_the_deadline_of_the_attempt() {
+    clock::simulate();
     let ca = Ca::new();
     let steps = vec![Step::Send(http("200 OK", &["Content-Length: 9"], "half")), Step::AwaitClose];
     let receiver = Receiver::start(ca.certify(&["127.0.0.1"]), steps).await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use postrider::outbound::{Bytes, HeaderMap, HttpsClient, HttpsConfig, judge};
 use postrider_actors::{Outcome, Reason};
 
+use crate::clock;
 use support::outbound::{
     Ca, Dns, Found, Receiver, Step, at, client, client_asking, config, destination, http, post, post_status,
 };
@@ -64,6 +65,7 @@ async fn two_attempts_at_a_time_have_two_connections() {
 
 #[tokio::test]
 async fn a_name_that_leads_elsewhere_by_now_has_no_use_for_the_old_connection() {
+    clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::start(ca.certify(&["rp.example"]), answers(9, &whole())).await;
     let target = destination(&format!("https://rp.example:{}/", receiver.port()));

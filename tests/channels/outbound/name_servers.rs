@@ -1,12 +1,14 @@
 //! Requests while name servers are silent, broken or replaced.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::RecordType::{A, AAAA};
 use postrider::outbound::{HttpsClient, HttpsConfig};
 use postrider_actors::Reason;
+use tokio::time::Instant;
 
+use crate::clock;
 use support::outbound::{Ca, Dns, Files, Found, Receiver, client_asking, config, destination, http, post};
 
 /// A client that finds its name servers in these files.
@@ -21,6 +23,7 @@ fn code(code: ResponseCode) -> Found {
 /// A case: the first server's behaviour, the second one's, the result of a request, and its time limit in milliseconds.
 #[tokio::test]
 async fn the_next_name_server_is_asked_unless_one_answers() {
+    clock::simulate();
     let (ca, here) = (Ca::new(), || Found::at(&["127.0.0.1"]));
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
     let target = destination(&format!("https://rp.example:{}/", receiver.port()));
@@ -57,6 +60,7 @@ async fn the_next_name_server_is_asked_unless_one_answers() {
 
 #[tokio::test]
 async fn a_name_server_that_ignores_questions_for_ipv6_costs_a_moment() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::at(&["127.0.0.1"]).ignoring(AAAA)).await;
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
@@ -68,6 +72,7 @@ async fn a_name_server_that_ignores_questions_for_ipv6_costs_a_moment() {
 
 #[tokio::test]
 async fn one_refused_address_refuses_the_destination_whichever_family_brings_it() {
+    clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
     let target = destination(&format!("https://rp.example:{}/", receiver.port()));
@@ -81,6 +86,7 @@ async fn one_refused_address_refuses_the_destination_whichever_family_brings_it(
 
 #[tokio::test]
 async fn after_a_silent_name_server_the_one_that_answered_is_asked_first() {
+    clock::simulate();
     let ca = Ca::new();
     let (silent, good) = (Dns::saying(Found::Silence).await, Dns::saying(Found::at(&["127.0.0.1"])).await);
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
@@ -96,6 +102,7 @@ async fn after_a_silent_name_server_the_one_that_answered_is_asked_first() {
 
 #[tokio::test]
 async fn a_change_of_resolv_conf_counts_from_the_next_attempt_on() {
+    clock::simulate();
     let ca = Ca::new();
     let files = Files::none();
     let client = client(&ca, &files); // without any file, as on a machine whose network is not up yet
@@ -111,6 +118,7 @@ async fn a_change_of_resolv_conf_counts_from_the_next_attempt_on() {
 
 #[tokio::test]
 async fn a_third_partys_name_gets_no_search_suffix_and_is_not_looked_for_in_the_hosts_file() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::Code(ResponseCode::NXDomain)).await;
     let files = Files::asking(&[&dns], "search corp.example\noptions ndots:5\n");

@@ -10,6 +10,7 @@ use postrider_actors::{Outcome, Reason};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
+use crate::clock;
 use support::outbound::{
     Ca, Dns, Found, Receiver, Row, Step, Unanswering, at, client, client_asking, config, destination, header_lines,
     http, impatient, now_of_vectors, post, rows, vacant,
@@ -66,6 +67,7 @@ async fn every_status_and_retry_after_of_the_vectors_comes_to_its_outcome() {
 
 #[tokio::test]
 async fn every_event_of_the_vectors_comes_to_its_outcome() {
+    clock::simulate();
     let rows: Vec<Row> = rows("http_outcomes.csv").into_iter().filter(|row| row["event"] != "response").collect();
     assert!(rows.len() > 25, "{}", rows.len());
     for row in rows {

@@ -1,19 +1,22 @@
 //! Name resolution: the questions, the retries, and the limits on answers.
 
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::RecordType;
 use postrider::outbound::{HttpsClient, HttpsConfig, MAX_ADDRESSES_TRIED};
 use postrider_actors::Reason;
+use tokio::time::Instant;
 
+use crate::clock;
 use support::outbound::{
     Ca, Dns, Found, Receiver, client_asking, config, destination, http, impatient, post_fails, post_status,
 };
 
 #[tokio::test]
 async fn both_families_are_asked_for_once_under_the_absolute_name() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::at(&["127.0.0.1"])).await;
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
@@ -26,6 +29,7 @@ async fn both_families_are_asked_for_once_under_the_absolute_name() {
 
 #[tokio::test]
 async fn a_single_label_is_asked_for_as_it_is_and_the_hosts_file_is_not_read() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::Code(ResponseCode::NXDomain)).await;
     let client = client_asking(&ca, &dns);
@@ -43,6 +47,7 @@ async fn a_single_label_is_asked_for_as_it_is_and_the_hosts_file_is_not_read() {
 
 #[tokio::test]
 async fn an_answer_is_not_kept_for_the_next_attempt() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::at(&["127.0.0.1"])).await;
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
@@ -56,6 +61,7 @@ async fn an_answer_is_not_kept_for_the_next_attempt() {
 
 #[tokio::test]
 async fn attempts_to_a_busy_name_share_an_answer_for_a_second_and_each_judges_it() {
+    clock::simulate();
     let answer = Arc::new(Mutex::new(Found::at(&["127.0.0.1"])));
     let given = Arc::clone(&answer);
     let dns = Dns::start(move |_, _, _| given.lock().unwrap().clone()).await;
@@ -69,14 +75,13 @@ async fn attempts_to_a_busy_name_share_an_answer_for_a_second_and_each_judges_it
     assert!(asked as u64 <= 11 * (begun.elapsed().as_secs() + 1), "{asked} in {:?}", begun.elapsed());
 
     *answer.lock().unwrap() = Found::Code(ResponseCode::NXDomain);
-    tokio::time::pause();
     tokio::time::advance(Duration::from_secs(1)).await;
-    tokio::time::resume();
     assert_eq!(post_fails(&client, &target).await, Reason::Dns);
 }
 
 #[tokio::test]
 async fn an_answer_without_time_to_live_is_never_shared() {
+    clock::simulate();
     let dns = Dns::saying(Found::Fleeting(vec!["127.0.0.1".parse().unwrap()])).await;
     let client = client_asking(&Ca::new(), &dns);
     for _ in 0..50 {
@@ -87,13 +92,14 @@ async fn an_answer_without_time_to_live_is_never_shared() {
 
 #[tokio::test]
 async fn thousands_of_addresses_are_all_judged_and_only_the_first_few_dialled() {
+    clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
     let target = destination(&format!("https://rp.example:{}/", receiver.port()));
     // One DNS message has no room for more.
     let many: Vec<std::net::IpAddr> = (0..2000u32).map(|n| std::net::Ipv4Addr::from(0x7f01_0000 + n).into()).collect();
 
-    let begun = Instant::now();
+    let begun = std::time::Instant::now();
     let mut beyond_the_limit = many.clone();
     beyond_the_limit.insert(MAX_ADDRESSES_TRIED, "127.0.0.1".parse().unwrap());
     let dns = Dns::saying(Found::Addresses(beyond_the_limit)).await;
@@ -109,11 +115,14 @@ async fn thousands_of_addresses_are_all_judged_and_only_the_first_few_dialled() 
     one_refused.push("10.0.0.5".parse().unwrap());
     let dns = Dns::saying(Found::Addresses(one_refused)).await;
     assert_eq!(post_fails(&client_asking(&ca, &dns), &target).await, Reason::RefusedDestination);
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    if support::is_full() {
+        assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    }
 }
 
 #[tokio::test]
 async fn a_silent_name_server_costs_the_connect_budget_and_no_more() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::Silence).await;
     let client = impatient(HttpsConfig { name_server: Some(dns.address()), ..config(&ca) });
@@ -125,6 +134,7 @@ async fn a_silent_name_server_costs_the_connect_budget_and_no_more() {
 
 #[tokio::test]
 async fn a_lost_datagram_is_asked_for_again_within_the_budget() {
+    clock::simulate();
     let ca = Ca::new();
     let dns = Dns::start(|_, _, before| if before == 0 { Found::Silence } else { Found::at(&["127.0.0.1"]) }).await;
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;

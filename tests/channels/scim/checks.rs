@@ -106,9 +106,10 @@ async fn checks_15_to_18_a_patch_names_each_change_by_its_path() {
 
 #[tokio::test]
 async fn check_21_a_deletion_has_no_body_and_one_that_is_gone_is_deleted() {
+    let played = Played::new(&[]).await.linked("7", Some("W/\"1\""), true).await;
+    played.world.purge(played.ada).await;
     for status in ["204 No Content", "404 Not Found", "410 Gone"] {
-        let played = Played::new(&[("DELETE", status, "")]).await.linked("7", Some("W/\"1\""), true).await;
-        played.world.purge(played.ada).await;
+        played.answer(&[("DELETE", status, "")]);
         assert_eq!(played.attempt().await, Outcome::Succeeded, "{status}");
         let delete = played.request("DELETE");
         assert_eq!((delete.target.as_str(), &delete.body), ("/v2/Users/7", &Value::Null));
@@ -143,6 +144,7 @@ async fn checks_23_to_25_a_version_is_sent_as_it_was_told_and_a_stale_one_never_
 #[tokio::test]
 async fn checks_26_and_27_an_error_is_its_known_kind_or_its_status() {
     let schemas = "urn:ietf:params:scim:api:messages:2.0:Error";
+    let played = Played::new(&[]).await;
     let mut wrong = Vec::new();
     for (status, kind, expected) in [
         ("400 Bad Request", "invalidFilter", "invalid_filter"),
@@ -158,7 +160,7 @@ async fn checks_26_and_27_an_error_is_its_known_kind_or_its_status() {
         ("400 Bad Request", "no kind that is known", "400"),
     ] {
         let error = json!({ "schemas": [schemas], "status": "400", "SCIMTYPE": kind, "detail": "a text" }).to_string();
-        let played = Played::new(&[("POST", status, &error)]).await;
+        played.answer(&[("POST", status, &error)]);
         match played.attempt().await {
             Outcome::Failed { reason } if reason.to_string() == expected => {}
             other => wrong.push((kind, other)),
@@ -166,7 +168,7 @@ async fn checks_26_and_27_an_error_is_its_known_kind_or_its_status() {
     }
     let long = format!("{{\"scimType\":\"uniqueness\",\"detail\":\"{}\"}}", "x".repeat(100_000));
     for (body, expected) in [("<html>", "400"), ("[1]", "400"), (&*long, "uniqueness")] {
-        let played = Played::new(&[("POST", "400 Bad Request", body)]).await;
+        played.answer(&[("POST", "400 Bad Request", body)]);
         match played.attempt().await {
             Outcome::Failed { reason } if reason.to_string() == expected => {}
             other => wrong.push(("no error", other)),

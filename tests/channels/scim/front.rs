@@ -84,6 +84,7 @@ impl Front {
             let mut serving = JoinSet::new(); // aborted with this task
             loop {
                 let (tcp, _) = listener.accept().await.unwrap();
+                let _ = tcp.set_nodelay(true); // otherwise a second write waits 40 ms for an acknowledgement
                 shared.lock().unwrap().connections += 1;
                 let (acceptor, behind, log) = (acceptor.clone(), behind.clone(), Arc::clone(&shared));
                 serving.spawn(async move {

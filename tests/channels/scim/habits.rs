@@ -181,7 +181,8 @@ async fn answers_that_cannot_be_read_are_explained_in_words() {
         let played = Played::new(&[("GET /v2/Users?", head, body)]).await;
         let subsystem = played.world.start().await;
         let explained = async || {
-            let (mut connection, row) = (played.world.database.connect().await, played.world.rows().await.remove(0));
+            let (mut connection, row) =
+                (played.world.pool().acquire().await.unwrap(), played.world.rows().await.remove(0));
             let id = DeliveryId::from_uuid(row.id);
             let (now, why) = queue::explain(&mut connection, id, &[]).await.unwrap().unwrap();
             why.iter().map(|why| why.sentence(now)).collect::<String>()

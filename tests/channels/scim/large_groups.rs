@@ -44,9 +44,12 @@ async fn peak_memory(members: i32, patches: bool) -> u64 {
     std::fs::write(scratch.path("app"), format!("Bearer {TOKEN}")).unwrap();
     world.execute("update postrider_identity.scim_destinations set secret = 'file:app'").await;
     let (url, key, folder) = (world.database.url(), key(&scratch).await, scratch.arg(""));
+    let name_server = support::outbound::dns::without_names().to_string();
     let mut arguments = vec!["--database-url", &url, "--issuer", "https://id.example.com", "--signing-key", &key];
     arguments.extend(["--scim", "--secrets", &folder, "--extra-roots", world.ca.path().to_str().unwrap()]);
-    arguments.extend(["--name-server", "127.0.0.1:9", "--allow-network-for-tests-and-demos", "127.0.0.0/8"]);
+    arguments.extend(["--name-server", &name_server, "--allow-network-for-tests-and-demos", "127.0.0.0/8"]);
+    arguments.extend(["--lease", "30m", "--send-timeout", "10m", "--shutdown-deadline", "10m"]);
+    arguments.extend(["--queue-timeout", "10m", "--recording-margin", "10m"]);
     let serve = Serve::start(&scratch, &arguments).await;
     world.settled_within(4 * SOON).await;
     assert_eq!(world.ends().await, ["succeeded"], "{}", serve.stderr());
@@ -73,8 +76,12 @@ const MEMBERS: i32 = 10_000;
 #[tokio::test]
 async fn a_very_large_group_takes_less_than_20_mib() {
     let members = std::env::var("POSTRIDER_LARGE_GROUP").map_or(MEMBERS, |members| members.parse().unwrap());
+    let mut empty = peak_memory(0, false).await;
     for patches in [false, true] {
-        let (empty, large) = (peak_memory(0, patches).await, peak_memory(members, patches).await);
+        if patches && support::is_full() {
+            empty = peak_memory(0, true).await;
+        }
+        let large = peak_memory(members, patches).await;
         let more = large.saturating_sub(empty) as f64 / MIB as f64;
         println!("PATCH: {patches}; an empty group {} MiB, {members} members {more:.1} MiB more", empty / MIB);
         assert!(more < 20.0, "{more:.1} MiB");

@@ -80,7 +80,7 @@ async fn an_account_that_is_linked_joins_its_group_even_if_its_update_fails() {
 }
 
 /// Lets the account's whole delivery happen after the group's attempt has found the account missing, and before it asks
-/// whether the account is on its way. The attempts' timeout ends both waits.
+/// whether the account is on its way.
 struct InBetween {
     account: AccountId,
     group: GroupId,

@@ -70,9 +70,13 @@ async fn a_group_waits_for_its_members_without_attempts() {
     world.join(staff, ada).await;
     let subsystem = world.start().await;
     let group = async || world.rows().await.into_iter().find(|row| row.subject == Some(staff.to_string())).unwrap();
-    let waits = async || group().await.last_error.as_deref() == Some("waiting_for_members");
-    eventually(SOON, "it waits", waits).await;
-    assert_eq!((group().await.attempts, mock.named("Staff").is_null()), (0, true));
+    // Each look at the members counts as an attempt until it is deferred.
+    eventually(SOON, "it waits, and has used no attempt", async || {
+        let group = group().await;
+        (group.last_error.as_deref(), group.attempts) == (Some("waiting_for_members"), 0)
+    })
+    .await;
+    assert!(mock.named("Staff").is_null());
     open.store(true, Ordering::Relaxed);
     world.settled().await;
     assert_eq!((mock.everything(), group().await.attempts), (world.everything().await, 1));

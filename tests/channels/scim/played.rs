@@ -1,6 +1,6 @@
 //! Single attempts at a destination that answers from a script.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use postrider::Channel;
@@ -18,11 +18,16 @@ pub type Answer = (&'static str, &'static str, String);
 
 pub const NOTHING_FOUND: &str = r#"{"totalResults":0,"Resources":[]}"#;
 
+fn owned(answers: &[(&'static str, &'static str, &str)]) -> Vec<Answer> {
+    answers.iter().map(|(line, head, body)| (*line, *head, (*body).to_owned())).collect()
+}
+
 pub struct Played {
     pub world: World,
     pub front: Front,
     pub destination: DestinationId,
     pub ada: AccountId,
+    answers: Arc<Mutex<Vec<Answer>>>,
 }
 
 impl Played {
@@ -38,18 +43,23 @@ impl Played {
 
     /// Does the same for an existing account, and records nothing.
     pub async fn over(world: World, ada: AccountId, answers: &[(&'static str, &'static str, &str)]) -> Self {
-        let answers: Vec<Answer> =
-            answers.iter().map(|(line, head, body)| (*line, *head, (*body).to_owned())).collect();
+        let answers = Arc::new(Mutex::new(owned(answers)));
+        let current = Arc::clone(&answers);
         let script = move |request: &Request| {
             let fits = |answer: &&Answer| request.line().starts_with(answer.0);
-            match answers.iter().find(fits) {
+            match current.lock().unwrap().iter().find(fits) {
                 Some((_, head, body)) => ((*head).to_owned(), body.clone()),
                 None => ("200 OK".to_owned(), NOTHING_FOUND.to_owned()),
             }
         };
         let front = world.front(Behind::Script(Arc::new(script))).await;
         let destination = world.destination("app", &front.url()).await;
-        Self { world, front, destination, ada }
+        Self { world, front, destination, ada, answers }
+    }
+
+    /// Replaces the answers. An attempt records nothing, so the cases of a table can share one database.
+    pub fn answer(&self, answers: &[(&'static str, &'static str, &str)]) {
+        *self.answers.lock().unwrap() = owned(answers);
     }
 
     /// Links ada to the resource `id` of the destination, as if it had received other content before. `patches` says

@@ -8,21 +8,12 @@ use crate::scim::played::{NOTHING_FOUND, Played};
 use support::outbound::{Row, header_lines, rows};
 
 /// The outcome of a row's attempt. The row's status answers every request except look-ups.
-async fn outcome(row: &Row) -> Outcome {
+async fn outcome(played: &Played, row: &Row) -> Outcome {
     let lines = header_lines(row).into_iter().map(|line| format!("\r\n{line}")).collect::<String>();
     let answer: &'static str = format!("{} Whatever{lines}", row["status"]).leak();
     let answers = [("GET /v2/Users?", "200 OK", NOTHING_FOUND), ("", answer, r#"{"id":"1"}"#)];
-    let played = Played::new(&answers).await;
-    match &*row["channel"] {
-        "scim_create" => played.attempt().await,
-        "scim_update" => played.linked("7", None, true).await.attempt().await,
-        "scim_delete" => {
-            let played = played.linked("7", None, true).await;
-            played.world.purge(played.ada).await;
-            played.attempt().await
-        }
-        other => panic!("no such request: {other}"),
-    }
+    played.answer(&answers);
+    played.attempt().await
 }
 
 #[tokio::test]
@@ -30,9 +21,19 @@ async fn every_row_of_http_outcomes_about_provisioning_comes_to_what_it_says() {
     let rows: Vec<Row> =
         rows("http_outcomes.csv").into_iter().filter(|row| row["channel"].starts_with("scim")).collect();
     assert!(rows.len() >= 15, "{}", rows.len());
+    let new = Played::new(&[]).await;
+    let linked = Played::new(&[]).await.linked("7", None, true).await;
+    let purged = Played::new(&[]).await.linked("7", None, true).await;
+    purged.world.purge(purged.ada).await;
     let mut wrong = Vec::new();
     for row in rows {
-        let outcome = outcome(&row).await;
+        let played = match &*row["channel"] {
+            "scim_create" => &new,
+            "scim_update" => &linked,
+            "scim_delete" => &purged,
+            other => panic!("no such request: {other}"),
+        };
+        let outcome = outcome(played, &row).await;
         let is_right = match outcome {
             Outcome::Succeeded => row["outcome"] == "succeeded",
             Outcome::Failed { .. } => row["outcome"] == "failed",

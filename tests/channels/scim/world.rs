@@ -15,15 +15,16 @@ use postrider::queue::{self, DeliveryRow, Listing, Reads};
 use postrider::scim::{NewDestination, Synchronised, add_destination, synchronise};
 use postrider::secrets::{SecretError, SecretRef, SecretText, Secrets};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
-use postrider_actors::{Backoff, EngineConfig};
+use postrider_actors::EngineConfig;
 use sqlx::{PgConnection, PgPool};
 
+use crate::clock::patient_engine;
 use crate::scim::front::{Behind, Front};
 use crate::scim::server::{Everything, ScimServer, TOKEN};
-use support::outbound::{Ca, config, loopback};
+use support::outbound::{Ca, NEVER, config, loopback};
 use support::{TestDatabase, eventually};
 
-pub const SOON: Duration = Duration::from_secs(30);
+pub const SOON: Duration = Duration::from_secs(60);
 
 /// Knows a single secret, `test:app`.
 pub struct OneSecret;
@@ -61,7 +62,7 @@ impl World {
     }
 
     pub fn channel_over(&self, directory: Arc<dyn ProvisioningDirectory>) -> Scim {
-        self.channel_within(directory, Duration::from_secs(10))
+        self.channel_within(directory, NEVER)
     }
 
     fn channel_within(&self, directory: Arc<dyn ProvisioningDirectory>, total_timeout: Duration) -> Scim {
@@ -80,18 +81,18 @@ impl World {
     pub async fn destination(&self, name: &str, url: &str) -> DestinationId {
         let secret = "test:app".parse().unwrap();
         let destination = NewDestination { name, base_url: url, secret: &secret };
-        add_destination(&mut self.database.connect().await, &destination, &loopback()).await.unwrap()
+        add_destination(&mut self.database.pool().acquire().await.unwrap(), &destination, &loopback()).await.unwrap()
     }
 
     /// Compares a destination with all accounts and groups.
     pub async fn sync(&self, destination: DestinationId) -> Synchronised {
-        let mut connection = self.database.connect().await;
+        let mut connection = self.database.pool().acquire().await.unwrap();
         let done = synchronise(&mut connection, &self.recorder, &ReferenceDirectory, destination, &mut |_| ()).await;
         done.unwrap()
     }
 
     pub async fn start(&self) -> Subsystem {
-        self.start_within(Duration::from_secs(10)).await
+        self.start_within(NEVER).await
     }
 
     /// Starts the subsystem with this time for each attempt.
@@ -101,18 +102,12 @@ impl World {
 
     /// Starts the subsystem with another directory.
     pub async fn start_over(&self, directory: Arc<dyn ProvisioningDirectory>) -> Subsystem {
-        self.start_with(Duration::from_secs(10), directory).await
+        self.start_with(NEVER, directory).await
     }
 
     /// Starts the subsystem with waits that are short enough for a test.
     async fn start_with(&self, send_timeout: Duration, directory: Arc<dyn ProvisioningDirectory>) -> Subsystem {
-        let millis = Duration::from_millis;
-        let engine = EngineConfig {
-            backoff: Backoff { first: millis(50), cap: millis(50) },
-            poll_interval: millis(50),
-            send_timeout,
-            ..EngineConfig::default()
-        };
+        let engine = EngineConfig { send_timeout, ..patient_engine() };
         let channel = self.channel_within(directory, send_timeout);
         let channels = Channels::new(vec![Arc::new(channel) as Arc<dyn Channel>]).unwrap();
         let config = SubsystemConfig { engine, ..SubsystemConfig::default() };

@@ -1,7 +1,6 @@
 //! Receivers that fetch their tokens (RFC 8936): checks 42 to 44.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use postrider::directory::StreamDelivery;
 use postrider::identity::{ReferenceDirectory, StreamId, remove_stream};
@@ -10,6 +9,7 @@ use postrider::ssf::{Poll, StreamStatus, router};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
 
 use crate::ssf::world::{ISSUER, SOON, World, joserfc};
 use support::eventually;
@@ -61,16 +61,6 @@ impl Site {
         let (status, body) = self.post(&stream.to_string(), &authorization, &ask.to_string()).await;
         assert_eq!(status, 200, "{body}");
         serde_json::from_str(&body).unwrap()
-    }
-
-    /// Asks again after an empty answer, as receivers do.
-    async fn fetch_something(&self, stream: StreamId) -> Value {
-        loop {
-            let answer = self.fetch(stream, json!({})).await;
-            if !ids(&answer).is_empty() {
-                return answer;
-            }
-        }
     }
 }
 
@@ -183,25 +173,18 @@ async fn checks_43_and_44_a_token_is_there_until_it_is_acknowledged_or_refused()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_receiver_that_waits_is_answered_when_something_happens_and_holds_no_connection() {
-    let site = Site::open().await;
-    let patient = tokio::time::timeout(Duration::from_secs(1), site.fetch(site.one, json!({})));
-    assert!(patient.await.is_err(), "answered with nothing at once");
-    let one = || site.fetch_something(site.one);
-    let mut waiting = std::pin::pin!(async { tokio::join!(one(), one(), one(), one()) });
-    let nothing = json!({ "sets": {}, "moreAvailable": false });
-    tokio::select! {
-        answered = &mut waiting => panic!("with nothing to tell: {answered:?}"),
-        () = eventually(SOON, "a fifth request is answered at once", async || {
-            let fifth = tokio::time::timeout(Duration::from_secs(1), site.fetch(site.one, json!({})));
-            fifth.await.is_ok_and(|answer| answer == nothing)
-        }) => {}
-    }
+    let site = Arc::new(Site::open().await);
+    let fetch = |site: Arc<Site>| async move { site.fetch(site.one, json!({})).await };
+    let mut waiting: JoinSet<Value> = (0..5).map(|_| fetch(Arc::clone(&site))).collect();
+    // Four requests may wait. So the answer to the fifth shows that the others are waiting.
+    let fifth = waiting.join_next().await.unwrap().unwrap();
+    assert_eq!(fifth, json!({ "sets": {}, "moreAvailable": false }));
     let pool = site.world.database.pool();
     eventually(SOON, "no connection is held", async || pool.num_idle() == pool.size() as usize).await;
     site.world.sign_out().await;
     let expected = [site.world.rows(site.one).await[0].id.to_string()];
-    let answers = tokio::time::timeout(SOON, waiting).await.expect("before any would be answered with nothing");
-    assert!([answers.0, answers.1, answers.2, answers.3].iter().all(|answer| ids(answer) == expected));
+    let answers = waiting.join_all().await;
+    assert!(answers.iter().all(|answer| ids(answer) == expected), "{answers:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -18,15 +18,16 @@ use postrider::secrets::LocalSecrets;
 use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::ssf::{EventType, RiscEvent, StreamStatus, SubjectClaim, SubjectFormat};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
-use postrider_actors::{Backoff, EngineConfig};
+use postrider_actors::EngineConfig;
 use serde_json::{Value, json};
 
+use crate::clock::patient_engine;
 use support::outbound::{Ca, Receiver, Step, config, http, loopback};
 use support::peer::Peer;
 use support::{TestDatabase, eventually};
 
 pub const ISSUER: &str = "https://idp.example/tenant";
-pub const SOON: Duration = Duration::from_secs(20);
+pub const SOON: Duration = Duration::from_secs(60);
 
 pub struct World {
     pub database: TestDatabase,
@@ -44,7 +45,7 @@ impl World {
             SigningKey::from_pem_file(&path).unwrap()
         };
         let keys = SigningKeys::new(vec![key("p256_pkcs8.pem"), key("rsa2048_pkcs8.pem")]).unwrap();
-        let account = create_account(&mut database.connect().await, "alice").await.unwrap();
+        let account = create_account(&mut database.pool().acquire().await.unwrap(), "alice").await.unwrap();
         let secrets = std::env::temp_dir().join(format!("postrider-ssf-{}", uuid::Uuid::new_v4()));
         std::fs::create_dir(&secrets).unwrap();
         Self { database, ca: Ca::new(), keys, account, secrets }
@@ -52,7 +53,7 @@ impl World {
 
     /// Creates an account with the address `NAME@example.com`.
     pub async fn person(&self, name: &str) -> AccountId {
-        let account = create_account(&mut self.database.connect().await, name).await.unwrap();
+        let account = create_account(&mut self.database.pool().acquire().await.unwrap(), name).await.unwrap();
         sqlx::query(
             "insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
              values (gen_random_uuid(), $1, $2 || '@example.com', true, now())",
@@ -88,13 +89,7 @@ impl World {
 
     /// Starts the subsystem with waits short enough for a test.
     pub async fn start(&self) -> Subsystem {
-        let millis = Duration::from_millis;
-        let engine = EngineConfig {
-            backoff: Backoff { first: millis(50), cap: millis(50) },
-            poll_interval: millis(50),
-            slots_per_sender: 4.try_into().unwrap(),
-            ..EngineConfig::default()
-        };
+        let engine = EngineConfig { slots_per_sender: 4.try_into().unwrap(), ..patient_engine() };
         let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
         Subsystem::spawn(self.database.options(), self.channels(), config).await.unwrap()
     }
@@ -126,7 +121,7 @@ impl World {
         let algorithm = SigningAlgorithm::Rs256;
         let stream =
             NewStream { receiver: name, audience: name, delivery, authorization, events, subject_format, algorithm };
-        add_stream(&mut self.database.connect().await, &stream, &loopback()).await.unwrap()
+        add_stream(&mut self.database.pool().acquire().await.unwrap(), &stream, &loopback()).await.unwrap()
     }
 
     /// Adds a stream of all events, also RISC events without attributes, that names accounts by their address.
@@ -141,7 +136,9 @@ impl World {
             algorithm: SigningAlgorithm::Rs256,
         };
         let options = StreamOptions::default().with_risc_events(RiscEvent::ALL).with_subject_claim(subject_claim);
-        add_stream_with(&mut self.database.connect().await, &stream, &options, &loopback()).await.unwrap()
+        add_stream_with(&mut self.database.pool().acquire().await.unwrap(), &stream, &options, &loopback())
+            .await
+            .unwrap()
     }
 
     /// Adds such a stream, which is pushed to `receiver`.
@@ -155,7 +152,7 @@ impl World {
     }
 
     pub async fn sign_out_of(&self, account: AccountId) -> SessionId {
-        let mut connection = self.database.connect().await;
+        let mut connection = self.database.pool().acquire().await.unwrap();
         let session = create_session(&mut connection, account).await.unwrap();
         let which = Sessions::One(session);
         revoke_sessions(&mut connection, &self.recorder(), which, RevokedBy::SignOut).await.unwrap().committed();
@@ -163,7 +160,7 @@ impl World {
     }
 
     pub async fn set(&self, stream: StreamId, status: StreamStatus) {
-        let (mut connection, reason) = (self.database.connect().await, Some("maintenance"));
+        let (mut connection, reason) = (self.database.pool().acquire().await.unwrap(), Some("maintenance"));
         let set = set_stream_status(&mut connection, &self.recorder(), stream, status, reason).await.unwrap();
         assert!(set.committed(), "a change");
     }

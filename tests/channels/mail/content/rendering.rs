@@ -7,7 +7,7 @@ use postrider::content::{
     TemplateError, VerificationLink,
 };
 
-use crate::mail::content::support::{HOME, rendered, renderer, urls};
+use crate::mail::content::support::{HOME, new_renderer, rendered, renderer, urls};
 
 fn at() -> chrono::DateTime<chrono::Utc> {
     "2026-02-03T04:05:06Z".parse().unwrap()
@@ -126,7 +126,7 @@ fn subjects_say_what_happened_and_no_two_contents_share_one() {
 
 #[test]
 fn the_same_content_gives_the_same_words() {
-    let (one, other) = (renderer(), renderer());
+    let (one, other) = (renderer(), new_renderer());
     for content in Content::samples() {
         assert!(one.render(&content) == other.render(&content), "{content:?}");
     }

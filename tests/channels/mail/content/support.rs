@@ -1,10 +1,18 @@
 //! A renderer, and every sample content rendered with it.
 
+use std::sync::OnceLock;
+
 use postrider::content::{Content, Letterhead, Rendered, Renderer};
 
 pub const HOME: &str = "https://id.example.com/";
 
-pub fn renderer() -> Renderer {
+/// The tests share one, because making it is slow.
+pub fn renderer() -> &'static Renderer {
+    static RENDERER: OnceLock<Renderer> = OnceLock::new();
+    RENDERER.get_or_init(new_renderer)
+}
+
+pub fn new_renderer() -> Renderer {
     Renderer::new(&Letterhead { service: "Example ID".into(), home: HOME.into() }).unwrap()
 }
 

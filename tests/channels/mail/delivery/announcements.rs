@@ -109,19 +109,24 @@ async fn a_purged_account_gets_nothing_of_what_was_announced() {
     idp.only_mail("bob@rcpt.example");
 }
 
-/// A verification link is sent while 100,000 announcements are pending or being sent.
+/// A verification link is sent while announcements are pending or being sent: 100,000 in the full size, and more than
+/// one page of accounts in the small one.
 #[tokio::test]
-async fn email_is_never_held_back_by_100_000_announcements() {
-    let idp = Idp::new().await;
-    idp.execute(
+async fn email_is_never_held_back_by_announcements() {
+    let (idp, count) = (Idp::new().await, support::sized(2_100_u32, 100_000));
+    idp.execute(format!(
         "insert into postrider_identity.accounts (id, handle)
-         select gen_random_uuid(), 'user' || n from generate_series(1, 100000) n;
+         select gen_random_uuid(), 'user' || n from generate_series(1, {count}) n;
          insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
          select gen_random_uuid(), a.id, a.handle || '@many.example', true, now() from postrider_identity.accounts a;",
-    )
+    ))
     .await;
     let (_, reach) = idp.announce("News", false).await;
-    assert_eq!((reach.mailed(), idp.counts("announcement").await["pending"]), (100_000, 100_000));
+    assert_eq!((reach.mailed(), idp.counts("announcement").await["pending"]), (u64::from(count), i64::from(count)));
+    if !support::is_full() {
+        // So few could all be sent before the link is asked for. The relay takes them, but confirms none.
+        idp.mailbox.answer_after(support::outbound::NEVER);
+    }
     let subsystem = idp.start().await;
     eventually(SOON, "announcements are being sent", async || !idp.mailbox.received().is_empty()).await;
     let account = idp.account("late").await;
@@ -129,6 +134,10 @@ async fn email_is_never_held_back_by_100_000_announcements() {
     idp.ask_to_verify(address).await;
     eventually(SOON, "the link has arrived", async || !idp.mailbox.received_by("late@rcpt.example").is_empty()).await;
     let still = idp.counts("announcement").await["pending"];
-    assert!(still > 50_000, "only {still} announcements are still pending, so the link waited for the others");
-    subsystem.shut_down().await;
+    assert!(
+        still > i64::from(count / 2),
+        "only {still} announcements are still pending, so the link waited for the others"
+    );
+    subsystem.kill(&postrider_actors::ChildId::Supervisor); // does not wait for the relay
+    subsystem.ended().await;
 }

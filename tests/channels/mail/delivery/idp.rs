@@ -29,7 +29,7 @@ impl Idp {
     }
 
     pub async fn account(&self, handle: &str) -> AccountId {
-        create_account(&mut self.connect().await, handle).await.unwrap()
+        create_account(&mut *self.pooled().await, handle).await.unwrap()
     }
 
     /// Adds an unverified address, then deletes every delivery.
@@ -41,7 +41,7 @@ impl Idp {
 
     /// Adds an unverified address and keeps all deliveries.
     pub async fn unverified_beside(&self, account: AccountId, address: &str) -> AddressId {
-        add_address(&mut self.connect().await, &self.recorder(), account, address).await.unwrap().committed()
+        add_address(&mut *self.pooled().await, &self.recorder(), account, address).await.unwrap().committed()
     }
 
     /// Adds a verified address, then deletes every delivery. An account's first verified address becomes its primary
@@ -50,7 +50,7 @@ impl Idp {
         let id = self.unverified(account, address).await;
         self.ask_to_verify(id).await;
         let token = self.links.keys.verification_token(id);
-        verify_address(&mut self.connect().await, token.as_str()).await.unwrap();
+        verify_address(&mut *self.pooled().await, token.as_str()).await.unwrap();
         self.forget().await;
         id
     }
@@ -63,16 +63,16 @@ impl Idp {
 
     pub async fn ask_to_verify(&self, address: AddressId) {
         let (recorder, keys) = (self.recorder(), &self.links.keys);
-        request_verification(&mut self.connect().await, &recorder, keys, address).await.unwrap().committed();
+        request_verification(&mut *self.pooled().await, &recorder, keys, address).await.unwrap().committed();
     }
 
     pub async fn ask_to_recover(&self, account: AccountId) -> RecoveryId {
         let (recorder, keys) = (self.recorder(), &self.links.keys);
-        request_recovery(&mut self.connect().await, &recorder, keys, account).await.unwrap().committed()
+        request_recovery(&mut *self.pooled().await, &recorder, keys, account).await.unwrap().committed()
     }
 
     pub async fn notify(&self, account: AccountId, notice: &Notice) -> NotificationId {
-        notify(&mut self.connect().await, &self.recorder(), account, notice).await.unwrap().committed()
+        notify(&mut *self.pooled().await, &self.recorder(), account, notice).await.unwrap().committed()
     }
 
     pub async fn announce(&self, subject: &str, essential: bool) -> (AnnouncementId, Reach) {

@@ -27,7 +27,7 @@ async fn a_verification_link_arrives_and_verifies_the_address() {
     let mail = idp.only_mail("ada@rcpt.example");
     assert!(mail.text.contains("countess") && mail.field("List-Unsubscribe").is_none(), "{mail:?}");
     let token = token_of(&mail.text, "https://id.example/email/verify/");
-    let verified = verify_address(&mut idp.connect().await, &token).await.unwrap();
+    let verified = verify_address(&mut *idp.pooled().await, &token).await.unwrap();
     assert_eq!((verified.account, verified.address, verified.made_primary), (account, address, true));
 }
 
@@ -41,7 +41,7 @@ async fn a_recovery_link_arrives_and_recovers_the_account() {
     let mail = idp.only_mail("ada@rcpt.example");
     assert_eq!(idp.mailbox.received().len(), 1, "to the primary address alone");
     let token = token_of(&mail.text, "https://id.example/recover/");
-    let recovered = use_recovery(&mut idp.connect().await, &idp.recorder(), &token, None).await.unwrap();
+    let recovered = use_recovery(&mut *idp.pooled().await, &idp.recorder(), &token, None).await.unwrap();
     assert_eq!(recovered.value.account, account);
 }
 
@@ -59,13 +59,16 @@ enum Meanwhile {
 #[tokio::test]
 async fn no_verification_link_is_sent_once_there_is_nothing_to_verify() {
     use Meanwhile::{Closed, Disabled, Purged, Removed, Replaced, Verified};
+    let idp = Idp::new().await;
+    let mut cases = Vec::new();
     for meanwhile in [Removed, Replaced, Verified, Disabled, Closed, Purged] {
-        let idp = Idp::new().await;
-        let account = idp.account("ada").await;
-        idp.verified(account, "primary@rcpt.example").await;
-        let address = idp.unverified(account, "ada@rcpt.example").await;
+        let handle = format!("{meanwhile:?}").to_lowercase();
+        let (account, _) = idp.account_with_address(&handle).await;
+        cases.push((meanwhile, account, idp.unverified(account, &format!("{handle}-second@rcpt.example")).await));
+    }
+    for (meanwhile, account, address) in cases {
         idp.ask_to_verify(address).await;
-        let (mut connection, recorder) = (idp.connect().await, idp.recorder());
+        let (mut connection, recorder) = (idp.pooled().await, idp.recorder());
         match meanwhile {
             Removed => remove_address(&mut connection, &recorder, address).await.unwrap().committed(),
             Replaced => {
@@ -77,44 +80,50 @@ async fn no_verification_link_is_sent_once_there_is_nothing_to_verify() {
             }
             Disabled => drop(set_state(&mut connection, account, AccountState::Disabled).await.unwrap()),
             Closed => drop(set_state(&mut connection, account, AccountState::Closed).await.unwrap()),
-            Purged => idp.execute("delete from postrider_identity.accounts").await,
+            Purged => idp.execute(format!("delete from postrider_identity.accounts where id = '{account}'")).await,
         }
-        // Some of these changes send notices of their own, which this test leaves out.
-        idp.execute("delete from postrider.deliveries where payload #>> '{message,kind}' = 'notification'").await;
-        idp.deliver().await;
-        assert_eq!(idp.mailbox.received_by("ada@rcpt.example").len(), 0, "{meanwhile:?}");
-        assert_eq!(idp.counts("email").await["succeeded"], 1, "{meanwhile:?}");
     }
+    assert_no_link_is_sent(&idp, 6).await;
+}
+
+/// Each of the pending links succeeds without a message.
+async fn assert_no_link_is_sent(idp: &Idp, links: i64) {
+    // Some changes send notices of their own, which these tests leave out.
+    idp.execute("delete from postrider.deliveries where payload #>> '{message,kind}' = 'notification'").await;
+    idp.deliver().await;
+    let recipients: Vec<String> = idp.mailbox.received().into_iter().map(|one| one.to).collect();
+    assert_eq!(recipients, [""; 0]);
+    assert_eq!(idp.counts("email").await["succeeded"], links);
 }
 
 #[tokio::test]
 async fn no_recovery_link_is_sent_once_it_is_used_cancelled_or_expired_or_the_account_disabled() {
-    for meanwhile in ["used", "cancelled", "expired", "disabled", "address removed"] {
-        let idp = Idp::new().await;
-        let (account, _) = idp.account_with_address("ada").await;
+    let idp = Idp::new().await;
+    let mut cases = Vec::new();
+    for meanwhile in ["used", "cancelled", "expired", "disabled", "address-removed"] {
+        cases.push((meanwhile, idp.account_with_address(meanwhile).await.0));
+    }
+    for (meanwhile, account) in cases {
         let recovery = idp.ask_to_recover(account).await;
-        let (mut connection, recorder) = (idp.connect().await, idp.recorder());
+        let (mut connection, recorder) = (idp.pooled().await, idp.recorder());
         match meanwhile {
             "used" => {
                 let token = idp.links.keys.recovery_token(recovery);
                 use_recovery(&mut connection, &recorder, token.as_str(), None).await.unwrap().committed();
-                idp.execute("delete from postrider.deliveries where payload #>> '{message,kind}' = 'notification'")
-                    .await;
             }
             "cancelled" => cancel_recovery(&mut connection, recovery).await.unwrap(),
             "expired" => {
-                idp.execute("update postrider_identity.recoveries set expires_at = now() - interval '1 second'").await;
+                let expire = "update postrider_identity.recoveries set expires_at = now() - interval '1 second'";
+                idp.execute(format!("{expire} where account_id = '{account}'")).await;
             }
             "disabled" => drop(set_state(&mut connection, account, AccountState::Disabled).await.unwrap()),
             _ => {
                 let gone = "update postrider_identity.email_addresses set is_primary = false, removed_at = now()";
-                idp.execute(gone).await;
+                idp.execute(format!("{gone} where account_id = '{account}'")).await;
             }
         }
-        idp.deliver().await;
-        assert_eq!(idp.mailbox.received().len(), 0, "{meanwhile}");
-        assert_eq!(idp.counts("email").await["succeeded"], 1, "{meanwhile}");
     }
+    assert_no_link_is_sent(&idp, 5).await;
 }
 
 /// The digest in the row tells which key made a link, even if another key is the first by now.
@@ -128,7 +137,7 @@ async fn a_link_is_derived_again_by_whichever_key_it_was_made_with() {
     idp.settled().await;
     subsystem.shut_down().await;
     let token = token_of(&idp.only_mail("ada@rcpt.example").text, "https://id.example/recover/");
-    use_recovery(&mut idp.connect().await, &idp.recorder(), &token, None).await.unwrap().committed();
+    use_recovery(&mut *idp.pooled().await, &idp.recorder(), &token, None).await.unwrap().committed();
 }
 
 #[tokio::test]

@@ -44,7 +44,7 @@ async fn that_an_account_was_recovered_tells_how_to_undo_it_while_that_is_possib
         idp.verified(account, "second@rcpt.example").await;
         let recovery = idp.ask_to_recover(account).await;
         let token = idp.links.keys.recovery_token(recovery);
-        let (mut connection, recorder) = (idp.connect().await, idp.recorder());
+        let (mut connection, recorder) = (idp.pooled().await, idp.recorder());
         use_recovery(&mut connection, &recorder, token.as_str(), undoable_for).await.unwrap().committed();
         idp.deliver().await;
         assert_eq!(arrived(&idp), once(&["ada@rcpt.example", "second@rcpt.example"]));
@@ -58,7 +58,7 @@ async fn that_an_address_was_replaced_or_removed_goes_to_that_address() {
     let idp = Idp::new().await;
     let (account, primary) = idp.account_with_address("ada").await;
     let second = idp.verified(account, "second@rcpt.example").await;
-    let (mut connection, recorder) = (idp.connect().await, idp.recorder());
+    let (mut connection, recorder) = (idp.pooled().await, idp.recorder());
     remove_address(&mut connection, &recorder, second).await.unwrap().committed();
     replace_address(&mut connection, &recorder, primary, "new@rcpt.example").await.unwrap().committed();
     idp.deliver().await;
@@ -75,17 +75,20 @@ async fn any_other_notice_goes_to_the_primary_verified_address_or_to_none() {
         Notice::AddressAdded,
         Notice::Alert { title: "Look here".into(), text: "Something happened.".into() },
     ];
-    for notice in notices {
-        let idp = Idp::new().await;
-        let (account, _) = idp.account_with_address("ada").await;
-        idp.verified(account, "second@rcpt.example").await;
-        let bob = idp.account("bob").await;
-        idp.unverified(bob, "bob@rcpt.example").await;
-        idp.notify(account, &notice).await;
-        idp.notify(bob, &notice).await;
-        idp.deliver().await;
-        assert_eq!(arrived(&idp), once(&["ada@rcpt.example"]), "{notice:?}");
+    let idp = Idp::new().await;
+    let (account, _) = idp.account_with_address("ada").await;
+    idp.verified(account, "second@rcpt.example").await;
+    let bob = idp.account("bob").await;
+    idp.unverified(bob, "bob@rcpt.example").await;
+    let subsystem = idp.start().await;
+    for (earlier, notice) in notices.iter().enumerate() {
+        idp.notify(account, notice).await;
+        idp.notify(bob, notice).await;
+        idp.settled().await;
+        let recipients: Vec<String> = idp.mailbox.received().into_iter().skip(earlier).map(|one| one.to).collect();
+        assert_eq!(recipients, ["ada@rcpt.example"], "{notice:?}");
     }
+    subsystem.shut_down().await;
 }
 
 /// Guarantee 2: the event's transaction copies both the address and the content.

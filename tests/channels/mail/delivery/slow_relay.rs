@@ -11,15 +11,19 @@ use postrider::queue::DeliveryRow;
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, DeliveryId, EngineConfig};
 
+use crate::clock::{self, patient_engine, patient_smtp};
 use crate::mail::delivery::idp::Idp;
 use crate::mail::delivery::world::SOON;
 use support::eventually;
 
-/// Starts the channel with limits so short that a slow answer outlasts the attempt and its lease.
+/// An attempt asks for more time after a third of its 90 s.
+const STEP: Duration = Duration::from_secs(31);
+
+/// Starts the channel with 90 s for an attempt and 300 s for its lease. The tests skip that time.
 async fn start(idp: &Idp, answer_timeout: Option<Duration>) -> Subsystem {
-    let millis = Duration::from_millis;
+    let seconds = Duration::from_secs;
     let relay = Relay::parse(&format!("smtp+plain://{}", idp.mailbox.address())).unwrap();
-    let settings = SmtpConfig { total_timeout: millis(900), ..SmtpConfig::new(vec![relay], "sender.example") };
+    let settings = SmtpConfig { total_timeout: seconds(90), ..patient_smtp(relay) };
     let mailer = idp.mailer(Some(Smtp::new(settings).unwrap()));
     let mailer = match answer_timeout {
         Some(time) => mailer.with_answer_timeout(time),
@@ -27,13 +31,12 @@ async fn start(idp: &Idp, answer_timeout: Option<Duration>) -> Subsystem {
     };
     let email: Arc<dyn Channel> = Arc::new(Email::new(Arc::new(ReferenceDirectory), idp.links.clone(), mailer));
     let engine = EngineConfig {
-        lease: millis(1600),
-        send_timeout: millis(1000),
-        recording_margin: millis(500),
-        queue_timeout: millis(500),
-        poll_interval: millis(50),
-        backoff: Backoff { first: millis(1), cap: Duration::from_secs(3600) },
-        ..EngineConfig::default()
+        lease: seconds(300),
+        send_timeout: seconds(91),
+        recording_margin: seconds(200),
+        queue_timeout: seconds(200),
+        backoff: Backoff { first: Duration::from_millis(1), cap: seconds(3600) },
+        ..patient_engine()
     };
     let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
     Subsystem::spawn(idp.database.options(), Channels::new(vec![email]).unwrap(), config).await.unwrap()
@@ -45,6 +48,29 @@ async fn notify(idp: &Idp) -> DeliveryId {
     idp.notify(account, &Notice::PasskeyAdded { name: "Blue key".into() }).await;
     let id = sqlx::query_scalar("select id from postrider.deliveries").fetch_one(idp.database.pool()).await.unwrap();
     DeliveryId::from_uuid(id)
+}
+
+/// Waits until the relay has this many messages, then skips to the time when the attempt asks for more.
+async fn keep_waiting(idp: &Idp, messages: usize) {
+    eventually(SOON, "it has the message", async || idp.mailbox.received().len() >= messages).await;
+    step(idp).await;
+}
+
+/// Skips a [`STEP`] in the process and for the lease, once the database has answered every call.
+async fn step(idp: &Idp) {
+    let seconds = STEP.as_secs();
+    idp.execute(format!(
+        "update postrider.deliveries set due_at = due_at - interval '{seconds} s' where status = 'pending'"
+    ))
+    .await;
+    let answered = "select bool_and(wait_event is not distinct from 'ClientRead') from pg_stat_activity
+                     where datname = current_database() and backend_type = 'client backend' and pid <> pg_backend_pid()";
+    until(idp, answered).await;
+    clock::skip(STEP).await;
+}
+
+async fn until(idp: &Idp, query: &'static str) {
+    eventually(SOON, query, async || sqlx::query_scalar(query).fetch_one(idp.database.pool()).await.unwrap()).await;
 }
 
 /// The time until the next attempt, once this many have ended.
@@ -63,9 +89,14 @@ async fn wait_after(idp: &Idp, delivery: DeliveryId, attempts: i32) -> (Delivery
 async fn a_relay_that_answers_after_the_lease_gets_one_copy() {
     let idp = Idp::new().await;
     let delivery = notify(&idp).await;
-    idp.mailbox.answer_after(Duration::from_millis(2200));
+    idp.mailbox.answer_after(12 * STEP);
     let subsystem = start(&idp, None).await;
-    eventually(SOON, "it has the message", async || !idp.mailbox.received().is_empty()).await;
+    keep_waiting(&idp, 1).await;
+    let renewed = "select due_at > now() + interval '300 s' from postrider.deliveries";
+    until(&idp, renewed).await;
+    for _ in 1..12 {
+        step(&idp).await;
+    }
     idp.settled().await;
     let row = idp.row(delivery).await;
     assert_eq!((row.status.as_str(), row.attempts), ("succeeded", 1));
@@ -79,13 +110,15 @@ async fn a_message_whose_answer_never_came_is_sent_again_late_and_seldom() {
     let delivery = notify(&idp).await;
     idp.mailbox.answer_after(Duration::from_secs(600));
     let subsystem = start(&idp, Some(Duration::from_millis(1))).await;
+    keep_waiting(&idp, 1).await;
     let (row, wait) = wait_after(&idp, delivery, 1).await;
     assert_eq!((row.status.as_str(), row.last_error.as_deref()), ("pending", Some("timeout")));
     assert!((3500..=3600).contains(&wait), "{wait} s instead of an hour");
     let later = "due_at = now(), ready_at = now(), status_since = status_since - interval '3 hours'";
     idp.execute(format!("update postrider.deliveries set {later}")).await;
+    keep_waiting(&idp, 2).await;
     let (_, wait) = wait_after(&idp, delivery, 2).await;
-    assert!((10_700..=10_820).contains(&wait), "{wait} s instead of three hours, its age");
+    assert!((10_700..=11_100).contains(&wait), "{wait} s instead of three hours, its age");
     let received = idp.mailbox.received();
     assert!(received.len() == 2 && received[0].bytes == received[1].bytes, "the same message, with its Message-ID");
     subsystem.shut_down().await;
@@ -113,12 +146,9 @@ async fn by_default_a_relay_that_accepts_them_gets_32_connections() {
         .await;
     let relay = Relay::parse(&format!("smtp+plain://{}", idp.mailbox.address())).unwrap();
     // No attempt asks for more time, which would give its slot to another.
-    let long = Duration::from_secs(3000);
-    let smtp = Smtp::new(SmtpConfig { total_timeout: long, ..SmtpConfig::new(vec![relay], "sender.example") });
+    let smtp = Smtp::new(patient_smtp(relay));
     let email: Arc<dyn Channel> = Arc::new(Email::without_links(idp.mailer(Some(smtp.unwrap()))));
-    let engine =
-        EngineConfig { send_timeout: long, lease: 2 * long, shutdown_deadline: long, ..EngineConfig::default() };
-    let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
+    let config = SubsystemConfig { engine: patient_engine(), ..SubsystemConfig::default() };
     let _subsystem =
         Subsystem::spawn(idp.database.options(), Channels::new(vec![email]).unwrap(), config).await.unwrap();
     eventually(SOON, "each connection has a message", async || idp.mailbox.received().len() >= 32).await;

@@ -279,12 +279,13 @@ fn any_mail() -> BoxedStrategy<Value> {
 async fn no_call_accepts_a_mail_that_the_sender_refuses() {
     let (mut office, mut cases, mails) = (Office::open().await, Cases::new(), any_mail());
     let mut accepted = 0;
-    for _ in 0..600 {
+    let count = support::sized(100, 600);
+    for _ in 0..count {
         let mail = cases.next(&mails);
         let verdicts = office.verdicts(&mail).await;
         assert!(verdicts.iter().all(|verdict| verdict.is_ok() == verdicts[0].is_ok()), "{mail}: {verdicts:?}");
         accepted += usize::from(verdicts[0].is_ok());
     }
-    assert!((150..450).contains(&accepted), "{accepted}");
+    assert!((count / 4..count * 3 / 4).contains(&accepted), "{accepted}");
     office.sends_all().await;
 }

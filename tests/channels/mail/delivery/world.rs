@@ -9,16 +9,18 @@ use postrider::content::{Letterhead, Renderer};
 use postrider::directory::Directory;
 use postrider::links::{LinkKey, LinkKeys, Links, Pages};
 use postrider::local::mailbox::{Mailbox, Received};
-use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
+use postrider::mail::smtp::{Relay, Smtp};
 use postrider::mail::{self, EmailAddress, Mailer};
 use postrider::queue::{self, DeliveryRow};
 use postrider::{Channel, Channels, Event, Recorder, Subsystem, SubsystemConfig};
-use postrider_actors::{Backoff, DeliveryId, EngineConfig};
-use sqlx::PgConnection;
+use postrider_actors::{DeliveryId, EngineConfig};
+use sqlx::pool::PoolConnection;
+use sqlx::{PgConnection, Postgres};
 
+use crate::clock::{patient_engine, patient_smtp};
 use support::{TestDatabase, eventually};
 
-pub const SOON: Duration = Duration::from_secs(20);
+pub const SOON: Duration = Duration::from_secs(60);
 pub const PAGES: &str = "https://id.example";
 
 pub struct World {
@@ -27,6 +29,7 @@ pub struct World {
     pub links: Links,
     directory: Arc<dyn Directory>,
     channels: OnceLock<Channels>,
+    renderer: OnceLock<Renderer>,
 }
 
 /// A link key of 32 times this byte.
@@ -42,19 +45,19 @@ impl World {
     pub async fn new(directory: Arc<dyn Directory>) -> Self {
         let links = Links { pages: Pages::new(PAGES).unwrap(), keys: keys(&[1]) };
         let (database, mailbox) = (support::database().await, Mailbox::start(None).await.unwrap());
-        Self { database, mailbox, links, directory, channels: OnceLock::new() }
+        Self { database, mailbox, links, directory, channels: OnceLock::new(), renderer: OnceLock::new() }
     }
 
     pub fn smtp(&self) -> Smtp {
         let relay = Relay::parse(&format!("smtp+plain://{}", self.mailbox.address())).unwrap();
-        Smtp::new(SmtpConfig::new(vec![relay], "sender.example")).unwrap()
+        Smtp::new(patient_smtp(relay)).unwrap()
     }
 
     pub fn mailer(&self, smtp: Option<Smtp>) -> Mailer {
         let letterhead = Letterhead { service: "Example ID".into(), home: self.links.pages.home() };
         let address = EmailAddress::parse("no-reply@id.example").unwrap();
         let from = mail::Mailbox { name: Some("Example ID".into()), address };
-        Mailer::new(from, Renderer::new(&letterhead).unwrap(), smtp)
+        Mailer::new(from, self.renderer.get_or_init(|| Renderer::new(&letterhead).unwrap()).clone(), smtp)
     }
 
     /// Both mail channels, which make their links with `links`. Without `relay` they drop every delivery.
@@ -81,19 +84,18 @@ impl World {
     }
 
     pub async fn start_with(&self, channels: Channels) -> Subsystem {
-        let millis = Duration::from_millis;
-        let engine = EngineConfig {
-            backoff: Backoff { first: millis(50), cap: millis(50) },
-            poll_interval: millis(50),
-            slots_per_sender: 2.try_into().unwrap(),
-            ..EngineConfig::default()
-        };
+        let engine = EngineConfig { slots_per_sender: 2.try_into().unwrap(), ..patient_engine() };
         let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
         Subsystem::spawn(self.database.options(), channels, config).await.unwrap()
     }
 
     pub async fn connect(&self) -> PgConnection {
         self.database.connect().await
+    }
+
+    /// A connection of the pool, which is cheaper than a new one.
+    pub async fn pooled(&self) -> PoolConnection<Postgres> {
+        self.database.pool().acquire().await.unwrap()
     }
 
     /// Records an event in its own transaction and returns its deliveries.

@@ -136,7 +136,8 @@ fn any_text_is_refused_as_an_address_or_goes_out_as_one_word() {
     let domain =
         prop_oneof![hostile(), "[a-z0-9ü.-]{0,40}", Just("[IPv6:::1]".to_owned()), Just("b.example".to_owned())];
     let taken = Cell::new(0);
-    runner(4_000)
+    let cases = support::sized(1_000, 4_000);
+    runner(cases)
         .run(&(part, domain), |(local_part, domain)| {
             let Ok(address) = EmailAddress::parse(&format!("{local_part}@{domain}")) else { return Ok(()) };
             let sent = address.to_string();
@@ -148,5 +149,5 @@ fn any_text_is_refused_as_an_address_or_goes_out_as_one_word() {
             Ok(())
         })
         .unwrap();
-    assert!(taken.get() > 250, "{}", taken.get());
+    assert!(taken.get() > support::sized(30, 250), "{}", taken.get());
 }

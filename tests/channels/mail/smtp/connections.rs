@@ -8,6 +8,7 @@ use postrider::mail::smtp::{Relay, Smtp};
 use postrider_actors::{Outcome, Reason};
 use tokio::task::JoinSet;
 
+use crate::clock::patient_smtp;
 use crate::mail::smtp::mail::{code, message, message_to};
 use crate::mail::smtp::script::{Act, Point, Script, Server, config, say};
 use crate::mail::smtp::tls::Trusted;
@@ -177,7 +178,7 @@ async fn smtp_message_41_a_refusal_leaves_the_connection_usable() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn smtp_message_41_a_connection_carries_one_transaction_at_a_time() {
     let server = Server::like(Script::clear()).await;
-    let smtp = Arc::new(Smtp::new(server.config()).unwrap());
+    let smtp = Arc::new(Smtp::new(patient_smtp(server.relay())).unwrap());
     for _ in 0..3 {
         let mut sends = JoinSet::new();
         for number in 0..8 {
@@ -259,9 +260,7 @@ async fn a_login_is_tried_again_when_the_deferred_messages_come_back() {
         assert_eq!(smtp.send(&message()).await, Outcome::retry(code(535)));
     }
     let Outcome::Deferred { wait, .. } = smtp.send(&message()).await else { panic!("a third login at once") };
-    tokio::time::pause();
-    tokio::time::advance(wait).await;
-    tokio::time::resume();
+    tokio::time::advance(wait + Duration::from_millis(1)).await;
     assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
 }
 

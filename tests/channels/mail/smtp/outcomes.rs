@@ -9,6 +9,7 @@ use postrider::mail::Message;
 use postrider::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, StageTimeouts};
 use postrider_actors::{Outcome, Reason};
 
+use crate::clock;
 use crate::mail::smtp::mail::{code, message, message_to};
 use crate::mail::smtp::script::{Act, Point, Script, Server, config, say};
 use support::outbound::{Ca, Dns, Found, Row, Unanswering, rows, unescape, vacant};
@@ -37,6 +38,7 @@ fn elsewhere(row: &Row) -> Option<&'static str> {
 
 #[tokio::test]
 async fn every_row_of_smtp_replies_comes_to_what_it_says() {
+    clock::simulate();
     let rows = rows("smtp_replies.csv");
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     let mut wrong = Vec::new();

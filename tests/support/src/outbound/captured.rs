@@ -1,11 +1,21 @@
 //! Captures the log of the test's own thread.
 
 use std::io::Write;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
-use tracing::subscriber::DefaultGuard;
+use tracing::subscriber::{DefaultGuard, NoSubscriber};
+use tracing::{Dispatch, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
+
+/// Gives this thread's log to `subscriber` until the guard is dropped.
+pub fn capture_with(subscriber: impl Subscriber + Send + Sync) -> DefaultGuard {
+    // With a single subscriber in the process, the first thread that reaches a log statement decides for all threads
+    // whether it is enabled. That may be the thread of another test. With two, tracing asks both.
+    static SECOND: OnceLock<Dispatch> = OnceLock::new();
+    SECOND.get_or_init(|| Dispatch::new(NoSubscriber::default()));
+    tracing::subscriber::set_default(subscriber)
+}
 
 #[derive(Clone, Default)]
 pub struct Captured(Arc<Mutex<Vec<u8>>>);
@@ -15,7 +25,7 @@ impl Captured {
     pub fn everything_of_ours(&self) -> DefaultGuard {
         let filter = EnvFilter::new("info,postrider=trace");
         let logging = tracing_subscriber::fmt().with_env_filter(filter).with_writer(self.clone()).finish();
-        tracing::subscriber::set_default(logging)
+        capture_with(logging)
     }
 
     pub fn text(&self) -> String {

@@ -1,7 +1,7 @@
 //! A name server on loopback, over UDP and TCP. It answers as the test says and remembers every question.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use hickory_resolver::proto::op::{Message, ResponseCode};
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType, rdata};
@@ -80,6 +80,25 @@ impl Dns {
     }
 }
 
+/// The address of a name server that answers every question with NXDOMAIN, until the process ends.
+pub fn without_names() -> SocketAddr {
+    static ADDRESS: OnceLock<SocketAddr> = OnceLock::new();
+    *ADDRESS.get_or_init(|| {
+        let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let address = socket.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let answers: Answers = Arc::new(|_, _, _| Found::Code(ResponseCode::NXDomain));
+            let mut buffer = [0; 4096];
+            while let Ok((length, from)) = socket.recv_from(&mut buffer) {
+                if let Said::Message(answer) = answer(&buffer[..length], &answers, &Mutex::default()) {
+                    let _ = socket.send_to(&answer.to_vec().unwrap(), from);
+                }
+            }
+        });
+        address
+    })
+}
+
 /// Binds both sockets to one port. Another process may hold that port for TCP, so this tries until both succeed.
 async fn sockets() -> (UdpSocket, TcpListener) {
     loop {
@@ -110,6 +129,7 @@ async fn serve_tcp(listener: TcpListener, answers: Answers, asked: Arc<Mutex<Vec
     let mut serving = JoinSet::new();
     loop {
         let (stream, _) = listener.accept().await.unwrap();
+        let _ = stream.set_nodelay(true);
         let (answers, asked) = (Arc::clone(&answers), Arc::clone(&asked));
         serving.spawn(async move {
             let _ = serve_stream(stream, &answers, &asked).await;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use postrider::outbound::{AddressPolicy, Bytes, Destination, HeaderMap, HttpsClient, HttpsConfig, Reply};
 use postrider_actors::Reason;
 
-pub use captured::Captured;
+pub use captured::{Captured, capture_with};
 pub use dns::{Dns, Found};
 pub use files::Files;
 pub use postrider::local::ca::Ca;
@@ -20,20 +20,25 @@ pub use receiver::{Receiver, Step, http};
 pub use unanswering::{Unanswering, vacant};
 pub use vectors::{Row, header_lines, now_of_vectors, rows, unescape};
 
+/// A time limit that is longer than any test waits.
+pub const NEVER: Duration = Duration::from_secs(600);
+
 /// Admits loopback, where the receivers are, and otherwise only public addresses.
 pub fn loopback() -> AddressPolicy {
     let networks = ["127.0.0.0/8", "::1/128"].map(|network| network.parse().unwrap());
     AddressPolicy::allowing_networks_for_tests_and_demos(networks.to_vec())
 }
 
-/// The settings of a client that trusts `ca`. No name server listens at this address, because no test may ask the
-/// machine's own.
+/// The settings of a client that trusts `ca`, with time limits that a slow machine does not reach. Its name server knows no
+/// name, because no test may ask the machine's own.
 pub fn config(ca: &Ca) -> HttpsConfig {
     HttpsConfig {
         policy: loopback(),
         extra_roots: Some(ca.path().to_owned()),
-        name_server: Some("127.0.0.1:9".parse().unwrap()),
-        ..HttpsConfig::default()
+        name_server: Some(dns::without_names()),
+        connect_timeout: NEVER,
+        total_timeout: NEVER,
+        keep_for: NEVER,
     }
 }
 
@@ -46,7 +51,7 @@ pub fn client_asking(ca: &Ca, dns: &Dns) -> HttpsClient {
     HttpsClient::new(HttpsConfig { name_server: Some(dns.address()), ..config(ca) }).unwrap()
 }
 
-/// A client with half a second for the whole attempt and a quarter for the connect.
+/// A client with half a second for the whole attempt and a quarter for the connect. Use it with a simulated clock.
 pub fn impatient(config: HttpsConfig) -> HttpsClient {
     let (connect_timeout, total_timeout) = (Duration::from_millis(250), Duration::from_millis(500));
     HttpsClient::new(HttpsConfig { connect_timeout, total_timeout, ..config }).unwrap()

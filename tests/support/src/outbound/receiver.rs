@@ -10,6 +10,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use tokio_util::sync::CancellationToken;
 
 /// Reads a request and returns the answer. `None` closes the connection without one.
 pub type Answering = Arc<dyn Fn(&str) -> Option<Vec<u8>> + Send + Sync>;
@@ -28,6 +29,8 @@ pub enum Step {
     Flood(Vec<u8>),
     /// Sends nothing until the client is gone.
     AwaitClose,
+    /// Waits until the test cancels this token.
+    Await(CancellationToken),
     /// Reads another request on the same connection.
     NextRequest,
 }
@@ -93,6 +96,7 @@ impl Receiver {
             let mut serving = JoinSet::new(); // aborted with this task
             loop {
                 let (tcp, _) = listener.accept().await.unwrap();
+                let _ = tcp.set_nodelay(true); // otherwise a second write waits 40 ms for an acknowledgement
                 let number = shared.lock().unwrap().connections;
                 shared.lock().unwrap().connections += 1;
                 let steps = scripts.get(number).or(scripts.last()).unwrap().clone();
@@ -201,6 +205,7 @@ async fn perform(
             let (sni, alpn) = (tls.server_name().map(str::to_owned), tls.alpn_protocol().map(<[u8]>::to_vec));
             log.lock().unwrap().seen.push(Seen { sni, alpn, request });
         }
+        Step::Await(token) => token.cancelled().await,
         Step::AwaitClose => {
             let mut rest = [0; 1024];
             while stream.read(&mut rest).await.is_ok_and(|read| read > 0) {}

@@ -5,9 +5,11 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-/// A port without a listener.
+/// A port without a listener. It stays bound until the process ends, so that no other test's server gets it.
 pub async fn vacant() -> u16 {
-    TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port()
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    Box::leak(Box::new(socket)).local_addr().unwrap().port()
 }
 
 /// A listener whose queue is full. The kernel drops further SYNs, as if the host were silent.

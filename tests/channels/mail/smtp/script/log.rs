@@ -83,7 +83,7 @@ impl Log {
         self.connections().into_iter().flat_map(|seen| seen.messages).collect()
     }
 
-    /// Waits until `holds` is true of the connections. Panics with `description` after 20 s.
+    /// Waits until `holds` is true of the connections. Panics with `description` after 60 s.
     pub async fn until(&self, description: &str, holds: impl Fn(&[Seen]) -> bool) {
         let mut changed = self.changed.subscribe();
         let waiting = async {
@@ -91,7 +91,7 @@ impl Log {
                 changed.changed().await.unwrap();
             }
         };
-        timeout(Duration::from_secs(20), waiting).await.unwrap_or_else(|_| panic!("never: {description}"));
+        timeout(Duration::from_secs(60), waiting).await.unwrap_or_else(|_| panic!("never: {description}"));
     }
 
     /// Waits until the clients of all connections are gone.

@@ -14,6 +14,7 @@ use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 
+use crate::clock;
 use support::outbound::Ca;
 
 pub use log::{Log, Seen};
@@ -137,7 +138,7 @@ fn usual(point: Point, nth: usize) -> Vec<Act> {
     }
 }
 
-/// Stops when dropped.
+/// Stops when dropped. Starting one puts the test on a [simulated clock](clock::simulate).
 pub struct Server {
     port: u16,
     log: Arc<Log>,
@@ -153,6 +154,7 @@ impl Server {
 
     /// Like [`start`](Self::start), with this certificate for TLS.
     pub async fn certified(identity: Identity, scripts: Vec<Script>) -> Self {
+        clock::simulate();
         let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
@@ -168,6 +170,7 @@ impl Server {
             let mut serving = JoinSet::new(); // aborted with this task
             loop {
                 let (tcp, _) = listener.accept().await.unwrap();
+                let _ = tcp.set_nodelay(true); // otherwise a second write waits 40 ms for an acknowledgement
                 let number = shared.connected();
                 let script = scripts.get(number).or(scripts.last()).unwrap().clone();
                 serving.spawn(serve::serve(tcp, script, acceptor.clone(), number, Arc::clone(&shared)));
