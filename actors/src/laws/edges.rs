@@ -4,7 +4,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use super::tree::{Act, Receiver, becomes, config, eventually, restarts, start};
+use super::tree::{Act, Receiver, SHORT_TIMEOUT, becomes, config, ended_with, eventually, restarts, start};
 use super::{Harness, channel, wishes};
 use crate::config::EngineConfig;
 use crate::engine::Engine;
@@ -82,16 +82,12 @@ pub async fn c50_poison_of_every_kind_costs_its_own_attempts_alone<H: Harness>(h
             None => Act::Answer(Outcome::Succeeded),
         }
     });
-    let engine = start(&harness, &receiver, config()).await;
+    let engine = start(&harness, &receiver, EngineConfig { send_timeout: SHORT_TIMEOUT, ..config() }).await;
     let good = harness.record(wishes(100, None)).await;
     becomes(&harness, &good, Status::Succeeded).await;
     assert!(good.iter().all(|id| receiver.sent(*id) == 1));
     for id in &poison {
-        let reason = kind_of(*id).unwrap().reason();
-        eventually(&format!("{reason} is recorded"), async || {
-            harness.look(*id).await.is_some_and(|look| look.last_error == Some(reason))
-        })
-        .await;
+        ended_with(&harness, *id, kind_of(*id).unwrap().reason()).await;
         assert_eq!(harness.look(*id).await.unwrap().status, Status::Pending, "worth another attempt");
     }
     eventually("every slot is free", async || in_flight(&engine) == 0).await;

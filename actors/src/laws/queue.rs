@@ -293,9 +293,9 @@ pub async fn a_worker_lost_after_many_retries_costs_one_lease<H: Harness>(harnes
     }
     claim_one(&harness).await;
     for leases in [1, 2] {
-        harness.let_pass(LEASE * leases - Duration::from_secs(1)).await;
+        harness.let_pass(LEASE * leases - MOMENT).await;
         claims_nothing(&harness).await;
-        harness.let_pass(Duration::from_secs(2)).await;
+        harness.let_pass(MOMENT).await;
         claim_one(&harness).await;
     }
 }

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::tree::{Act, Receiver, becomes, config, eventually};
+use super::tree::{Act, Receiver, SHORT_TIMEOUT, becomes, ended_with, eventually, late_retries};
 use super::{Harness, Wish, channel, channel_named, wishes};
-use crate::backoff::{Backoff, Jitter};
+use crate::backoff::Backoff;
 use crate::channel_timing::ChannelTiming;
 use crate::config::EngineConfig;
 use crate::engine::{Engine, EngineChannel};
@@ -27,13 +27,6 @@ async fn record_other<H: Harness>(harness: &H) -> DeliveryId {
     harness.record(vec![Wish { channel: channel_named("other").name, ordering_key: None }]).await[0]
 }
 
-async fn ended_with<H: Harness>(harness: &H, id: DeliveryId, reason: Reason) {
-    eventually(&format!("{reason} is recorded"), async || {
-        harness.look(id).await.is_some_and(|look| look.last_error == Some(reason))
-    })
-    .await;
-}
-
 pub async fn a_channel_waits_by_its_own_backoff<H: Harness>(harness: H) {
     let receiver = Receiver::new(|lease| match lease.attempt {
         1 => Act::Answer(Outcome::retry(Reason::Connection)),
@@ -42,7 +35,7 @@ pub async fn a_channel_waits_by_its_own_backoff<H: Harness>(harness: H) {
     let half_an_hour = Duration::from_secs(1800);
     let backoff = Some(Backoff { first: half_an_hour, cap: half_an_hour });
     // Without jitter, each wait is as long as its bound.
-    let config = EngineConfig { jitter: Jitter::from_fn(|| 0.0), ..config() };
+    let config = late_retries();
     let longest_usual_wait = config.backoff.bound(1);
     let engine = start(&harness, &receiver, ChannelTiming { backoff, ..ChannelTiming::default() }, config).await;
     let (own, usual) = (harness.record(wishes(1, None)).await[0], record_other(&harness).await);
@@ -63,9 +56,8 @@ pub async fn a_channel_waits_by_its_own_backoff<H: Harness>(harness: H) {
 
 pub async fn a_channel_gives_its_attempts_its_own_send_timeout<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Wait);
-    let long = Duration::from_secs(40);
-    let config = EngineConfig { shutdown_deadline: long, ..config() };
-    let own = ChannelTiming { send_timeout: Some(long), ..ChannelTiming::default() };
+    let config = EngineConfig { send_timeout: SHORT_TIMEOUT, ..late_retries() };
+    let own = ChannelTiming { send_timeout: Some(config.shutdown_deadline), ..ChannelTiming::default() };
     let engine = start(&harness, &receiver, own, config).await;
     let patient = harness.record(wishes(1, None)).await[0];
     eventually("the patient attempt is under way", async || receiver.under_way() == 1).await;

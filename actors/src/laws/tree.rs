@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::edges::Poison;
 use super::{Harness, Wish, channel, channel_named, wishes};
+use crate::backoff::{Backoff, Jitter};
 use crate::child::{ChildId, SenderIndex};
 use crate::config::{EngineConfig, RestartIntensity};
 use crate::engine::{Engine, EngineChannel};
@@ -23,18 +24,22 @@ use crate::ports::{Lease, Queue, Transport};
 use crate::reason::Reason;
 use crate::running::RunningAttempt;
 
-const SEND_TIMEOUT: Duration = Duration::from_secs(1);
-const LEASE: Duration = Duration::from_secs(60);
-const RETRY_WAIT: Duration = Duration::from_secs(10);
+/// The longest wait for an event. Only a law that fails waits this long.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// The send timeout of the laws that wait for it. An attempt that answers at once never exceeds it.
+pub(super) const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
+const LEASE: Duration = Duration::from_secs(600);
+const RETRY_WAIT: Duration = Duration::from_secs(300);
 
+/// No lease and no timeout ends by itself during a law, however slow the machine is.
 pub(super) fn config() -> EngineConfig {
     EngineConfig {
         lease: LEASE,
-        send_timeout: SEND_TIMEOUT,
-        recording_margin: Duration::from_secs(3),
-        queue_timeout: Duration::from_secs(3),
+        send_timeout: PATIENCE * 2,
+        recording_margin: PATIENCE,
+        queue_timeout: PATIENCE,
         poll_interval: Duration::from_millis(50),
-        shutdown_deadline: Duration::from_secs(2),
+        shutdown_deadline: PATIENCE * 2,
         restart_intensity: RestartIntensity {
             first_wait: Duration::from_millis(10),
             cap: Duration::from_millis(100),
@@ -42,6 +47,20 @@ pub(super) fn config() -> EngineConfig {
         },
         ..EngineConfig::default()
     }
+}
+
+/// A retry comes only when the law moves the clock. A wait with jitter could be near zero.
+pub(super) fn late_retries() -> EngineConfig {
+    EngineConfig {
+        backoff: Backoff { first: RETRY_WAIT, cap: RETRY_WAIT },
+        jitter: Jitter::from_fn(|| 0.0),
+        ..config()
+    }
+}
+
+/// For a law whose shutdown lasts until its deadline.
+fn short_shutdown() -> EngineConfig {
+    EngineConfig { send_timeout: SHORT_TIMEOUT, shutdown_deadline: SHORT_TIMEOUT, ..config() }
 }
 
 /// The receiver's reaction to an attempt.
@@ -135,10 +154,10 @@ impl<E: Send + Sync + 'static> Transport<E> for Receiver {
 }
 
 pub(super) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + PATIENCE;
     while !holds().await {
         assert!(Instant::now() < deadline, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
@@ -150,13 +169,17 @@ pub(super) async fn start<H: Harness>(harness: &H, receiver: &Arc<Receiver>, con
 }
 
 pub(super) async fn becomes<H: Harness>(harness: &H, ids: &[DeliveryId], status: Status) {
-    eventually(&format!("{} deliveries become {status}", ids.len()), async || {
-        for id in ids {
-            if harness.look(*id).await.is_none_or(|look| look.status != status) {
-                return false;
-            }
-        }
-        true
+    for id in ids {
+        eventually(&format!("{} deliveries become {status}", ids.len()), async || {
+            harness.look(*id).await.is_some_and(|look| look.status == status)
+        })
+        .await;
+    }
+}
+
+pub(super) async fn ended_with<H: Harness>(harness: &H, id: DeliveryId, reason: Reason) {
+    eventually(&format!("{reason} is recorded"), async || {
+        harness.look(id).await.is_some_and(|look| look.last_error == Some(reason))
     })
     .await;
 }
@@ -195,7 +218,8 @@ pub async fn deliveries_of_a_key_reach_the_receiver_one_at_a_time_in_commit_orde
         _ => Act::Answer(Outcome::Succeeded),
     });
     let slots_per_sender = NonZeroUsize::new(8).unwrap();
-    let engine = start(&harness, &receiver, EngineConfig { slots_per_sender, ..config() }).await;
+    let backoff = Backoff { first: Duration::from_millis(50), cap: Duration::from_millis(50) };
+    let engine = start(&harness, &receiver, EngineConfig { slots_per_sender, backoff, ..config() }).await;
     let mut by_key: HashMap<&str, Vec<DeliveryId>> = HashMap::new();
     for round in 0..4 {
         for key in ["a", "b", "c"] {
@@ -204,15 +228,7 @@ pub async fn deliveries_of_a_key_reach_the_receiver_one_at_a_time_in_commit_orde
         }
     }
     let all: Vec<DeliveryId> = by_key.values().flatten().copied().collect();
-    eventually("all succeed", async || {
-        harness.let_pass(RETRY_WAIT).await;
-        let mut done = 0;
-        for id in &all {
-            done += usize::from(harness.look(*id).await.is_some_and(|look| look.status == Status::Succeeded));
-        }
-        done == all.len()
-    })
-    .await;
+    becomes(&harness, &all, Status::Succeeded).await;
     let mut first_receipts = receiver.log();
     let mut seen = HashSet::new();
     first_receipts.retain(|(id, _)| seen.insert(*id));
@@ -237,8 +253,7 @@ pub async fn the_next_of_a_key_goes_out_as_soon_as_its_head_has_ended<H: Harness
 pub async fn busy_keys_never_shut_other_deliveries_out<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Wait);
     harness.record([wishes(20, Some("a")), wishes(20, Some("b"))].concat()).await;
-    let patient = EngineConfig { send_timeout: LEASE / 2, shutdown_deadline: LEASE / 2, ..config() };
-    let engine = start(&harness, &receiver, patient).await;
+    let engine = start(&harness, &receiver, config()).await;
     eventually("the keys have both slots", async || receiver.under_way() == 2).await;
     let other = harness.record(wishes(1, None)).await;
     receiver.open(1);
@@ -292,9 +307,7 @@ pub async fn a_key_goes_on_at_once_after_an_attempt_that_gave_its_slot_away<H: H
 
 pub async fn no_more_is_claimed_than_there_are_free_slots<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Wait);
-    let long = Duration::from_secs(20);
-    let engine =
-        start(&harness, &receiver, EngineConfig { send_timeout: long, shutdown_deadline: long, ..config() }).await;
+    let engine = start(&harness, &receiver, config()).await;
     let ids = harness.record(wishes(7, None)).await;
     eventually("both senders are busy", async || receiver.under_way() == 2).await;
     // Polls go on during this time, but must claim nothing.
@@ -312,19 +325,16 @@ pub async fn no_more_is_claimed_than_there_are_free_slots<H: Harness>(harness: H
 
 pub async fn a_retried_delivery_keeps_its_id_and_counts_its_attempts<H: Harness>(harness: H) {
     let receiver = Receiver::new(|lease| match lease.attempt {
-        1 | 2 => Act::Answer(Outcome::retry(Reason::Connection)),
+        1 => Act::Answer(Outcome::retry(Reason::Connection)),
+        2 => Act::Answer(Outcome::retry(Reason::Timeout)),
         _ => Act::Answer(Outcome::Succeeded),
     });
-    let engine = start(&harness, &receiver, config()).await;
+    let engine = start(&harness, &receiver, late_retries()).await;
     let id = harness.record(wishes(1, None)).await[0];
-    for attempt in 1..=2 {
-        eventually("an attempt is recorded", async || {
-            let recorded = engine.health().actors.iter().all(|actor| actor.in_flight == 0);
-            let look = harness.look(id).await.unwrap();
-            recorded && receiver.sent(id) == attempt && look.last_error == Some(Reason::Connection)
-        })
-        .await;
-        harness.let_pass(RETRY_WAIT * 2).await;
+    for (attempt, reason) in [(1, Reason::Connection), (2, Reason::Timeout)] {
+        ended_with(&harness, id, reason).await;
+        assert_eq!(receiver.sent(id), attempt);
+        harness.let_pass(RETRY_WAIT).await;
     }
     becomes(&harness, &[id], Status::Succeeded).await;
     assert_eq!(receiver.log(), [(id, 1), (id, 2), (id, 3)]);
@@ -344,16 +354,12 @@ pub async fn a_delivery_past_max_age_fails_unsent<H: Harness>(harness: H) {
 
 pub async fn a_stalled_receiver_is_retried_once_its_time_is_spent<H: Harness>(harness: H) {
     let receiver = Receiver::new(|lease| if lease.attempt == 1 { Act::Stall } else { Act::Answer(Outcome::Succeeded) });
-    let engine = start(&harness, &receiver, config()).await;
     let id = harness.record(wishes(1, None)).await[0];
-    eventually("the attempt begins", async || receiver.under_way() == 1).await;
     let began = Instant::now();
-    eventually("it ends", async || receiver.under_way() == 0).await;
-    assert!(began.elapsed() >= SEND_TIMEOUT - Duration::from_millis(100), "not before");
-    eventually("it is recorded", async || {
-        harness.look(id).await.is_some_and(|look| look.last_error == Some(Reason::Timeout))
-    })
-    .await;
+    let engine = start(&harness, &receiver, EngineConfig { send_timeout: SHORT_TIMEOUT, ..late_retries() }).await;
+    eventually("the attempt ends", async || receiver.sent(id) == 1 && receiver.under_way() == 0).await;
+    assert!(began.elapsed() >= SHORT_TIMEOUT, "not before");
+    ended_with(&harness, id, Reason::Timeout).await;
     assert_eq!(harness.look(id).await.unwrap().status, Status::Pending);
     engine.shut_down().await;
 }
@@ -368,10 +374,7 @@ pub async fn a_panic_fails_its_attempt_alone_and_frees_its_slot<H: Harness>(harn
     let engine = start(&harness, &receiver, config()).await;
     becomes(&harness, &ids[3..], Status::Succeeded).await;
     for id in &ids[..3] {
-        eventually("a panic is recorded", async || {
-            harness.look(*id).await.is_some_and(|look| look.last_error == Some(Reason::Panicked))
-        })
-        .await;
+        ended_with(&harness, *id, Reason::Panicked).await;
     }
     eventually("every slot is free", async || engine.health().actors.iter().all(|actor| actor.in_flight == 0)).await;
     assert_eq!(restarts(&engine), 0, "no actor pays for it");
@@ -380,9 +383,7 @@ pub async fn a_panic_fails_its_attempt_alone_and_frees_its_slot<H: Harness>(harn
 
 pub async fn a_sender_that_dies_aborts_its_attempt_and_another_sends_again_under_the_same_id<H: Harness>(harness: H) {
     let receiver = Receiver::new(|lease| if lease.attempt == 1 { Act::Stall } else { Act::Answer(Outcome::Succeeded) });
-    let long = Duration::from_secs(20);
-    let engine =
-        start(&harness, &receiver, EngineConfig { send_timeout: long, shutdown_deadline: long, ..config() }).await;
+    let engine = start(&harness, &receiver, config()).await;
     let ids = harness.record(wishes(2, None)).await;
     eventually("both attempts are under way", async || receiver.under_way() == 2).await;
     engine.kill(&sender(0));
@@ -406,9 +407,7 @@ pub async fn a_sender_that_dies_aborts_its_attempt_and_another_sends_again_under
 
 pub async fn a_claimer_that_dies_loses_no_outcome<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Wait);
-    let long = Duration::from_secs(20);
-    let engine =
-        start(&harness, &receiver, EngineConfig { send_timeout: long, shutdown_deadline: long, ..config() }).await;
+    let engine = start(&harness, &receiver, config()).await;
     let ids = harness.record(wishes(2, None)).await;
     eventually("both attempts are under way", async || receiver.under_way() == 2).await;
     // One outcome arrives while the claimer is dead or dying, the other when its successor runs.
@@ -431,10 +430,8 @@ pub async fn a_claimer_that_dies_loses_no_outcome<H: Harness>(harness: H) {
 
 pub async fn a_delivery_that_an_operator_retries_in_mid_attempt_loses_no_slot<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Wait);
-    let long = Duration::from_secs(20);
     let slots_per_sender = NonZeroUsize::new(2).unwrap();
-    let slow = EngineConfig { send_timeout: long, shutdown_deadline: long, slots_per_sender, ..config() };
-    let engine = start(&harness, &receiver, slow).await;
+    let engine = start(&harness, &receiver, EngineConfig { slots_per_sender, ..config() }).await;
     let ids = harness.record(wishes(3, None)).await;
     eventually("all are under way", async || receiver.under_way() == 3).await;
     assert!(harness.cancel(ids[0]).await && harness.retry(ids[0]).await);
@@ -451,9 +448,7 @@ pub async fn a_delivery_that_an_operator_retries_in_mid_attempt_loses_no_slot<H:
 
 pub async fn an_unreachable_queue_is_a_state_and_restarts_nothing<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Wait);
-    let long = Duration::from_secs(40);
-    let engine =
-        start(&harness, &receiver, EngineConfig { send_timeout: long, shutdown_deadline: long, ..config() }).await;
+    let engine = start(&harness, &receiver, config()).await;
     let id = harness.record(wishes(1, None)).await[0];
     eventually("the attempt is under way", async || receiver.under_way() == 1).await;
     harness.set_reachable(false).await;
@@ -475,24 +470,35 @@ pub async fn an_unreachable_queue_is_a_state_and_restarts_nothing<H: Harness>(ha
     engine.shut_down().await;
 }
 
-pub async fn past_the_restart_limit_a_channel_is_down_and_the_others_run<H: Harness>(harness: H) {
-    let receiver = Receiver::new(|_| Act::Answer(Outcome::Succeeded));
-    let cap = Duration::from_secs(2);
+fn is_down(engine: &Engine) -> bool {
+    engine.health().channels.iter().any(|one| one.channel == channel().name && one.state == ActorState::Down)
+}
+
+/// Starts an engine, and kills its claimer until the channel is down for the time `cap`.
+async fn start_and_bring_down<H: Harness>(harness: &H, receiver: &Arc<Receiver>, cap: Duration) -> Engine {
     let restart_intensity = RestartIntensity { cap, ..config().restart_intensity };
-    let engine = start(&harness, &receiver, EngineConfig { restart_intensity, ..config() }).await;
-    let down = |engine: &Engine| {
-        engine.health().channels.iter().any(|one| one.channel == channel().name && one.state == ActorState::Down)
-    };
+    // The last call of a killed claimer can still take a lease, which must then run out.
+    let (lease, recording_margin, queue_timeout) = (PATIENCE / 3, PATIENCE / 6, PATIENCE / 6);
+    let config = EngineConfig { restart_intensity, lease, recording_margin, queue_timeout, ..short_shutdown() };
+    let engine = start(harness, receiver, config).await;
     eventually("the channel is down", async || {
         engine.kill(&claimer());
-        down(&engine)
+        is_down(&engine)
     })
     .await;
+    engine
+}
+
+pub async fn past_the_restart_limit_a_channel_is_down_and_the_others_run<H: Harness>(harness: H) {
+    let receiver = Receiver::new(|_| Act::Answer(Outcome::Succeeded));
+    let engine = start_and_bring_down(&harness, &receiver, Duration::from_secs(3600)).await;
     let other = vec![Wish { channel: channel_named("other").name, ordering_key: None }; 3];
     let others = harness.record(other).await;
     becomes(&harness, &others, Status::Succeeded).await;
-    assert!(down(&engine), "still, while the others deliver");
+    assert!(is_down(&engine), "still, while the others deliver");
+    engine.shut_down().await;
     // The channel is restarted again, and works once the kills stop.
+    let engine = start_and_bring_down(&harness, &receiver, Duration::from_millis(200)).await;
     let ids = harness.record(wishes(3, None)).await;
     becomes(&harness, &ids, Status::Succeeded).await;
     engine.shut_down().await;
@@ -500,9 +506,7 @@ pub async fn past_the_restart_limit_a_channel_is_down_and_the_others_run<H: Harn
 
 pub async fn shutdown_lets_attempts_finish_and_records_them<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Wait);
-    let long = Duration::from_secs(20);
-    let engine =
-        start(&harness, &receiver, EngineConfig { send_timeout: long, shutdown_deadline: long, ..config() }).await;
+    let engine = start(&harness, &receiver, config()).await;
     let ids = harness.record(wishes(5, None)).await;
     eventually("both attempts are under way", async || receiver.under_way() == 2).await;
     let stopping = tokio::spawn({
@@ -529,8 +533,25 @@ pub async fn shutdown_lets_attempts_finish_and_records_them<H: Harness>(harness:
 }
 
 pub async fn shutdown_is_bounded_though_the_queue_is_unreachable<H: Harness>(harness: H) {
+    /// Lets an attempt outlast the send timeout, which cannot be longer than the shutdown deadline.
+    struct Unhurried(Arc<Receiver>);
+
+    #[async_trait]
+    impl<E: Send + Sync + 'static> Transport<E> for Unhurried {
+        async fn attempt(&self, lease: &Lease) -> Attempted<E> {
+            Transport::<E>::attempt(&*self.0, lease).await
+        }
+
+        async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<E> {
+            running.keep_slot();
+            running.extend(Instant::now(), LEASE / 2);
+            self.attempt(lease).await
+        }
+    }
+
     let receiver = Receiver::new(|_| Act::Wait);
-    let engine = start(&harness, &receiver, config()).await;
+    let channels = vec![EngineChannel { policy: channel(), transport: Arc::new(Unhurried(Arc::clone(&receiver))) }];
+    let engine = Engine::start(harness.queue(), channels, short_shutdown(), None).await.unwrap();
     let id = harness.record(wishes(1, None)).await[0];
     eventually("the attempt is under way", async || receiver.under_way() == 1).await;
     harness.set_reachable(false).await;
@@ -538,7 +559,7 @@ pub async fn shutdown_is_bounded_though_the_queue_is_unreachable<H: Harness>(har
     eventually("the attempt has ended", async || receiver.under_way() == 0).await;
     let began = Instant::now();
     let report = engine.shut_down().await;
-    assert!(began.elapsed() < config().shutdown_deadline + Duration::from_secs(4), "bounded");
+    assert!(began.elapsed() < PATIENCE, "bounded by the deadline, not by the lease");
     assert_eq!(report.aborted_attempts, 1, "its outcome could not be recorded");
     harness.set_reachable(true).await;
     assert_eq!(harness.look(id).await.unwrap().status, Status::Pending, "so its lease runs out and another sends it");
@@ -555,9 +576,7 @@ pub async fn shutdown_twice_is_one_shutdown<H: Harness>(harness: H) {
 
 pub async fn the_supervisors_end_ends_every_actor<H: Harness>(harness: H) {
     let receiver = Receiver::new(|_| Act::Stall);
-    let long = Duration::from_secs(20);
-    let engine =
-        start(&harness, &receiver, EngineConfig { send_timeout: long, shutdown_deadline: long, ..config() }).await;
+    let engine = start(&harness, &receiver, config()).await;
     harness.record(wishes(2, None)).await;
     eventually("both attempts are under way", async || receiver.under_way() == 2).await;
     engine.kill(&ChildId::Supervisor);

@@ -101,8 +101,9 @@ pub async fn postgres() -> Postgres {
     Postgres { queue: Arc::new(PgQueue::new(pool)), database }
 }
 
+/// The timeouts are longer than any test waits, so a slow machine fails no call.
 pub fn pool(options: PgConnectOptions) -> PgPool {
-    let pool = queue::pool_options(Duration::from_secs(5)).max_connections(8).acquire_timeout(Duration::from_secs(2));
+    let pool = queue::pool_options(Duration::from_secs(120)).max_connections(8);
     pool.connect_lazy_with(queue::connect_options(options))
 }
 
@@ -185,11 +186,15 @@ impl Harness for Postgres {
         let allow = format!("alter database {name} with allow_connections {reachable}");
         sqlx::query(AssertSqlSafe(allow)).execute(&mut elsewhere).await.unwrap();
         if !reachable {
-            sqlx::query("select pg_terminate_backend(pid) from pg_stat_activity where datname = $1")
-                .bind(name)
-                .execute(&mut elsewhere)
-                .await
-                .unwrap();
+            // A session ends some time after its signal. A starting one shows only by its lock on the database.
+            let end = "select pg_terminate_backend(pid)
+                         from (select pid from pg_locks join pg_database d on classid = d.tableoid and objid = d.oid
+                                where datname = $1
+                                union all
+                               select pid from pg_stat_activity where datname = $1) sessions";
+            while !sqlx::query(end).bind(name).fetch_all(&mut elsewhere).await.unwrap().is_empty() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
         }
         elsewhere.close().await.unwrap();
     }
