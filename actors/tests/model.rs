@@ -1,4 +1,4 @@
-//! Runs the laws against the model queue under paused time, and two tests that need ten minutes of virtual time.
+//! Runs the laws against the model queue under paused time, and tests that measure virtual time.
 #![allow(clippy::unwrap_used)]
 
 mod loud;
@@ -37,6 +37,14 @@ mod tree {
     );
 }
 
+/// The law itself has a wide bound, because it also runs in real time.
+#[tokio::test(start_paused = true)]
+async fn shutdown_without_a_queue_ends_within_seconds_of_its_deadline() {
+    let began = Instant::now();
+    postrider_actors::laws::tree::shutdown_is_bounded_though_the_queue_is_unreachable(model().await).await;
+    assert!(began.elapsed() < Duration::from_secs(4), "{:?}", began.elapsed());
+}
+
 struct Prompt;
 
 #[async_trait]
@@ -56,6 +64,8 @@ async fn start(model: &Model) -> Engine {
 #[tokio::test(start_paused = true)]
 async fn a_queue_that_is_away_is_asked_seldom_and_found_again_soon() {
     let loud = Loud::default();
+    // With only one subscriber, tracing disables a log line for good if a thread without it reaches the line first.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
     let _logging = tracing_subscriber::registry().with(loud.clone()).set_default();
     let model = model().await;
     let engine = start(&model).await;

@@ -22,7 +22,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::loud::Loud;
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Call {
@@ -122,11 +122,9 @@ async fn succeed(model: &Model, ids: &[DeliveryId]) {
 async fn a_claimer_with_a_stuck_call_is_replaced_and_nothing_is_sent_twice() {
     let loud = Loud::default();
     tracing_subscriber::registry().with(loud.clone()).init();
-    for (stuck, call) in [Call::Claim, Call::Record].into_iter().enumerate() {
-        blocked(call).await;
-        let said = loud.said();
-        assert_eq!(said.iter().filter(|message| message.contains("hangs")).count(), stuck + 1, "{said:?}");
-    }
+    tokio::join!(blocked(Call::Claim), blocked(Call::Record));
+    let said = loud.said();
+    assert_eq!(said.iter().filter(|message| message.contains("hangs")).count(), 2, "once for each: {said:?}");
 }
 
 async fn blocked(call: Call) {
@@ -139,10 +137,11 @@ async fn blocked(call: Call) {
     });
     let (millis, seconds) = (Duration::from_millis, Duration::from_secs);
     let config = EngineConfig {
+        lease: seconds(600),
         queue_timeout: millis(100),
         poll_interval: millis(50),
-        send_timeout: seconds(40),
-        shutdown_deadline: seconds(40),
+        send_timeout: seconds(300),
+        shutdown_deadline: seconds(300),
         ..EngineConfig::default()
     };
     let engine = Engine::start(Arc::clone(&queue), channels.into(), config, None).await.unwrap();

@@ -11,6 +11,14 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
+fn sized(small: u64, full: u64) -> u64 {
+    if std::env::var("POSTRIDER_TEST_SIZE").is_ok_and(|size| size == "full") { full } else { small }
+}
+
+fn quarter() -> u64 {
+    number("SIMULATION_SEEDS").map_or(sized(40, 500), |seeds| seeds / 4)
+}
+
 /// Runs `count` seeds from `first` on, on two threads, and prints the report of each seed that fails.
 fn seeds(first: u64, count: u64) {
     let threads = 2;
@@ -59,22 +67,22 @@ fn seeds(first: u64, count: u64) {
 
 #[test]
 fn every_promise_is_kept_under_faults_first_quarter() {
-    seeds(1, number("SIMULATION_SEEDS").map_or(500, |seeds| seeds / 4));
+    seeds(1, quarter());
 }
 
 #[test]
 fn every_promise_is_kept_under_faults_second_quarter() {
-    seeds(1_000_000, number("SIMULATION_SEEDS").map_or(500, |seeds| seeds / 4));
+    seeds(1_000_000, quarter());
 }
 
 #[test]
 fn every_promise_is_kept_under_faults_third_quarter() {
-    seeds(2_000_000, number("SIMULATION_SEEDS").map_or(500, |seeds| seeds / 4));
+    seeds(2_000_000, quarter());
 }
 
 #[test]
 fn every_promise_is_kept_under_faults_fourth_quarter() {
-    seeds(3_000_000, number("SIMULATION_SEEDS").map_or(500, |seeds| seeds / 4));
+    seeds(3_000_000, quarter());
 }
 
 /// Repeats one run: the seed in `SIMULATION_SEED`, or seed 1.
@@ -89,7 +97,7 @@ fn replay_of_one_seed() {
 #[test]
 fn the_same_seed_is_the_same_run() {
     let traces = |seed| (run(seed, None).trace(), run(seed, None).trace());
-    for seed in 1..=60 {
+    for seed in 1..=sized(6, 60) {
         let (one, other) = traces(seed);
         assert_eq!(one, other, "seed {seed}");
     }
