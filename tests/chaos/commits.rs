@@ -13,8 +13,8 @@ use crate::cluster::Cluster;
 use crate::scratch::Scratch;
 use support::eventually;
 
-const LEASE: Duration = Duration::from_secs(60);
-const SOON: Duration = Duration::from_secs(10);
+const LEASE: Duration = Duration::from_secs(3600);
+const SOON: Duration = Duration::from_secs(60);
 
 /// Records a delivery of a key for channel 0 and one without an order for channel 1.
 pub async fn record(connection: &mut PgConnection) {
@@ -29,16 +29,14 @@ async fn claim(queue: &PgQueue, channel: usize) -> usize {
 }
 
 fn queue(cluster: &Cluster) -> PgQueue {
-    PgQueue::new(pool_options(Duration::from_secs(5)).connect_lazy_with(connect_options(cluster.options())))
+    PgQueue::new(pool_options(SOON * 2).connect_lazy_with(connect_options(cluster.options())))
 }
 
 pub async fn outlive_a_crash() {
     let scratch = Scratch::new();
     // So a commit that does not wait for the disk stays in the server's memory until the test is long over.
     let mut cluster = Cluster::start(&scratch.path().join("db"), &[("wal_writer_delay", "10s")]).await;
-    cluster.create_database().await;
     let mut connection = cluster.connect().await;
-    postrider::migrate(&mut connection).await.unwrap();
     record(&mut connection).await;
 
     assert_eq!(claim(&queue(&cluster), 0).await, 1);
@@ -55,9 +53,7 @@ pub async fn outlive_a_crash() {
 pub async fn wait_for_the_standby() {
     let scratch = Scratch::new();
     let cluster = Cluster::start(&scratch.path().join("db"), &[]).await;
-    cluster.create_database().await;
     let (mut host, mut operator) = (cluster.connect().await, cluster.connect().await);
-    postrider::migrate(&mut operator).await.unwrap();
     commits_wait_for(&mut operator, "nobody").await;
 
     let recorded = record(&mut host);
@@ -87,16 +83,15 @@ pub async fn wait_for_the_standby() {
 
 /// Gives up one claim after another while the standby is away.
 pub async fn leave_no_connections_behind() {
-    const PATIENCE: Duration = Duration::from_secs(1);
     const MOST: u32 = 4;
+    // The first claim waits for half of this time, and the others fail at once.
+    let patience = Duration::from_secs(support::sized(8, 1));
     let scratch = Scratch::new();
     let cluster = Cluster::start(&scratch.path().join("db"), &[]).await;
-    cluster.create_database().await;
     let mut operator = cluster.connect().await;
-    postrider::migrate(&mut operator).await.unwrap();
     record(&mut operator).await;
     record(&mut operator).await;
-    let pool = pool_options(PATIENCE).max_connections(MOST).connect_lazy_with(connect_options(cluster.options()));
+    let pool = pool_options(patience).max_connections(MOST).connect_lazy_with(connect_options(cluster.options()));
     let queue = PgQueue::new(pool);
     let policy = ChannelPolicy { name: name(1), max_age: LEASE };
     let claimed = queue.claim(&name(1), 1.try_into().unwrap(), LEASE, Search::All).await.unwrap();
@@ -105,7 +100,7 @@ pub async fn leave_no_connections_behind() {
     let mut most = 0;
     for _ in 0..20 {
         let ordered = name(0);
-        let given_up = tokio::time::timeout(PATIENCE, queue.claim(&ordered, 1.try_into().unwrap(), LEASE, Search::All));
+        let given_up = tokio::time::timeout(patience, queue.claim(&ordered, 1.try_into().unwrap(), LEASE, Search::All));
         assert!(!matches!(given_up.await, Ok(Ok(leases)) if !leases.is_empty()), "claimed without the standby");
         let count = "select count(*) from pg_stat_activity where application_name = 'postrider'";
         most = most.max(sqlx::query_scalar::<_, i64>(count).fetch_one(&mut operator).await.unwrap());
@@ -129,11 +124,19 @@ pub async fn leave_no_connections_behind() {
 pub async fn commits_wait_for(connection: &mut PgConnection, standby: &str) {
     let name = sqlx::AssertSqlSafe(format!("alter system set synchronous_standby_names = '{standby}'"));
     sqlx::raw_sql(name).execute(&mut *connection).await.unwrap();
-    sqlx::raw_sql("select pg_reload_conf()").execute(&mut *connection).await.unwrap();
+    // The postmaster signals one process after another. The second round shows that the first has reached them all.
+    reload(connection).await;
+    reload(connection).await;
+    // Commits wait only once the checkpointer has read the setting, which it does before a checkpoint.
+    sqlx::raw_sql("checkpoint").execute(connection).await.unwrap();
+}
+
+async fn reload(connection: &mut PgConnection) {
+    let reload = sqlx::query_scalar("select pg_conf_load_time()::text where pg_reload_conf()");
+    let before: String = reload.fetch_one(&mut *connection).await.unwrap();
     // This is a loop, because the closure of `eventually` could not be sent to another thread.
-    let (set, begun) =
-        ("select setting = $1 from pg_settings where name = 'synchronous_standby_names'", Instant::now());
-    while !sqlx::query_scalar::<_, bool>(set).bind(standby).fetch_one(&mut *connection).await.unwrap() {
+    let (is_read, begun) = ("select pg_conf_load_time()::text <> $1", Instant::now());
+    while !sqlx::query_scalar::<_, bool>(is_read).bind(&before).fetch_one(&mut *connection).await.unwrap() {
         assert!(begun.elapsed() < SOON, "the setting was not read");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

@@ -12,6 +12,7 @@ use postrider::local::ca::Ca;
 use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;
 use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 
 use crate::clock::Clock;
 use crate::cluster::Cluster;
@@ -26,13 +27,16 @@ use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::roles::{PLAIN, create_roles, role};
 use crate::scratch::Scratch;
-use crate::settings::Size;
+use crate::settings::{PATIENCE, Size};
 use crate::silence::catch_calls;
 use crate::storm::{drain, evidence};
 use support::logins::{APPLICATION, Excuse};
+use support::{is_full, sized};
 
 /// The longest time that a replica may need to send again, on a busy machine.
-const RECOVERY: Duration = Duration::from_secs(40);
+fn recovery() -> Duration {
+    sized(PATIENCE, Duration::from_secs(40))
+}
 
 /// The places whose connections stay open and hear nothing more, as if the primary's machine had lost power. One has a
 /// plain role and one a superuser's. The connections of the third replica are closed.
@@ -47,15 +51,20 @@ pub fn run(test: &'static str) {
 fn size() -> Size {
     let seed = Size::from_environment().seed;
     let storm = Duration::from_secs(4);
-    Size { replicas: 3, hosts: 6, transactions_per_host: 130, keys: 60, storm, ..Size::short(seed) }
+    Size {
+        replicas: 3,
+        hosts: sized(2, 6),
+        transactions_per_host: sized(10, 130),
+        keys: sized(10, 60),
+        storm,
+        ..Size::short(seed)
+    }
 }
 
 async fn judged(test: &'static str, scratch: &Scratch) {
     let (size, ca, clock, log) = (size(), Ca::new(), Clock::start(), Arc::new(Log::default()));
     let mut primary = Cluster::start(&scratch.path().join("db"), &[]).await;
-    primary.create_database().await;
     let mut connection = primary.connect().await;
-    postrider::migrate(&mut connection).await.unwrap();
     journal::attach(&mut connection).await;
     create_roles(&mut connection, size.replicas).await;
     let replication = Proxy::start(primary.socket()).await;
@@ -65,7 +74,7 @@ async fn judged(test: &'static str, scratch: &Scratch) {
     for statement in ["alter system set synchronous_standby_names = 'standby'", "select pg_reload_conf()"] {
         sqlx::query(statement).execute(&mut connection).await.unwrap();
     }
-    support::eventually(Duration::from_secs(10), "the standby is synchronous", async || {
+    support::eventually(PATIENCE, "the standby is synchronous", async || {
         let state = sqlx::query_scalar::<_, String>("select sync_state from pg_stat_replication");
         state.fetch_optional(&mut connection).await.unwrap().as_deref() == Some("sync")
     })
@@ -84,37 +93,48 @@ async fn judged(test: &'static str, scratch: &Scratch) {
     let host = LoginHost::start(logins_way.url().parse().unwrap(), receiver.url(), clock).await;
     let options = hosts_way.url().parse::<PgConnectOptions>().unwrap().application_name(OTHER_HOST);
     let (places, mut recording) = (Arc::new(AtomicU64::new(0)), JoinSet::new());
+    let enough = CancellationToken::new();
     for number in 0..size.hosts {
         let (destination, places, log) = (receiver.url(), Arc::clone(&places), Arc::clone(&log));
-        recording.spawn(Host { number, options: options.clone(), destination, clock, places, log }.run(size.clone()));
+        recording.spawn(
+            Host { number, options: options.clone(), destination, clock, places, log }
+                .run(size.clone(), enough.clone()),
+        );
     }
 
     // Fail over in the middle of the load, after the time that it takes to catch calls.
-    support::eventually(Duration::from_secs(20), "a fifth is recorded", async || {
-        log.commits().len() as u64 > size.hosts * size.transactions_per_host / 5
+    support::eventually(PATIENCE, "a fifth is recorded, and replicas send", async || {
+        log.commits().len() as u64 > size.hosts * size.transactions_per_host / 5 && !receiver.received().is_empty()
+    })
+    .await;
+    support::eventually(PATIENCE, "the replicas that will be silenced have started", async || {
+        postrider::queue::replicas(&mut on_primary).await.unwrap().iter().count() >= SILENCED.len()
     })
     .await;
     let from = clock.now();
+    // This commit returns when the standby has all earlier claims and outcomes.
+    sqlx::raw_sql("select pg_logical_emit_message(true, 'chaos', '')").execute(&mut on_primary).await.unwrap();
     // Cut the standby off shortly before. The primary acknowledges no commit that the standby does not have.
     let mut connection = standby.connect().await;
     let silenced = SILENCED.map(|place| &fleet.proxies[place]);
-    let caught = tokio::join!(catch_calls(silenced[0], 1), catch_calls(silenced[1], 1));
-    assert_eq!(caught, (true, true), "a replica made no call");
+    tokio::join!(silence_in_mid_call(silenced[0]), silence_in_mid_call(silenced[1]));
     let cut_off = Instant::now();
     replication.stall(1, true);
-    support::eventually(Duration::from_secs(2), "commits wait for the standby", async || {
-        let waiting = "select count(*) > 3 from pg_stat_activity where wait_event = 'SyncRep'";
-        sqlx::query_scalar::<_, bool>(waiting).fetch_one(&mut on_primary).await.unwrap()
+    support::eventually(PATIENCE, "commits wait for the standby", async || {
+        let waiting = "select count(*) > $1 and bool_or(application_name = $2)
+                         from pg_stat_activity where wait_event = 'SyncRep'";
+        let waiting = sqlx::query_scalar::<_, bool>(waiting).bind(sized(1_i64, 3)).bind(OTHER_HOST);
+ waiting.fetch_one(&mut on_primary).await.unwrap()
     })
     .await;
-    silenced.into_iter().for_each(Proxy::go_silent);
     let killed = Instant::now();
     host.logins.excuse(Excuse::StandbyAway(cut_off..killed));
     primary.kill().await;
     let promoted: bool = sqlx::query_scalar("select pg_promote()").fetch_one(&mut connection).await.unwrap();
     assert!(promoted, "the standby was not promoted");
     hosts_way.lead_to(standby.socket());
-    let before = log.commits().iter().filter(|commit| commit.fate == Fate::Committed).count();
+    let committed = || log.commits().iter().filter(|commit| commit.fate == Fate::Committed).count();
+    let before = committed();
     logins_way.lead_to(standby.socket());
     host.logins.excuse(Excuse::ServerDown(killed..Instant::now()));
     host.logins.until_all_sessions_work().await;
@@ -128,29 +148,29 @@ async fn judged(test: &'static str, scratch: &Scratch) {
     }
     // Replicas look for the database again after 5 s at the latest. Outcomes of that time may be recorded too late.
     let promoted = clock.now();
-    let until = promoted + Duration::from_secs(6);
+    let until = promoted + sized(PATIENCE, Duration::from_secs(6));
     log.fault(Fault { kind: FaultKind::PostmasterKilled, scope: Scope::Database, from, until });
-    while let Some(ended) = recording.join_next().await {
-        ended.unwrap();
-    }
+    support::eventually(recovery(), "hosts record after the failover", async || committed() > before).await;
+    enough.cancel();
+    recording.join_all().await;
     let unknown = log.commits().iter().any(|commit| commit.fate == Fate::Unknown);
     assert!(unknown, "no commit was under way when the primary was killed");
-    let after = log.commits().iter().filter(|commit| commit.fate == Fate::Committed).count();
-    assert!(after > before, "nothing was recorded after the failover");
 
     receiver.only_success();
-    support::eventually(RECOVERY, "replicas ask the new primary about a silent session and give it up", async || {
+    support::eventually(recovery(), "replicas ask the new primary about a silent session and give it up", async || {
         let verdict = host.logins.verdict();
         assert!(verdict.is_clean(), "the host was harmed:\n{verdict}");
         silenced.iter().all(|way| way.has_given_up_a_silent_session())
     })
     .await;
-    support::eventually(RECOVERY, "each replica sends again", async || {
+    support::eventually(recovery(), "each replica sends again", async || {
         let received = receiver.received();
         let senders = received.iter().filter(|one| one.at > promoted).map(|one| one.replica);
         senders.collect::<HashSet<_>>().len() == size.replicas
     })
     .await;
+    // A slow replica can log an answer of the old primary after the promotion.
+    let last_old_outcome = sized(clock.now(), promoted);
     for (place, kind) in
         SILENCED.into_iter().zip([FaultKind::SilentServerAsPlainRole, FaultKind::SilentServerAsSuperuser])
     {
@@ -162,8 +182,20 @@ async fn judged(test: &'static str, scratch: &Scratch) {
     assert!(fleet.mend().await.is_empty(), "a replica ended by itself");
     assert_eq!(fleet.started() as usize, size.replicas, "the replicas came back by themselves");
     let mut evidence = evidence(size, &log, logins, &fleet, &receiver, &mut connection, drained).await;
-    evidence.forget_outcomes(from, promoted);
+    evidence.forget_outcomes(from, last_old_outcome);
     evidence.judged(scratch);
+}
+
+async fn silence_in_mid_call(way: &Proxy) {
+    if is_full() {
+        assert!(catch_calls(way, 1).await, "a replica made no call");
+    } else {
+        way.catch_calls(Some(1));
+        // Three can be those of the heartbeat, cleanup and the gauge.
+        support::eventually(PATIENCE, "a claimer's call is caught", async || way.calls_caught() > 3).await;
+        way.catch_calls(None);
+    }
+    way.go_silent();
 }
 
 /// The host's session that logs in with a replica's role. Every replica has the right to end it.

@@ -18,8 +18,8 @@ use crate::scratch::Scratch;
 use support::eventually;
 use support::program::{self, PATIENCE, Serve};
 
-/// Much shorter than a lease, and than the time for which a silent connection may keep its place.
-const SOON: Duration = Duration::from_secs(30);
+/// Shorter than a lease, and than the time for which a silent connection may keep its place.
+const SOON: Duration = Duration::from_secs(50);
 
 /// A migrated server behind a proxy.
 struct Server {
@@ -33,9 +33,7 @@ impl Server {
     async fn start() -> Self {
         let scratch = Scratch::new();
         let cluster = Cluster::start(&scratch.path().join("db"), &[]).await;
-        cluster.create_database().await;
         let mut operator = cluster.connect().await;
-        postrider::migrate(&mut operator).await.unwrap();
         // A fence must not keep the operator from lifting it.
         sqlx::raw_sql("set default_transaction_read_only = off").execute(&mut operator).await.unwrap();
         Self { proxy: Proxy::start(cluster.socket()).await, operator, cluster, _scratch: scratch }
@@ -144,15 +142,22 @@ async fn claim(queue: &PgQueue) -> Result<Vec<Lease>, QueueError> {
 
 /// Does `fault` while a claim of an ordered delivery waits for the standby. The claim then fails or is given up.
 async fn interrupt_a_claim(server: &mut Server, fault: impl FnOnce(&Proxy)) -> PgQueue {
-    const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+    let [queue_timeout, until_given_up] = support::sized([20, 1], [5, 5]).map(Duration::from_secs);
     record(&mut server.operator).await;
     commits_wait_for(&mut server.operator, "nobody").await;
-    let queue = PgQueue::new(queue::pool(&server.options().into(), QUEUE_TIMEOUT, 6));
-    let (claimed, ()) = tokio::join!(tokio::time::timeout(QUEUE_TIMEOUT, claim(&queue)), async {
+    let queue = PgQueue::new(queue::pool(&server.options().into(), queue_timeout, 6));
+    let is_done = std::cell::Cell::new(false);
+    let give_up = async {
         waiting(&mut server.operator, 1).await;
         fault(&server.proxy);
-    });
-    assert!(!matches!(claimed, Ok(Ok(_))), "{claimed:?}");
+        is_done.set(true);
+        tokio::time::sleep(until_given_up).await;
+    };
+    tokio::select! {
+        claimed = claim(&queue) => assert!(claimed.is_err(), "{claimed:?}"),
+        () = give_up => {}
+    }
+    assert!(is_done.get(), "the claim ended before the fault");
     queue
 }
 
@@ -199,8 +204,15 @@ async fn silent_connections_cost_no_call_and_no_place_in_the_pool() {
     // A pool does not test a connection that it has just got back.
     eventually(SOON, "it is at rest", async || idle_since.elapsed() > Duration::from_secs(1) && only_listens()).await;
     server.vanish_and_come_back();
-    sqlx::raw_sql("select").execute(&pool).await.unwrap();
-    eventually(SOON, "it notices the silence", async || !hears()).await;
+    // The proxy runs on this thread and delays each message for longer, so the listener cannot come back unseen.
+    let notices = tokio::time::timeout(SOON, async {
+        while hears() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    });
+    let (called, noticed) = tokio::join!(sqlx::raw_sql("select").execute(&pool), notices);
+    called.unwrap();
+    noticed.expect("the listener did not notice the silence");
     eventually(SOON, "only the new listener is in use", async || only_listens()).await;
     subsystem.shut_down().await;
 }

@@ -9,6 +9,7 @@ use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection};
+use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::channel::{Happened, recording};
@@ -53,16 +54,16 @@ pub struct Host {
 }
 
 impl Host {
-    /// Spreads its transactions over the time of the storm.
-    pub async fn run(self, size: Size) {
+    /// Spreads its transactions over the time of the storm. It goes on at that pace until `enough` is cancelled.
+    pub async fn run(self, size: Size, enough: CancellationToken) {
         let mut dice = Dice::new(size.seed, 100 + self.number);
         let recorder = Recorder::new(recording());
         // Pauses take three quarters of the time. The rest is for statements that wait for locks or for the standby.
         let pause = u64::try_from(size.storm.as_millis()).unwrap() * 15 / 10 / size.transactions_per_host;
         let (mut connection, latest) = (None, self.clock.now() + size.storm + LATE.max(size.storm / 4));
-        for _ in 0..size.transactions_per_host {
+        for made in 0_u64.. {
             // Do not hold the run up on a machine that is too busy for all transactions.
-            if self.clock.now() > latest {
+            if enough.is_cancelled() && (made >= size.transactions_per_host || self.clock.now() > latest) {
                 return;
             }
             tokio::time::sleep(dice.millis(0, pause)).await;
@@ -71,7 +72,7 @@ impl Host {
             let key = dice.percent(75).then(|| format!("k{}", dice.below(keys.max(1))));
             let unordered = key.is_none() || dice.percent(20);
             let happened = Happened { key, unordered, text: dice.roll(), destination: self.destination.clone() };
-            let rolls_back = dice.percent(5);
+            let rolls_back = dice.percent(5) || made == 1;
             connection = self.transaction(connection, &recorder, &happened, rolls_back).await;
         }
     }

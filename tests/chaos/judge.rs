@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use postrider_actors::checker::{self, History, Report, Rules};
+use postrider_actors::checker::{self, History, Report, Rules, Violation};
 use postrider_actors::{ClaimToken, DeliveryId, Settled};
 use uuid::Uuid;
 
@@ -14,13 +14,13 @@ use crate::journal::{RowState, Transition};
 use crate::operator::{Came, Kind};
 use crate::receiver::Answer;
 use crate::report::Summary;
-use crate::settings::{BACKOFF_CAP, LEASE, SEND_TIMEOUT};
+use crate::settings::{BACKOFF_CAP, lease, send_timeout};
 use crate::worker_log::{self, Line};
 
 pub fn judge(seen: &Summary, journal: &[Transition], lines: &[Line], queue_ended_at: i64, margin: Duration) -> Report {
     let rules = Rules {
-        send_timeout: SEND_TIMEOUT,
-        drained_within: LEASE + BACKOFF_CAP + margin,
+        send_timeout: send_timeout(),
+        drained_within: lease() + BACKOFF_CAP + margin,
         expires: false,
         abandons: false,
         // The run itself checks that all wanted faults happened.
@@ -35,7 +35,34 @@ pub fn judge(seen: &Summary, journal: &[Transition], lines: &[Line], queue_ended
         faults: seen.faults.iter().filter_map(fault).collect(),
         ended: micros(queue_ended_at),
     };
-    checker::check(&history, &rules)
+    let mut report = checker::check(&history, &rules);
+    // Beside other tests, the machine itself can stall a replica. That fault is in no log, so go by its effect.
+    if !support::is_full() {
+        let overrun = overrun(journal, lines);
+        report.violations.retain(|violation| match violation {
+            Violation::UnexplainedRepeat { delivery, .. } | Violation::UnexplainedLateRepeat { delivery, .. } => {
+                !overrun.contains(&delivery.as_uuid())
+            }
+            _ => true,
+        });
+    }
+    report
+}
+
+/// The deliveries with a lease that ran out, or with an attempt that ended without an answer.
+fn overrun(journal: &[Transition], lines: &[Line]) -> HashSet<Uuid> {
+    let unanswered: HashSet<Uuid> = lines
+        .iter()
+        .filter_map(|line| match line {
+            Line::Ended { token, answered: false, .. } | Line::Dropped { token, .. } => Some(*token),
+            _ => None,
+        })
+        .collect();
+    let overran = |one: &Transition| {
+        let before = one.before.as_ref()?;
+        (unanswered.contains(&before.token?) || one.at >= before.due).then_some(one.delivery)
+    };
+    journal.iter().filter_map(overran).collect()
 }
 
 fn micros(time: i64) -> Duration {

@@ -7,7 +7,7 @@ use sqlx::{ConnectOptions, Connection};
 use crate::fault::{FaultKind, Scope};
 use crate::logins::OTHER_HOST;
 use crate::nemesis::World;
-use crate::settings::LEASE;
+use crate::settings::lease;
 use support::dice::Dice;
 
 /// How long to look for rows to lock. There is not always a delivery in flight, nor an owner with a lane.
@@ -66,7 +66,7 @@ pub async fn lock_lanes(world: &World, dice: &mut Dice) {
 
 /// Locks a few of `rows`, keeps them for seconds, and commits or rolls back.
 async fn lock_rows(world: &World, dice: &mut Dice, rows: Rows) {
-    let lease = u64::try_from(LEASE.as_millis()).unwrap();
+    let lease = u64::try_from(lease().as_millis()).unwrap();
     let longest = if world.size.long { lease * 3 } else { lease };
     let (lasts, commits) = (dice.millis(1000, longest), dice.percent(50));
     let mut connection = {

@@ -21,8 +21,6 @@ pub const OTHER_HOST: &str = "other host";
 
 /// Few keys, so that logins often need one that a replica is working on.
 const KEYS: i64 = 12;
-/// Logins then cause about a quarter of all deliveries.
-const WORK: Duration = Duration::from_millis(200);
 
 pub struct LoginHost {
     pub logins: Logins,
@@ -36,7 +34,9 @@ impl LoginHost {
     pub async fn start(superuser: PgConnectOptions, destination: String, clock: Clock) -> Self {
         let (recorder, recorded) = (Recorder::new(recording()), Recorded::default());
         let login = Login { recorder, destination, clock, places: AtomicU64::new(0), recorded: Arc::clone(&recorded) };
-        let logins = Logins::start(Settings { work: WORK, ..Settings::new(superuser, &role(PLAIN)) }, login).await;
+        // Logins then cause about a quarter of all deliveries.
+        let work = Duration::from_millis(support::sized(500, 200));
+        let logins = Logins::start(Settings { work, ..Settings::new(superuser, &role(PLAIN)) }, login).await;
         logins.excuse(Excuse::LocksOf(OTHER_HOST));
         Self { logins, recorded }
     }

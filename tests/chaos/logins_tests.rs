@@ -10,7 +10,8 @@ use crate::scratch::Scratch;
 use support::eventually;
 use support::logins::{Blocker, Excuse, Incident, Login, Logins, Mishap, Rule, Seen, Settings, Verdict, Wait, Who};
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
+const LONGEST_WAIT: Duration = Duration::from_secs(1);
 
 /// A host on a server of its own, because the tests end sessions in every database.
 struct Rig {
@@ -24,11 +25,12 @@ impl Rig {
     async fn start(records: &'static str) -> Self {
         let scratch = Scratch::new();
         let cluster = Cluster::start(&scratch.path().join("db"), &[]).await;
-        cluster.create_database().await;
         let mut other = cluster.options().application_name("other").connect().await.unwrap();
         let create = "create role app login; create table outbox (login bigint); grant insert on outbox to app";
         sqlx::raw_sql(create).execute(&mut other).await.unwrap();
-        let logins = Logins::start(Settings::new(cluster.options(), "app"), records).await;
+        let logins =
+            Logins::start(Settings { longest_wait: LONGEST_WAIT, ..Settings::new(cluster.options(), "app") }, records)
+                .await;
         Self { logins, other, cluster, _scratch: scratch }
     }
 
@@ -78,11 +80,24 @@ async fn a_long_wait_for_a_lock_is_noticed_with_its_blocker() {
     let mut rig = Rig::start(RECORDS).await;
     rig.execute("begin; lock table outbox").await;
     let mut looking = rig.cluster.connect().await;
-    eventually(SOON, "both logins have waited", async || {
-        let waited = "select count(*) = 2 from pg_locks where waitstart < clock_timestamp() - interval '3 s'";
-        sqlx::query_scalar(waited).fetch_one(&mut looking).await.unwrap()
-    })
-    .await;
+    // A watcher may still have to prepare its statement. Then it looks, and notes the result before it looks again.
+    for _ in 0..3 {
+        let mut since: Option<String> = None;
+        eventually(SOON, "both logins have waited", async || {
+            let waited =
+                "select now()::text from pg_locks where waitstart < now() - interval '1.1 s' having count(*) = 2";
+            since = sqlx::query_scalar(waited).fetch_optional(&mut looking).await.unwrap();
+            since.is_some()
+        })
+        .await;
+        eventually(SOON, "both watchers have looked", async || {
+            let looked = "select count(*) = 2 from pg_stat_activity
+                           where application_name = 'watcher of logins' and state = 'idle'
+                             and query_start > $1::timestamptz";
+            sqlx::query_scalar(looked).bind(&since).fetch_one(&mut looking).await.unwrap()
+        })
+        .await;
+    }
     rig.execute("commit").await;
     let verdict = rig.logins.stop().await;
     assert_eq!(broken(&verdict), [(Rule::WaitedForLock, 2)], "{verdict}");
@@ -105,7 +120,7 @@ fn an_excuse_covers_only_its_own_time_and_kind() {
     let period = |from, to| start + Duration::from_secs(from)..start + Duration::from_secs(to);
     let is_excused = |excuse: fn(Range<Instant>) -> Excuse, who, mishap, during| {
         let incidents = vec![Incident { who, mishap, during, error: String::new() }];
-        Seen { incidents, ..Seen::default() }.judge(&[excuse(period(5, 7))]).is_clean()
+        Seen { incidents, ..Seen::default() }.judge(&[excuse(period(5, 7))], LONGEST_WAIT).is_clean()
     };
     for mishap in [Mishap::Ended, Mishap::Refused] {
         assert!(is_excused(Excuse::ServerDown, IDLE, mishap, period(4, 9)));
@@ -130,7 +145,7 @@ fn the_waits_of_a_login_add_up_except_those_for_other_hosts() {
         };
         let (during, waits) = (Instant::now()..Instant::now(), waits.iter().map(wait).collect());
         let logins = vec![Login { who: LOGS_IN, number: 0, during, is_committed: true, waits }];
-        Seen { logins, ..Seen::default() }.judge(&[Excuse::LocksOf("host")]).is_clean()
+        Seen { logins, ..Seen::default() }.judge(&[Excuse::LocksOf("host")], LONGEST_WAIT).is_clean()
     };
     assert!(is_clean(&[(1000, &["postrider"])]));
     assert!(!is_clean(&[(600, &["postrider"]), (600, &["postrider"])]));

@@ -1,6 +1,7 @@
 //! Chaos tests with real parts: replicas as processes, a PostgreSQL behind proxies and a TLS receiver. Everything that
 //! can break breaks during a run.
 //!
+//! `make test` runs the small form, whose faults are in `script`.
 //! `make chaos` runs the short form and `make chaos LONG=1` the long one. `SEED=` repeats the script of faults,
 //! but not the same interleaving. The folder `progress` has a run of its own, `make progress`, and so has
 //! `patroni`: `make failovers`.
@@ -35,6 +36,7 @@ mod replica;
 mod report;
 mod roles;
 mod scratch;
+mod script;
 mod settings;
 mod silence;
 mod standby;

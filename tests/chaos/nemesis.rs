@@ -20,7 +20,7 @@ use crate::proxy::{CommitCut, Proxy};
 use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::replica::ENDED;
-use crate::settings::{LEASE, Size};
+use crate::settings::{Size, lease};
 use crate::silence::{self, outlast_a_call};
 use crate::standby::lose_the_standby;
 use support::dice::Dice;
@@ -165,7 +165,7 @@ async fn freeze_a_replica(world: &World, dice: &mut Dice) {
     let (place, from) = (world.place(dice), world.clock.now());
     let replica = world.fleet.replica(place).await;
     world.fleet.signal(place, replica, Signal::Stop).await;
-    let lease = u64::try_from(LEASE.as_millis()).unwrap();
+    let lease = u64::try_from(lease().as_millis()).unwrap();
     tokio::time::sleep(dice.millis(lease / 2, lease * 3)).await;
     world.fleet.signal(place, replica, Signal::Continue).await;
     world.fault(FaultKind::ReplicaFrozen, Scope::Replica { replica }, from);

@@ -63,13 +63,10 @@ impl Desk {
         }
     }
 
-    /// Retries all failed deliveries and returns how many there were.
-    pub async fn retry_all_failed(&self) -> usize {
-        let failed = self.failed().await;
-        for delivery in &failed {
-            self.act(Kind::Retry, *delivery).await;
+    pub async fn retry_all_failed(&self) {
+        for delivery in self.failed().await {
+            self.act(Kind::Retry, delivery).await;
         }
-        failed.len()
     }
 
     async fn connect(&self) -> Option<PgConnection> {

@@ -12,6 +12,7 @@ use postrider::local::ca::Ca;
 use serde::Serialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -50,6 +51,8 @@ struct Shared {
     deaf: AtomicBool,
     only_success: AtomicBool,
     turned_away: AtomicU64,
+    /// The channel whose next request gets no answer, and the task that waits for it.
+    awaited: Mutex<Option<(usize, oneshot::Sender<Received>)>>,
     /// In the order of the lines of the file.
     received: Mutex<(Vec<Received>, File)>,
 }
@@ -73,6 +76,7 @@ impl Receiver {
             deaf: AtomicBool::new(false),
             only_success: AtomicBool::new(false),
             turned_away: AtomicU64::new(0),
+            awaited: Mutex::default(),
             received: Mutex::new((Vec::new(), File::create(file).unwrap())),
         });
         let theirs = Arc::clone(&shared);
@@ -118,6 +122,13 @@ impl Receiver {
         self.shared.only_success.store(true, Ordering::SeqCst);
     }
 
+    /// Returns the next first attempt in `channel`, which gets no answer. A later attempt could have a longer lease.
+    pub fn leave_unanswered(&self, channel: usize) -> oneshot::Receiver<Received> {
+        let (tell, request) = oneshot::channel();
+        *self.shared.awaited.lock().unwrap() = Some((channel, tell));
+        request
+    }
+
     pub fn received(&self) -> Vec<Received> {
         self.shared.received.lock().unwrap().0.clone()
     }
@@ -153,7 +164,10 @@ fn answer(shared: &Shared, message: &Message) -> (Answer, &'static str, Duration
 async fn serve(acceptor: TlsAcceptor, tcp: TcpStream, shared: Arc<Shared>) {
     let Ok(mut stream) = acceptor.accept(tcp).await else { return };
     let Some(message) = request(&mut stream).await else { return };
-    let (answer, text, thinks_for) = answer(&shared, &message);
+    let awaited =
+        shared.awaited.lock().unwrap().take_if(|(channel, _)| *channel == message.channel && message.attempt == 1);
+    let (answer, text, thinks_for) =
+        if awaited.is_some() { (Answer::Nothing, "hang", Duration::ZERO) } else { answer(&shared, &message) };
     let mut hasher = DefaultHasher::new();
     (message.delivery, message.text, message.channel).hash(&mut hasher);
     let received = Received {
@@ -168,7 +182,10 @@ async fn serve(acceptor: TlsAcceptor, tcp: TcpStream, shared: Arc<Shared>) {
     {
         let (all, file) = &mut *shared.received.lock().unwrap();
         writeln!(file, "{}", serde_json::to_string(&received).unwrap()).unwrap();
-        all.push(received);
+        all.push(received.clone());
+    }
+    if let Some((_, tell)) = awaited {
+        _ = tell.send(received);
     }
     tokio::time::sleep(thinks_for).await;
     match (answer, text) {

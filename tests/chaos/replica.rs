@@ -23,7 +23,7 @@ use sqlx::postgres::PgConnectOptions;
 
 use crate::channel::{CHANNELS, loopback, name, posting};
 use crate::clock::Clock;
-use crate::settings::{SEND_TIMEOUT, engine};
+use crate::settings::{engine, send_timeout};
 use crate::worker_log::WorkerLog;
 
 /// The exit code of a process whose supervisor has ended.
@@ -113,8 +113,8 @@ async fn start(orders: &Orders, log: WorkerLog) -> Running {
         policy: loopback(),
         extra_roots: Some(orders.roots.clone()),
         name_server: Some(orders.name_server),
-        connect_timeout: SEND_TIMEOUT / 2,
-        total_timeout: SEND_TIMEOUT,
+        connect_timeout: send_timeout() / 2,
+        total_timeout: send_timeout(),
         ..HttpsConfig::default()
     });
     let channels = posting(client.unwrap(), &log);

@@ -81,7 +81,7 @@ impl Summary {
 
 impl Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let form = if self.size.long { "long" } else { "short" };
+        let form = if self.size.long { "long" } else { support::sized("small", "short") };
         writeln!(f, "chaos, {form} form, seed {}", self.size.seed)?;
         write!(f, "{}", Row("recorded", &counted(self.commits.iter().map(|commit| commit.fate))))?;
         write!(f, "{}", Row("by logins", &counted(self.login_commits.iter().map(|commit| commit.fate))))?;

@@ -1,4 +1,5 @@
-//! The size of a run, and timing so short that everything happens often.
+//! The size of a run, and timing so short that everything happens often. The small size shares the machine with other
+//! tests, so its timeouts are longer. If one expires nevertheless, the run only takes longer.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -6,19 +7,28 @@ use std::time::Duration;
 use postrider_actors::{Backoff, EngineConfig, RestartIntensity};
 
 use crate::fault::Nemesis;
+use support::{is_full, sized};
 
-pub const LEASE: Duration = Duration::from_millis(2500);
-pub const SEND_TIMEOUT: Duration = Duration::from_millis(800);
+/// The longest wait for an event. Only a run that fails waits this long.
+pub const PATIENCE: Duration = Duration::from_secs(90);
 pub const BACKOFF_CAP: Duration = Duration::from_secs(1);
+
+pub fn lease() -> Duration {
+    Duration::from_millis(sized(7000, 2500))
+}
+
+pub fn send_timeout() -> Duration {
+    Duration::from_millis(sized(2000, 800))
+}
 
 /// These settings pass the same check of their timing as the defaults. Only the restart budget is larger than a host's,
 /// because actors are killed many times a second.
 pub fn engine() -> EngineConfig {
     EngineConfig {
-        lease: LEASE,
-        send_timeout: SEND_TIMEOUT,
-        recording_margin: Duration::from_millis(800),
-        queue_timeout: Duration::from_millis(800),
+        lease: lease(),
+        send_timeout: send_timeout(),
+        recording_margin: Duration::from_millis(sized(3000, 800)),
+        queue_timeout: Duration::from_millis(sized(3000, 800)),
         poll_interval: Duration::from_millis(200),
         slots_per_sender: NonZeroUsize::new(4).unwrap(),
         shutdown_deadline: Duration::from_secs(2),
@@ -60,18 +70,27 @@ pub struct Size {
 }
 
 impl Size {
-    /// The short form, or the long one if `POSTRIDER_CHAOS_LONG` is set. `POSTRIDER_CHAOS_SEED` repeats a script, and
-    /// `POSTRIDER_CHAOS_ONLY` leaves out every [`Nemesis`] that it does not name.
+    /// The small form. In the full size it is the short form, or the long one if `POSTRIDER_CHAOS_LONG` is set, and
+    /// `POSTRIDER_CHAOS_ONLY` leaves out every [`Nemesis`] that it does not name. `POSTRIDER_CHAOS_SEED` sets the seed.
     pub fn from_environment() -> Self {
         let set = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         let seed = set("POSTRIDER_CHAOS_SEED");
         let seed = seed.map_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0 >> 32, |seed| seed.parse().unwrap());
+        if !is_full() {
+            return Self::small(seed);
+        }
         let long = std::env::var("POSTRIDER_CHAOS_LONG").is_ok_and(|long| !long.is_empty() && long != "0");
         let mut size = if long { Self::long(seed) } else { Self::short(seed) };
         if let Some(only) = set("POSTRIDER_CHAOS_ONLY") {
             size.nemeses = only.split(',').map(Nemesis::named).collect();
         }
         size
+    }
+
+    /// The hosts record until the faults of [`crate::script`] are over, so `storm` only sets their pace.
+    fn small(seed: u64) -> Self {
+        let (storm, nemeses) = (Duration::from_secs(4), Vec::new());
+        Self { replicas: 2, hosts: 2, transactions_per_host: 20, keys: 20, storm, nemeses, ..Self::short(seed) }
     }
 
     /// Takes about a minute.

@@ -26,17 +26,20 @@ use crate::record::Log;
 use crate::report::Summary;
 use crate::roles::create_roles;
 use crate::scratch::Scratch;
-use crate::settings::{BACKOFF_CAP, LEASE, Size};
+use crate::settings::{BACKOFF_CAP, PATIENCE, Size, lease};
 use crate::worker_log::{Came, Line};
-use crate::{gaps, journal, judge, worker_log};
+use crate::{gaps, journal, judge, script, worker_log};
 use support::logins::Verdict;
 
 /// Extra time for a busy machine, and for keys whose deliveries go out one by one.
-const MARGIN: Duration = Duration::from_secs(20);
+fn margin() -> Duration {
+    support::sized(PATIENCE, Duration::from_secs(20))
+}
 
 pub fn run(test: &'static str) {
     let size = Size::from_environment();
-    println!("seed {}: the same script again with `make chaos SEED={}`", size.seed, size.seed);
+    let (seed, again) = (size.seed, support::sized("POSTRIDER_CHAOS_SEED", "make chaos SEED"));
+    println!("seed {seed}: the same script again with `{again}={seed}`");
     let scratch = Scratch::new();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(judged(test, size, &scratch));
@@ -46,9 +49,7 @@ async fn judged(test: &'static str, size: Size, scratch: &Scratch) {
     let (ca, clock, log) = (Ca::new(), Clock::start(), Arc::new(Log::default()));
     // If replicas open too many connections, the run must count them, and others must still be able to connect.
     let cluster = Cluster::start(&scratch.path().join("db"), &[("max_connections", "400")]).await;
-    cluster.create_database().await;
     let mut connection = cluster.connect().await;
-    postrider::migrate(&mut connection).await.unwrap();
     journal::attach(&mut connection).await;
     create_roles(&mut connection, size.replicas).await;
     let mut proxies = Vec::new();
@@ -81,7 +82,7 @@ async fn judged(test: &'static str, size: Size, scratch: &Scratch) {
     let mut tasks = JoinSet::new();
     tasks.spawn(keep_replicas_running(Arc::clone(&world), run_over.clone()));
     let through_proxy = world.hosts.url().parse::<PgConnectOptions>().unwrap().application_name(OTHER_HOST);
-    let mut recording = JoinSet::new();
+    let (mut recording, enough) = (JoinSet::new(), CancellationToken::new());
     let places = Arc::new(AtomicU64::new(0));
     for number in 0..size.hosts {
         let host = Host {
@@ -92,17 +93,21 @@ async fn judged(test: &'static str, size: Size, scratch: &Scratch) {
             places: Arc::clone(&places),
             log: Arc::clone(&log),
         };
-        recording.spawn(host.run(size.clone()));
+        recording.spawn(host.run(size.clone(), enough.clone()));
     }
     let desk = Desk { options: through_proxy.clone(), clock, log: Arc::clone(&log) };
     let (desk_over, seed) = (storm_over.clone(), size.seed);
     let working = tokio::spawn(async move { desk.work(seed, desk_over).await });
-    let over = storm_over.clone();
-    let (stop_at, stopper) = (size.storm, tokio::spawn(async move { while recording.join_next().await.is_some() {} }));
     let ends = async {
-        tokio::time::sleep(stop_at).await;
-        stopper.await.unwrap();
-        over.cancel();
+        if support::is_full() {
+            enough.cancel();
+            tokio::time::sleep(size.storm).await;
+        } else {
+            script::play(&world).await;
+            enough.cancel();
+        }
+        recording.join_all().await;
+        storm_over.cancel();
     };
     tokio::join!(storm(&world, &storm_over), ends);
     working.await.unwrap();
@@ -130,13 +135,16 @@ pub async fn drain(
     connection: &mut PgConnection,
 ) -> (Duration, Duration) {
     let desk = Desk { options, clock, log: Arc::clone(log) };
-    let (from, deadline) = (clock.now(), longest_wait(connection).await + LEASE + BACKOFF_CAP + MARGIN);
+    let (from, deadline) = (clock.now(), longest_wait(connection).await + lease() + BACKOFF_CAP + margin());
     loop {
-        let failed = desk.retry_all_failed().await;
-        let pending: i64 = sqlx::query_scalar("select count(*) from postrider.deliveries where status = 'pending'")
-            .fetch_one(&mut *connection)
-            .await
-            .unwrap();
+        let count = sqlx::query_as(
+            "select count(*) filter (where status = 'pending'), count(*) filter (where status = 'failed')
+               from postrider.deliveries",
+        );
+        let (pending, failed): (i64, i64) = count.fetch_one(&mut *connection).await.unwrap();
+        if failed > 0 {
+            desk.retry_all_failed().await;
+        }
         // After the deadline, the checker reports each delivery that is left.
         if (pending == 0 && failed == 0) || clock.now() - from > deadline {
             return (clock.now() - from, deadline);
@@ -218,7 +226,7 @@ impl Evidence {
         scratch.write("acts.jsonl", &summary.acts);
         scratch.write("faults.jsonl", &summary.faults);
         scratch.write("journal.jsonl", &journal);
-        let report = judge::judge(&summary, &journal, &lines, queue_ended_at, MARGIN);
+        let report = judge::judge(&summary, &journal, &lines, queue_ended_at, margin());
         println!("{summary}{report}");
         assert!(summary.host.is_clean(), "the host was harmed");
         assert!(report.is_clean(), "rules were broken: {}", report.violations.len());

@@ -20,7 +20,7 @@ pub enum Line {
     /// The transport returned. `answered` is true if the receiver sent a status, whatever it was.
     Ended { token: Uuid, succeeded: bool, answered: bool },
     /// The attempt was dropped before the transport returned.
-    Dropped { token: Uuid },
+    Dropped { token: Uuid, after: Duration },
     /// The queue was asked to record this outcome.
     Recording { delivery: Uuid, token: Uuid, verdict: Word },
     /// The queue's answer. Without this line, the result is unknown.
@@ -112,6 +112,7 @@ pub fn read(path: &Path) -> Vec<Line> {
 pub struct Attempt<'a> {
     log: &'a WorkerLog,
     token: Uuid,
+    began: Duration,
     over: bool,
 }
 
@@ -119,7 +120,7 @@ impl<'a> Attempt<'a> {
     pub fn begins(log: &'a WorkerLog, lease: &Lease) -> Self {
         let (delivery, token) = (lease.delivery.id.as_uuid(), lease.token.as_uuid());
         log.write(&Line::Began { delivery, token, attempt: lease.attempt });
-        Self { log, token, over: false }
+        Self { log, token, began: log.clock.now(), over: false }
     }
 
     pub fn ends(mut self, outcome: &Outcome) {
@@ -139,7 +140,7 @@ impl<'a> Attempt<'a> {
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         if !self.over {
-            self.log.write(&Line::Dropped { token: self.token });
+            self.log.write(&Line::Dropped { token: self.token, after: self.log.clock.now() - self.began });
         }
     }
 }

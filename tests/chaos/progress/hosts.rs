@@ -36,17 +36,18 @@ type Hint = Box<dyn FnOnce()>;
 /// Records for all receivers, with pauses.
 pub async fn record_for_all(world: &World, mut dice: Dice) {
     let receivers = [Kind::Endpoint, Kind::Client, Kind::Mailbox].map(|kind| world.plan.of_kind(kind)).concat();
-    while world.log.now() < TRAFFIC {
+    while world.log.planned() < TRAFFIC {
         let receiver = receivers[dice.below(receivers.len() as u64) as usize];
         let lingers = dice.millis(0, 60);
         Request::new(receiver, lingers, &mut dice).make(world).await;
+        world.log.count_request();
         sleep(dice.millis(20, 160)).await;
     }
 }
 
 /// Records for one endpoint. With two such hosts, one always waits for the other's lock on the key.
 pub async fn keep_busy(world: &World, receiver: usize, mut dice: Dice) {
-    while world.log.now() < TRAFFIC {
+    while world.log.planned() < TRAFFIC {
         Request::new(receiver, Duration::from_millis(80), &mut dice).make(world).await;
     }
 }

@@ -25,7 +25,7 @@ pub async fn log_in(world: &World) {
     let endpoints = Endpoints(world.plan.of_kind(Kind::Endpoint));
     let logins = Logins::start(settings, endpoints.clone()).await;
     logins.excuse(Excuse::LocksOf(OTHER_HOST));
-    tokio::time::sleep(TRAFFIC.saturating_sub(world.log.now())).await;
+    world.log.until(TRAFFIC).await;
     let verdict = logins.stop().await;
 
     let mut history = world.history.borrow_mut();

@@ -35,7 +35,7 @@ fn real_channels_lose_nothing_stall_nowhere_and_report_no_false_success() {
     let (seeds, timing) = match (number("POSTRIDER_PROGRESS_SEED"), number("POSTRIDER_PROGRESS_SEEDS")) {
         (Some(seed), _) => (vec![seed], Timing::STRICT),
         (None, Some(count)) => ((1..=count).collect(), Timing::STRICT),
-        (None, None) => (FIXED_SEEDS.to_vec(), Timing::GENEROUS),
+        (None, None) => (FIXED_SEEDS.to_vec(), support::sized(Timing::SMALL, Timing::GENEROUS)),
     };
     let report = run_all(&seeds, timing);
     println!("{report}");

@@ -21,7 +21,7 @@ const UNTIL_RELEASE_IS_SEEN: Duration = Duration::from_secs(2);
 const UNTIL_A_SEND: Duration = Duration::from_secs(1);
 
 pub async fn perform(world: &World, at: Duration, act: Act) {
-    sleep(at.saturating_sub(world.log.now())).await;
+    world.log.until(at).await;
     let done = match act {
         Act::Hold(receiver, time) => hold(world, receiver, time).await,
         Act::Replay(receiver) => replay(world, receiver).await,
@@ -55,7 +55,7 @@ async fn hold(world: &World, receiver: usize, time: Duration) -> Fallible<()> {
     let (channel, owner) = (channel(world.plan.receivers[receiver].kind), &world.receivers[receiver].owner);
     let start = world.log.now();
     queue::hold(&mut *world.pool.acquire().await?, &channel, owner, &operator()).await?;
-    sleep(time).await;
+    world.log.until(world.log.planned() + time).await;
     let aged = age(world, &channel, owner).await?;
     world.history.borrow_mut().aged += aged;
     queue::release(&mut *world.pool.acquire().await?, &channel, owner, &operator()).await?;

@@ -8,6 +8,8 @@ use support::dice::Dice;
 
 /// Hosts record for this long. Every fault has ended by then.
 pub const TRAFFIC: Duration = Duration::from_secs(8);
+/// In the small size, this many requests of hosts stand for [`TRAFFIC`].
+pub const REQUESTS: u32 = 40;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {

@@ -1,5 +1,6 @@
 //! The servers that receive, and their receipts.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::history::Receipt;
-use super::plan::{Kind, Receiver, Trouble};
+use super::plan::{Kind, REQUESTS, Receiver, TRAFFIC, Trouble};
 use super::replicas::{ISSUER, webhook_key};
 
 /// In a mail, the mark follows this word.
@@ -25,6 +26,7 @@ pub const BEFORE_MARK: &str = "mark:";
 #[derive(Default)]
 pub struct Log {
     started: OnceLock<Instant>,
+    requests: AtomicU32,
     pub receipts: Mutex<Vec<Receipt>>,
 }
 
@@ -32,6 +34,23 @@ impl Log {
     /// The first call starts the clock.
     pub fn now(&self) -> Duration {
         self.started.get_or_init(Instant::now).elapsed()
+    }
+
+    /// The time that the plan has reached. In the small size the hosts' requests move it, so that each act and each
+    /// trouble meets the same traffic on any machine.
+    pub fn planned(&self) -> Duration {
+        support::sized(TRAFFIC * self.requests.load(Ordering::SeqCst) / REQUESTS, self.now())
+    }
+
+    pub fn count_request(&self) {
+        self.requests.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Waits until the plan has reached `time`, or its end.
+    pub async fn until(&self, time: Duration) {
+        while self.planned() < time.min(TRAFFIC) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
     }
 
     pub fn at(&self, moment: Instant) -> Duration {
@@ -49,7 +68,7 @@ type Read = (Uuid, Uuid, bool);
 /// Starts the HTTPS server of a receiver. `owner` is set once the receiver is registered.
 pub async fn serve(ca: &Ca, index: usize, plan: Receiver, owner: Arc<OnceLock<String>>, log: Arc<Log>) -> Server {
     let answer = move |headers: HeaderMap, body: String| async move {
-        match plan.trouble.filter(|(_, period)| period.contains(&log.now())) {
+        match plan.trouble.filter(|(_, period)| period.contains(&log.planned())) {
             Some((Trouble::Silent, _)) => return std::future::pending().await,
             Some((Trouble::Refusing, _)) => return StatusCode::SERVICE_UNAVAILABLE,
             None => {}

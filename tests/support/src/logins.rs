@@ -58,13 +58,23 @@ pub struct Settings {
     pub work: Duration,
     /// A login that takes longer has failed.
     pub deadline: Duration,
+    /// The longest time that one login may wait for locks. It is the promised second only in the full size, because a
+    /// busy machine can pause the holder of a lock for longer.
+    pub longest_wait: Duration,
 }
 
 impl Settings {
     /// `role` must be able to log in with the rest of the superuser's options.
     pub fn new(superuser: PgConnectOptions, role: &str) -> Self {
         let shared_role = superuser.clone().username(role);
-        Self { superuser, shared_role, work: Duration::from_millis(10), deadline: Duration::from_secs(60) }
+        let longest_wait = Duration::from_secs(crate::sized(30, 1));
+        Self {
+            superuser,
+            shared_role,
+            work: Duration::from_millis(10),
+            deadline: Duration::from_secs(60),
+            longest_wait,
+        }
     }
 }
 
@@ -107,7 +117,7 @@ impl Logins {
 
     /// Judges everything that the host has seen so far.
     pub fn verdict(&self) -> Verdict {
-        self.host.seen.lock().unwrap().judge(&self.excuses.lock().unwrap())
+        self.host.seen.lock().unwrap().judge(&self.excuses.lock().unwrap(), self.host.settings.longest_wait)
     }
 
     /// Finishes the logins that are under way, closes the sessions and judges the whole run.

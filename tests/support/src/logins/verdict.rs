@@ -7,8 +7,6 @@ use std::time::{Duration, Instant};
 
 use super::APPLICATION;
 
-/// The longest time that one login may wait for locks.
-const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// The number of violations of each rule that a report prints.
 const PRINTED: usize = 5;
 
@@ -131,7 +129,7 @@ pub enum Rule {
     SessionEnded,
     /// A transaction of the host failed, or could not begin for lack of a connection.
     TransactionFailed,
-    /// A login waited for locks for over a second in all.
+    /// A login waited for locks for longer in all than the settings allow.
     WaitedForLock,
 }
 
@@ -150,7 +148,7 @@ pub struct Verdict {
 }
 
 impl Seen {
-    pub fn judge(&self, excuses: &[Excuse]) -> Verdict {
+    pub fn judge(&self, excuses: &[Excuse], longest_wait: Duration) -> Verdict {
         let mut verdict = Verdict::default();
         let start = self.logins.iter().map(|login| login.during.start).min().unwrap_or_else(Instant::now);
         for incident in &self.incidents {
@@ -160,7 +158,7 @@ impl Seen {
             verdict.note(rule, is_excused, format!("{who} at {:.1?}: {error}", during.end - start));
         }
         for login in &self.logins {
-            verdict.add_login(login, excuses, start);
+            verdict.add_login(login, excuses, longest_wait, start);
         }
         verdict
     }
@@ -197,7 +195,7 @@ impl Verdict {
         }
     }
 
-    fn add_login(&mut self, login: &Login, excuses: &[Excuse], start: Instant) {
+    fn add_login(&mut self, login: &Login, excuses: &[Excuse], longest_wait: Duration, start: Instant) {
         let (excused, unexcused): (Vec<_>, Vec<_>) = login.waits.iter().partition(|wait| wait.is_excused(excuses));
         let [for_hosts, for_others] =
             [&excused, &unexcused].map(|all| all.iter().map(|one| one.lasted).sum::<Duration>());
@@ -208,10 +206,10 @@ impl Verdict {
         if excused.is_empty() && !excuses.iter().any(|excuse| excuse.delays(login)) {
             self.longest_undisturbed_login = self.longest_undisturbed_login.max(took);
         }
-        if for_hosts + for_others > LONGEST_WAIT {
+        if for_hosts + for_others > longest_wait {
             let (who, at) = (login.who, login.during.start - start);
             let description = format!("{who} at {at:.1?} waited {for_others:.2?} for {}", blockers(&unexcused));
-            self.note(Rule::WaitedForLock, for_others <= LONGEST_WAIT, description);
+            self.note(Rule::WaitedForLock, for_others <= longest_wait, description);
         }
     }
 }
@@ -246,7 +244,7 @@ impl Display for Verdict {
         let waits = count(Rule::WaitedForLock);
         writeln!(
             f,
-            "{:<indent$}lock waits over a second {waits}; the longest without an excuse {longest_lock_wait:.2?}",
+            "{:<indent$}lock waits over the limit {waits}; the longest without an excuse {longest_lock_wait:.2?}",
             ""
         )?;
         for (rule, all) in &self.violations {
