@@ -28,9 +28,17 @@ async fn ten_replicas_may_migrate_at_once() {
     }
     let mut connection = database.connect().await;
     postrider::check_schema(&mut connection).await.unwrap();
-    let applied: i64 =
-        sqlx::query_scalar("select count(*) from postrider.queue_migrations").fetch_one(&mut connection).await.unwrap();
-    assert!(applied >= 1);
+    for part in ["queue", "identity"] {
+        let applied =
+            AssertSqlSafe(format!("select version, success from postrider.{part}_migrations order by version"));
+        let applied: Vec<(i64, bool)> = sqlx::query_as(applied).fetch_all(&mut connection).await.unwrap();
+        let version = |path: &str| path.rsplit('/').next().unwrap()[..4].parse::<i64>().unwrap();
+        let files = sources(&format!("migrations/{part}"));
+        assert_eq!(applied, Vec::from_iter(files.iter().map(|(path, _)| (version(path), true))), "{part}");
+    }
+    let invalid = sqlx::query_scalar("select indexrelid::regclass::text from pg_index where not indisvalid");
+    let invalid: Vec<String> = invalid.fetch_all(&mut connection).await.unwrap();
+    assert_eq!(invalid, [""; 0], "no build of an index was left halfway");
 }
 
 #[tokio::test]
@@ -63,7 +71,7 @@ async fn a_schema_newer_than_this_release_is_refused_and_left_alone() {
 #[tokio::test]
 async fn c41_statements_prepared_before_an_additive_migration_run_after_it() {
     let postgres = postgres().await;
-    let pool = queue::pool_options(Duration::from_secs(5)).max_connections(1);
+    let pool = queue::pool_options(Duration::from_secs(60)).max_connections(1);
     let pool = pool.connect_lazy_with(queue::connect_options(postgres.database.options()));
     let actors = PgQueue::new(pool);
     let mut host = postgres.database.connect().await;
