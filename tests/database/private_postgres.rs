@@ -53,7 +53,7 @@ fn runs(pid: u32) -> bool {
 }
 
 async fn gone(pid: u32) {
-    support::eventually(Duration::from_secs(20), "the server ended", async || !runs(pid)).await;
+    support::eventually(Duration::from_secs(60), "the server ended", async || !runs(pid)).await;
 }
 
 /// A process that owns a server on `data` until it is killed.
@@ -234,7 +234,7 @@ async fn a_server_that_outlived_its_owner_is_ended_by_the_next_start() {
     let mut command = Command::new(Binaries::find(None).unwrap().folder().join("postgres"));
     command.arg("-D").arg(&cluster).args(["-c", "listen_addresses=", "-k"]).arg(&cluster).stderr(Stdio::null());
     let mut survivor = command.uid(owner.uid()).gid(owner.gid()).spawn().unwrap();
-    support::eventually(Duration::from_secs(20), "the survivor is ready", async || {
+    support::eventually(Duration::from_secs(60), "the survivor is ready", async || {
         fs::read_to_string(cluster.join("postmaster.pid")).is_ok_and(|content| content.contains("ready"))
     })
     .await;

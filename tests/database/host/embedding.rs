@@ -14,7 +14,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use crate::queue::harness::{Postgres, Wished, Wishing, postgres};
 use support::eventually;
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 
 pub fn channels(names: &[&str]) -> Channels {
     let channels = names.iter().map(|name| Arc::new(Wishing(channel_named(name).name)) as Arc<dyn Channel>);
@@ -249,10 +249,13 @@ async fn an_actor_killed_inside_a_database_call_leaves_no_connection_in_an_open_
     postgres.record(wishes(20, Some("key"))).await;
     let slots = 10.try_into().unwrap();
     let lease = queue.claim(&channel().name, slots, Duration::from_secs(60), Search::All).await.unwrap().remove(0);
-    // A lock on the row stops the recording inside its transaction, where it is dropped.
+    // A trigger stops the recording inside its transaction, where it is dropped. A row's lock would stop it for only 100 ms.
+    let pause = "create function pause() returns trigger language plpgsql set lock_timeout = 0
+                     as 'begin perform pg_advisory_xact_lock(1); return new; end';
+                 create trigger pause before update on postrider.deliveries for each row execute function pause()";
+    sqlx::raw_sql(pause).execute(postgres.database.pool()).await.unwrap();
     let mut blocker = postgres.database.pool().begin().await.unwrap();
-    let lock = "select from postrider.deliveries where id = $1 for update";
-    sqlx::query(lock).bind(lease.delivery.id.as_uuid()).execute(&mut *blocker).await.unwrap();
+    sqlx::query("select pg_advisory_xact_lock(1)").execute(&mut *blocker).await.unwrap();
     let ended = lease.ended(postrider_actors::Verdict::Succeeded);
     let recording = tokio::spawn({
         let queue = Arc::clone(&queue);
@@ -266,9 +269,8 @@ async fn an_actor_killed_inside_a_database_call_leaves_no_connection_in_an_open_
             sqlx::query_scalar::<_, i64>(count).bind(wanted).fetch_one(&pool).await.unwrap()
         }
     };
-    // It waits for 100 ms at a time.
     let mut backend: Option<i32> = None;
-    eventually(SOON, "the recording waits for the row", async || {
+    eventually(SOON, "the recording waits", async || {
         let waits = "select pid from pg_stat_activity where application_name = 'postrider'
                         and datname = current_database() and wait_event_type = 'Lock'";
         backend = sqlx::query_scalar(waits).fetch_optional(postgres.database.pool()).await.unwrap();

@@ -15,10 +15,10 @@ use sqlx::PgConnection;
 
 use crate::queue::asked::{Asked, name};
 use crate::queue::harness::postgres;
-use crate::queue::scripted::{Script, channels};
+use crate::queue::scripted::{Script, channels, patient};
 use support::eventually;
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 const LIMITS: Limits = Limits { owner_in_flight: std::num::NonZeroU32::new(3), ..NO_LIMITS };
 const NO_LIMITS: Limits =
@@ -130,13 +130,7 @@ async fn attempts_and_retries_go_by_the_channels_own_policy() {
     let channels = channels(&script)
         .with_policies(|policy| policy.with_backoff(backoff).with_send_timeout(Duration::from_millis(100)));
     // An attempt with the engine's send timeout would outlast this test, and each wait is as long as its bound.
-    let forty_seconds = Duration::from_secs(40);
-    let engine = EngineConfig {
-        send_timeout: forty_seconds,
-        shutdown_deadline: forty_seconds,
-        jitter: Jitter::from_fn(|| 0.0),
-        ..EngineConfig::default()
-    };
+    let engine = EngineConfig { jitter: Jitter::from_fn(|| 0.0), ..patient().engine };
     let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
     let id = postgres.record(wishes(1, None)).await[0];
     let subsystem = Subsystem::spawn(postgres.database.options(), channels, config).await.unwrap();

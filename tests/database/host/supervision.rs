@@ -8,14 +8,15 @@ use chrono::Utc;
 use postrider::{Subsystem, SubsystemConfig, queue};
 use postrider_actors::laws::{Harness, Wish, channel_named, wishes};
 use postrider_actors::{ActorState, DeliveryId, EngineConfig, Jitter, Outcome, Reason, Status};
-use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
-use tracing_subscriber::util::SubscriberInitExt;
+use tokio::sync::Semaphore;
+use tracing_subscriber::layer::{Context, Layer};
 
 use crate::queue::harness::{Postgres, postgres};
-use crate::queue::scripted::{Script, subsystem};
-use support::eventually;
+use crate::queue::plans::subscribe;
+use crate::queue::scripted::{Script, patient, subsystem};
+use support::{eventually, sized};
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 
 async fn is(postgres: &Postgres, id: DeliveryId, status: Status) -> bool {
     postgres.look(id).await.is_some_and(|look| look.status == status)
@@ -37,7 +38,7 @@ fn in_flight(subsystem: &Subsystem) -> usize {
 
 fn with_slots(slots: usize) -> SubsystemConfig {
     let slots_per_sender = NonZeroUsize::new(slots).unwrap();
-    let engine = EngineConfig { slots_per_sender, ..EngineConfig::default() };
+    let engine = EngineConfig { slots_per_sender, ..patient().engine };
     SubsystemConfig { engine, ..SubsystemConfig::default() }
 }
 
@@ -64,8 +65,11 @@ async fn c50_a_hundred_good_deliveries_pass_three_that_panic_and_every_slot_is_f
     succeed(&postgres, &good).await;
     assert!(good.iter().all(|id| script.sent(*id) == 1));
     for id in poison {
-        let look = postgres.look(id).await.unwrap();
-        assert_eq!((look.status, look.last_error), (Status::Pending, Some(Reason::Panicked)));
+        eventually(SOON, "the panic is recorded", async || {
+            let look = postgres.look(id).await.unwrap();
+            (look.status, look.last_error) == (Status::Pending, Some(Reason::Panicked))
+        })
+        .await;
     }
     eventually(SOON, "every slot is free", async || in_flight(&subsystem) == 0).await;
     assert_eq!(restarts(&subsystem), 0);
@@ -89,13 +93,15 @@ async fn a_delivery_that_panics_every_time_ends_failed_by_max_age_and_others_go_
     for attempt in 1..=9 {
         eventually(SOON, "the panic is recorded", async || {
             let row = queue::get(&mut connection, poison).await.unwrap().unwrap();
-            row.attempts == attempt && row.leased_until.is_none()
+            row.attempts >= attempt && row.leased_until.is_none()
         })
         .await;
         let others = postgres.record([wishes(3, None), wishes(2, Some("another key"))].concat()).await;
         succeed(&postgres, &others).await;
         let row = queue::get(&mut connection, poison).await.unwrap().unwrap();
-        if let Some(wait) = row.due_at.and_then(|due| (due - Utc::now()).to_std().ok()) {
+        if let Some(wait) =
+            row.due_at.filter(|_| row.leased_until.is_none()).and_then(|due| (due - Utc::now()).to_std().ok())
+        {
             postgres.let_pass(wait).await;
         }
     }
@@ -129,12 +135,13 @@ async fn an_attempt_that_blocks_its_thread_stops_neither_its_channel_nor_others_
     let postgres = postgres().await;
     let blocked = postgres.record(wishes(1, None)).await[0];
     let (script, let_go) = blocking(blocked, Outcome::Succeeded);
-    let subsystem = subsystem(&postgres, &script, SubsystemConfig::default()).await;
+    let subsystem = subsystem(&postgres, &script, patient()).await;
     eventually(SOON, "it blocks", async || script.sent(blocked) == 1).await;
     let mut others = wishes(10, None);
     others.extend(vec![Wish { channel: channel_named("other").name, ordering_key: None }; 10]);
     let others = postgres.record(others).await;
     succeed(&postgres, &others).await;
+    eventually(SOON, "the other slots are free", async || in_flight(&subsystem) == 1).await;
     // Health shows which actor has the attempt. No actor is stuck, so none is restarted.
     let health = subsystem.health().tree;
     let busy: Vec<_> = health.actors.iter().filter(|actor| actor.in_flight > 0).collect();
@@ -168,7 +175,7 @@ async fn an_attempt_that_blocks_past_its_lease_is_sent_again_by_another_and_its_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_of_100_000_notifications_waits_as_one_hint_and_deliveries_go_on() {
+async fn a_flood_of_notifications_waits_as_one_hint_and_deliveries_go_on() {
     let postgres = postgres().await;
     let script = Script::new(|_| async { Outcome::Succeeded });
     let subsystem = subsystem(&postgres, &script, SubsystemConfig::default()).await;
@@ -178,8 +185,13 @@ async fn a_flood_of_100_000_notifications_waits_as_one_hint_and_deliveries_go_on
         // Each notification has a text of its own, because the server merges equal ones.
         for round in 0..10 {
             let notify =
-                "select count(pg_notify('postrider_wake', 'laws,other,' || $1 || n)) from generate_series(1, 10000) n";
-            sqlx::query(notify).bind(format!("nobody_{round}_")).execute(&pool).await.unwrap();
+                "select count(pg_notify('postrider_wake', 'laws,other,' || $1 || n)) from generate_series(1, $2) n";
+            sqlx::query(notify)
+                .bind(format!("nobody_{round}_"))
+                .bind(sized(1_000, 10_000))
+                .execute(&pool)
+                .await
+                .unwrap();
         }
     });
     let mut deepest = 0;
@@ -212,7 +224,7 @@ impl<S: tracing::Subscriber> Layer<S> for Loud {
 async fn a_database_that_is_away_for_seconds_restarts_nothing_and_is_said_once() {
     let postgres = postgres().await;
     let loud = Loud::default();
-    let _logging = tracing_subscriber::registry().with(loud.clone()).set_default();
+    let _logging = subscribe(loud.clone());
     let script = Script::new(|_| async { Outcome::Succeeded });
     let subsystem = subsystem(&postgres, &script, SubsystemConfig::default()).await;
     eventually(SOON, "notifications are heard", async || subsystem.health().hears_other_processes).await;
@@ -222,11 +234,12 @@ async fn a_database_that_is_away_for_seconds_restarts_nothing_and_is_said_once()
         health.channels.iter().all(|channel| channel.state == ActorState::DatabaseUnreachable)
     })
     .await;
-    tokio::time::sleep(Duration::from_secs(6)).await;
+    eventually(SOON, "the listener notices", async || !subsystem.health().hears_other_processes).await;
+    tokio::time::sleep(Duration::from_secs(sized(2, 6))).await;
+    postgres.set_reachable(true).await;
     let said = loud.0.lock().unwrap().clone();
     // Each claimer and the listener may log that the database is away.
     assert!((1..=6).contains(&said.len()), "{said:?}");
-    postgres.set_reachable(true).await;
     let ids = postgres.record(wishes(3, None)).await;
     succeed(&postgres, &ids).await;
     eventually(SOON, "all is well", async || subsystem.health().tree.is_well()).await;
@@ -243,13 +256,22 @@ async fn a_shutdown_under_load_finishes_what_is_under_way_and_a_successor_sends_
         all.extend(wishes(10, Some(key)));
     }
     let ids = postgres.record(all).await;
-    let script = Script::new(|_| async {
-        tokio::time::sleep(Duration::from_millis(30)).await;
-        Outcome::Succeeded
+    // Later attempts wait until the shutdown has been asked for.
+    let gate = Arc::new(Semaphore::new(40));
+    let script = Script::new({
+        let gate = Arc::clone(&gate);
+        move |_| {
+            let gate = Arc::clone(&gate);
+            async move {
+                let _ = gate.acquire().await.map(|permit| permit.forget());
+                tokio::time::sleep(Duration::from_millis(30)).await;
+                Outcome::Succeeded
+            }
+        }
     });
     let first = subsystem(&postgres, &script, with_slots(8)).await;
     eventually(SOON, "it is busy", async || script.log().len() >= 48).await;
-    let (one, two) = tokio::join!(first.shut_down(), first.shut_down());
+    let (one, two, ()) = tokio::join!(first.shut_down(), first.shut_down(), async { gate.close() });
     assert_eq!((one, one.aborted_attempts), (two, 0));
     let begun = script.log();
     assert!(begun.len() < ids.len(), "some deliveries are left");

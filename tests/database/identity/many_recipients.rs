@@ -1,4 +1,4 @@
-//! An announcement to 100,000 accounts: recipients are read page by page, and each row only a few times.
+//! An announcement to many accounts: recipients are read page by page, and each row only a few times.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -7,9 +7,12 @@ use postrider::identity::{Reach, preview_announcement, send_announcement};
 use postrider::{Channels, Recorder};
 
 use crate::identity::world::{Announcements, World};
+use support::sized;
 
-const ACCOUNTS: i64 = 100_000;
-const PAGE: u32 = 1000;
+/// A tenth of the accounts.
+fn tenth() -> u32 {
+    sized(500, 10_000)
+}
 
 /// Of every ten accounts, one has no address, one opted out and one is closed.
 async fn fill(world: &World) {
@@ -23,19 +26,20 @@ async fn fill(world: &World) {
         "insert into postrider_identity.email_preferences (account_id, announcements)
          select a.id, false from postrider_identity.accounts a where a.handle like '%1' and $1 > 0",
     ] {
-        sqlx::query(statement).bind(ACCOUNTS).execute(world.pool()).await.unwrap();
+        sqlx::query(statement).bind(10 * i64::from(tenth())).execute(world.pool()).await.unwrap();
     }
 }
 
 /// The channel asserts that no page is longer than it asked for, so memory holds one page at a time.
 #[tokio::test]
-async fn an_announcement_to_a_hundred_thousand_is_written_a_page_at_a_time() {
+async fn an_announcement_to_many_is_written_a_page_at_a_time() {
+    let (page, tenth) = (tenth() / 10, u64::from(tenth()));
     let world = World::new().await;
     fill(&world).await;
     let announcement = world.draft(false).await;
-    let recorder = Recorder::new(Channels::new(vec![Arc::new(Announcements { page: PAGE })]).unwrap());
+    let recorder = Recorder::new(Channels::new(vec![Arc::new(Announcements { page })]).unwrap());
     let mut connection = world.connect().await;
-    let expected = Reach { recipients: 90_000, without_address: 10_000, opted_out: 10_000 };
+    let expected = Reach { recipients: 9 * tenth, without_address: tenth, opted_out: tenth };
     assert_eq!(preview_announcement(&mut connection, announcement).await.unwrap(), expected);
 
     let started = Instant::now();
@@ -48,11 +52,11 @@ async fn an_announcement_to_a_hundred_thousand_is_written_a_page_at_a_time() {
     let read = "select coalesce(seq_tup_read, 0) + coalesce(idx_tup_fetch, 0)
                   from pg_stat_xact_user_tables where relid = 'postrider_identity.notifications'::regclass";
     let read: i64 = sqlx::query_scalar(read).fetch_one(&mut *transaction).await.unwrap();
-    assert!((90_000..400_000).contains(&read), "{read} rows read");
+    assert!((9 * tenth..40 * tenth).contains(&read.unsigned_abs()), "{read} rows read");
     transaction.commit().await.unwrap();
     println!("{} recipients in {:?}", sent.value.recipients, started.elapsed());
     assert_eq!((sent.value, sent.deliveries()), (expected, expected.mailed()));
-    assert_eq!(heard, (1..=70).map(|pages| pages * u64::from(PAGE)).collect::<Vec<_>>());
-    assert_eq!(world.count("postrider_identity.notifications").await, 90_000);
-    assert_eq!(world.count("(select distinct owner from postrider.deliveries) owners").await, 70_000);
+    assert_eq!(heard, (1..=70).map(|pages| pages * u64::from(page)).collect::<Vec<_>>());
+    assert_eq!(world.count("postrider_identity.notifications").await.unsigned_abs(), 9 * tenth);
+    assert_eq!(world.count("(select distinct owner from postrider.deliveries) owners").await.unsigned_abs(), 7 * tenth);
 }

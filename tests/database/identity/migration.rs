@@ -94,18 +94,19 @@ async fn every_foreign_key_of_the_domain_has_an_index_that_begins_with_it() {
 #[tokio::test]
 async fn ids_that_a_statement_makes_are_uuids_of_version_7() {
     let database = support::database().await;
-    let ids: Vec<(uuid::Uuid, i64)> = sqlx::query_as(
-        "select postrider_identity.uuid_v7(), floor(extract(epoch from clock_timestamp()) * 1000)::bigint
+    let ids: Vec<(i64, uuid::Uuid, i64)> = sqlx::query_as(
+        "select floor(extract(epoch from clock_timestamp()) * 1000)::bigint,
+                postrider_identity.uuid_v7(), floor(extract(epoch from clock_timestamp()) * 1000)::bigint
            from generate_series(1, 100)",
     )
     .fetch_all(database.pool())
     .await
     .unwrap();
     let mut distinct = std::collections::HashSet::new();
-    for (id, now) in ids {
+    for (before, id, now) in ids {
         assert_eq!((id.get_version_num(), id.get_variant()), (7, uuid::Variant::RFC4122), "{id}");
         let millis = i64::try_from(id.as_u128() >> 80).unwrap();
-        assert!((now - 1000..=now).contains(&millis), "{millis} at {now}");
+        assert!((before - 1..=now).contains(&millis), "{millis} at {now}");
         assert!(distinct.insert(id));
     }
 }

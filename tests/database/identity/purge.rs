@@ -10,6 +10,7 @@ use postrider_actors::laws::channel_named;
 use sqlx::AssertSqlSafe;
 
 use crate::identity::world::World;
+use support::sized;
 
 /// The tables of both schemas that have `needle` in any column of any row.
 async fn holding(world: &World, needle: &str) -> Vec<String> {
@@ -203,12 +204,12 @@ async fn deleting_what_an_owner_has_in_a_channel_spares_ordered_deliveries_other
 async fn the_announcements_of_an_account_are_found_without_walking_those_of_others() {
     let world = World::new().await;
     world
-        .execute(
+        .execute(format!(
             "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload)
-             select gen_random_uuid(), gen_random_uuid(), 'announcement', 'owner-' || n % 1000, 'd', '{}'
-               from generate_series(1, 20000) n"
-                .to_owned(),
-        )
+             select gen_random_uuid(), gen_random_uuid(), 'announcement', 'owner-' || n % {owners}, 'd', '{{}}'
+               from generate_series(1, 20 * {owners}) n",
+            owners = sized(150, 1000)
+        ))
         .await;
     world.execute("analyze postrider.deliveries".to_owned()).await;
     let mut connection = world.connect().await;

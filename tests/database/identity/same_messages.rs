@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::identity::world::World;
-use support::Cases;
+use support::{Cases, sized};
 
 const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
@@ -97,7 +97,7 @@ async fn logouts_and_security_events_have_the_same_rows_from_rust_and_from_sql()
     let connection = &mut world.connect().await;
     let accounts = vec![world.account_at("ada@rcpt.example").await.0, world.account("without an address").await];
     let mut compared = 0;
-    for _ in 0..80 {
+    for _ in 0..sized(24, 80) {
         let account = cases.next(select(accounts.clone()));
         let session = create_session(connection, account).await.unwrap();
         let receivers = cases.next(prop::collection::vec(prop_oneof![client(), stream()], 0..7)).concat();
@@ -153,7 +153,7 @@ async fn logouts_and_security_events_have_the_same_rows_from_rust_and_from_sql()
         assert_eq!(in_rust, take(connection).await, "{calls}");
         compared += in_rust.len();
     }
-    assert!(compared > 40, "{compared}");
+    assert!(compared > sized(12, 40), "{compared}");
 }
 
 /// SQL knows no id of the address and has no inbox, so its destination and subject name only the account.
@@ -199,9 +199,10 @@ async fn rust_and_sql_find_the_same_address_in_what_people_type() {
     let domain = r"(b\.example|b\.example|bücher\.example|\[127\.0\.0\.1\]|[bC1._ -]{0,5})";
     let name = r#"(|Ada |Lovelace, Ada|"[a ,@<>\\"]{0,4}" |[a @<>"\r]{0,4})"#;
     let typed = format!(r"[ \n]?({local}@{domain}|{name}<{local}@{domain}>)[ \n]?");
+    let typed = proptest::string::string_regex(&typed).unwrap();
     let mut found = 0;
-    for _ in 0..2000 {
-        let typed = cases.next(typed.as_str());
+    for _ in 0..sized(300, 2000) {
+        let typed = cases.next(&typed);
         let in_sql = sqlx::query_scalar("select postrider.mail_address($1)").bind(&typed);
         let in_sql: Option<String> = in_sql.fetch_one(world.pool()).await.unwrap();
         let in_sql = in_sql.map(|address| EmailAddress::parse(&address).expect(&typed).to_string());
@@ -212,7 +213,7 @@ async fn rust_and_sql_find_the_same_address_in_what_people_type() {
         );
         found += usize::from(in_sql.is_some());
     }
-    assert!((300..1700).contains(&found), "{found}");
+    assert!(sized(45..255, 300..1700).contains(&found), "{found}");
     let (name, _) = EmailAddress::parse_with_name(r#""Ada \"L\"" <ada@rcpt.example>"#).unwrap();
     assert_eq!(name.as_deref(), Some(r#"Ada "L""#));
 }

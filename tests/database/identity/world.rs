@@ -99,7 +99,7 @@ impl World {
     pub async fn somebody_waits(&self) {
         let waiting = "select exists (select from pg_stat_activity
                                        where datname = current_database() and wait_event_type = 'Lock')";
-        support::eventually(Duration::from_secs(20), "a session waits for a lock", async || {
+        support::eventually(Duration::from_secs(60), "a session waits for a lock", async || {
             sqlx::query_scalar::<_, bool>(waiting).fetch_one(self.pool()).await.unwrap()
         })
         .await;

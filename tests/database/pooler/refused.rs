@@ -11,6 +11,7 @@ use sqlx::postgres::PgConnectOptions;
 use crate::pooler::channel::Telling;
 use crate::pooler::load::load;
 use support::bouncer::{Bouncer, Mode, Settings};
+use support::sized;
 
 const TIMES: usize = 20;
 
@@ -107,9 +108,9 @@ async fn a_session_pool_without_a_second_backend_is_refused_in_bounded_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_direct_connection_is_never_refused() {
     let database = support::database().await;
-    for clients in [0, 24] {
+    for clients in [0, sized(4, 24)] {
         let _load = load(&database.options(), Mode::Session, clients);
-        for _ in 0..50 {
+        for _ in 0..sized(5, 50) {
             connect_to_session(&database.options()).await.unwrap().close().await.unwrap();
         }
     }

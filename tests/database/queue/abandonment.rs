@@ -13,10 +13,8 @@ use tokio::sync::Barrier;
 
 use crate::queue::audit::nothing_is_found;
 use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
+use support::sized;
 
-const ROUNDS: usize = 4;
-/// Keys of each round. A host's open transaction holds every sixth one.
-const KEYS: usize = 360;
 const BEHIND: usize = 2;
 const OPERATORS: usize = 4;
 const CLEANERS: usize = 2;
@@ -55,11 +53,11 @@ async fn end(queue: &PgQueue, leases: &[Lease], verdict: Verdict) {
 
 /// Records keys whose first deliveries failed longer ago than the retention.
 async fn blocked(postgres: &Postgres, queue: &PgQueue, round: usize) -> Vec<Blocked> {
-    let keys: Vec<String> = (0..KEYS).map(|key| format!("{round}-{key:03}")).collect();
+    let keys: Vec<String> = (0..sized(72, 360)).map(|key| format!("{round}-{key:03}")).collect();
     let wishes = keys.iter().flat_map(|key| vec![wish(key); 2 + BEHIND]).collect();
     let ids = postgres.record(wishes).await;
     let leases = claim(queue).await;
-    assert_eq!(leases.len(), KEYS, "the head of each key");
+    assert_eq!(leases.len(), keys.len(), "the head of each key");
     end(queue, &leases, Verdict::Failed { reason: Reason::Connection }).await;
     postgres.let_pass(PAST_RETENTION).await;
     keys.into_iter()
@@ -167,8 +165,10 @@ async fn abandoning_keys_neither_deadlocks_with_operators_and_hosts_nor_breaks_a
     let queue = PgQueue::new(pool(options.clone()));
     let people = sqlx::postgres::PgPoolOptions::new().max_connections(80).connect_with(options.clone()).await.unwrap();
     let (mut kept, mut lost) = (0, 0);
-    for round in 0..ROUNDS {
+    let rounds = sized(1, 4);
+    for round in 0..rounds {
         let keys = blocked(&postgres, &queue, round).await;
+        // A host's open transaction holds every sixth key.
         let (held, free): (Vec<_>, Vec<_>) = keys.iter().enumerate().partition(|(nth, _)| nth % 6 == 0);
         let held: Vec<&Blocked> = held.into_iter().map(|(_, key)| key).collect();
         let free: Vec<&Blocked> = free.into_iter().map(|(_, key)| key).collect();
@@ -182,7 +182,7 @@ async fn abandoning_keys_neither_deadlocks_with_operators_and_hosts_nor_breaks_a
         let cleaning = Arc::new(Barrier::new(OPERATORS + CLEANERS + 2));
         let operators: Vec<_> = (0..OPERATORS)
             .map(|who| {
-                let failures = free.iter().skip(who).step_by(OPERATORS).map(|key| key.failure).collect();
+                let failures = free[1..].iter().skip(who).step_by(OPERATORS).map(|key| key.failure).collect();
                 tokio::spawn(operate(people.clone(), failures, Arc::clone(&cleaning)))
             })
             .collect();
@@ -231,6 +231,9 @@ async fn abandoning_keys_neither_deadlocks_with_operators_and_hosts_nor_breaks_a
         }
         recording.await.unwrap();
         sweeping.await.unwrap();
+        // One operator comes too late, whoever has won the race.
+        clean_up(&queue).await;
+        acts.extend(operate(people.clone(), vec![free[0].failure], Arc::new(Barrier::new(1))).await);
 
         for key in &free {
             let act = acts[&key.failure];
@@ -260,7 +263,7 @@ async fn abandoning_keys_neither_deadlocks_with_operators_and_hosts_nor_breaks_a
         let left = "select count(*) from postrider.deliveries where status in ('pending', 'failed')";
         assert_eq!(sqlx::query_scalar::<_, i64>(left).fetch_one(&people).await.unwrap(), 0, "stuck");
     }
-    assert!(kept > 0 && lost > 0, "no race at all: {kept} kept, {lost} abandoned");
+    assert!(kept > 0 && lost > sized(0, rounds), "no race at all: {kept} kept, {lost} abandoned");
     // A session reports its last statistics when it ends, so end them all before reading the counter.
     people.close().await;
     queue.pool().close().await;

@@ -9,10 +9,10 @@ use tokio::sync::Semaphore;
 
 use crate::queue::asked::delivery;
 use crate::queue::harness::{Postgres, postgres};
-use crate::queue::scripted::{Script, channels};
+use crate::queue::scripted::{Script, channels, patient};
 use support::eventually;
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 
 /// The owner `healthy` answers at once. All others answer only when the test lets them.
 struct Site {
@@ -43,7 +43,7 @@ impl Site {
         let channels = channels(&script)
             .with_policies(|policy| policy.with_adaptive_limits(true).with_default_slots_per_sender(slots));
         let backoff = Backoff { first: long, cap: long };
-        let engine = EngineConfig { send_timeout: long, shutdown_deadline: long, backoff, ..EngineConfig::default() };
+        let engine = EngineConfig { backoff, ..patient().engine };
         let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
         let subsystem = Subsystem::spawn(postgres.database.options(), channels, config).await.unwrap();
         Self { postgres, script, answers, subsystem }

@@ -15,7 +15,7 @@ use postrider_actors::{
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
 
 use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
-use support::eventually;
+use support::{eventually, sized};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -25,7 +25,7 @@ fn policy(older_than: Duration) -> AuditPolicy {
 
 async fn audited(postgres: &Postgres, policy: &AuditPolicy) -> Audit {
     let mut connection = postgres.database.pool().acquire().await.unwrap();
-    audit(&mut connection, policy, Duration::from_secs(10)).await.unwrap()
+    audit(&mut connection, policy, MINUTE).await.unwrap()
 }
 
 pub async fn nothing_is_found(postgres: &Postgres, where_: &str) {
@@ -151,7 +151,7 @@ async fn what_has_just_been_released_is_not_late_however_long_it_waited_behind_i
     execute(postgres.database.pool(), a_minute_ago).await;
     let findings = audited(&postgres, &policy(MINUTE)).await.findings;
     assert_eq!(findings.iter().map(|finding| finding.kind).collect::<Vec<_>>(), [FindingKind::Overdue]);
-    execute(postgres.database.pool(), "update postrider.delivery_orderings set held_until = now() + interval '1 s'")
+    execute(postgres.database.pool(), "update postrider.delivery_orderings set held_until = now() + interval '1 h'")
         .await;
     nothing_is_found(&postgres, "its key is held").await;
 }
@@ -255,7 +255,7 @@ async fn an_audit_writes_nothing_and_waits_for_nobody() {
     }
     let mut connection = postgres.database.connect().await;
     execute_on(&mut connection, "set default_transaction_read_only = on").await;
-    let audit = audit(&mut connection, &policy(MINUTE), Duration::from_secs(10)).await.unwrap();
+    let audit = audit(&mut connection, &policy(MINUTE), MINUTE).await.unwrap();
     assert_eq!(audit.findings, []);
     let after = "select current_setting('enable_seqscan')";
     let setting: String = sqlx::query_scalar(after).fetch_one(&mut connection).await.unwrap();
@@ -298,9 +298,6 @@ async fn audits_are_published_and_a_failed_one_leaves_no_number() {
 async fn execute_on(connection: &mut PgConnection, statement: &'static str) {
     sqlx::query(statement).execute(connection).await.unwrap();
 }
-
-const AUDITS: usize = 60;
-const ATTEMPTS: u64 = 300;
 
 /// Hosts, workers, operators and cleanup run as fast as they can. No audit meanwhile may find anything.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -380,10 +377,10 @@ async fn a_busy_queue_has_no_findings_at_any_moment() {
     }
     let mut audits = 0;
     eventually(2 * MINUTE, "many audits of a busy queue", async || {
-        let audit = audited(&postgres, &policy(Duration::from_secs(20))).await;
+        let audit = audited(&postgres, &policy(Duration::from_secs(sized(600, 20)))).await;
         assert_eq!(audit.findings, [], "audit {audits}");
         audits += 1;
-        audits >= AUDITS && done.load(Ordering::Relaxed) >= ATTEMPTS
+        audits >= sized(10, 60) && done.load(Ordering::Relaxed) >= sized(60, 300)
     })
     .await;
     over.store(true, Ordering::Relaxed);

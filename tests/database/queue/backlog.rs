@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider::SubsystemConfig;
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{Lease, Outcome, Queue, Reason, Search, Settled, Status, Verdict};
 use serde_json::Value;
@@ -11,10 +10,10 @@ use tokio::sync::Semaphore;
 
 use crate::queue::harness::postgres;
 use crate::queue::plans::{Explained, explained, walks_only_what_it_needs};
-use crate::queue::scripted::{Script, subsystem};
-use support::eventually;
+use crate::queue::scripted::{Script, patient, subsystem};
+use support::{eventually, sized};
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 
 async fn claim(explained: &Explained, slots: usize) -> Vec<Lease> {
     explained
@@ -55,7 +54,7 @@ async fn pages_of_a_claim_beside(waiting: i64) -> u64 {
     for key in 0..10 {
         explained.postgres.record(wishes(1, Some(&format!("key-{key}")))).await;
     }
-    sqlx::raw_sql("vacuum analyze").execute(pool).await.unwrap();
+    sqlx::raw_sql("vacuum analyze postrider.deliveries, postrider.delivery_orderings").execute(pool).await.unwrap();
     // The first claim of a connection also reads the catalogue. Those pages must not count.
     let nothing = postrider_actors::laws::channel_named("quiet").name;
     assert!(explained.queue.claim(&nothing, 10.try_into().unwrap(), SOON, Search::All).await.unwrap().is_empty());
@@ -74,11 +73,11 @@ fn pages_of(plans: &[Value]) -> u64 {
 }
 
 #[tokio::test]
-async fn c39_ten_of_other_keys_go_at_once_beside_100_000_behind_a_failure_and_their_claim_costs_the_same() {
+async fn c39_ten_of_other_keys_go_at_once_beside_a_backlog_behind_a_failure_and_their_claim_costs_the_same() {
     let few = pages_of_a_claim_beside(1_000).await;
-    let many = pages_of_a_claim_beside(100_000).await;
+    let many = pages_of_a_claim_beside(sized(8_000, 100_000)).await;
     // The indexes that the ten rows are written to may be a level or two deeper.
-    assert!(many <= few + 100, "{few} pages beside 1,000, {many} beside 100,000");
+    assert!(many <= few + 100, "{few} pages beside 1,000, {many} beside a backlog");
 }
 
 #[tokio::test]
@@ -114,12 +113,14 @@ async fn a_claim_does_not_read_the_finished_deliveries_of_a_backlog_again() {
     let explained = explained(postgres().await);
     let pool = explained.postgres.database.pool();
     // The hold makes the other owners take turns.
-    let fill = "alter table postrider.deliveries set (autovacuum_enabled = false);
+    let rows = sized(4_000, 12_000);
+    let fill = format!(
+"alter table postrider.deliveries set (autovacuum_enabled = false);
                 insert into postrider.delivery_holds (channel, owner, held_by) values ('laws', 'held', 'kim');
                 insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status)
-                select gen_random_uuid(), gen_random_uuid(), 'laws', 'owner-' || n % 40, 'destination', '{}', 'pending'
-                  from generate_series(1, 12000) n";
-    sqlx::raw_sql(fill).execute(pool).await.unwrap();
+                select gen_random_uuid(), gen_random_uuid(), 'laws', 'owner-' || n % 40, 'destination', '{{}}', 'pending'
+           from generate_series(1, {rows}) n");
+    sqlx::raw_sql(sqlx::AssertSqlSafe(fill)).execute(pool).await.unwrap();
     let pages_of_a_round = async |slots| {
         let leases = claim(&explained, slots).await;
         let mut plans = explained.plans.take();
@@ -133,7 +134,7 @@ async fn a_claim_does_not_read_the_finished_deliveries_of_a_backlog_again() {
     pages_of_a_round(3000).await;
     // A claim marks index entries as dead, but only after the older transactions of other tests have ended.
     let last: String = sqlx::query_scalar("select pg_current_xact_id()::text").fetch_one(pool).await.unwrap();
-    eventually(12 * SOON, "no older transaction runs", async || {
+    eventually(2 * SOON, "no older transaction runs", async || {
         let is_past = sqlx::query_scalar("select pg_snapshot_xmin(pg_current_snapshot()) > $1::xid8").bind(&last);
         is_past.fetch_one(pool).await.unwrap()
     })
@@ -158,12 +159,20 @@ async fn c39_while_a_send_is_under_way_no_session_of_ours_is_in_a_transaction() 
             }
         }
     });
-    let subsystem = subsystem(&postgres, &script, SubsystemConfig::default()).await;
+    let subsystem = subsystem(&postgres, &script, patient()).await;
     let mut ids = postgres.record(wishes(1, Some("key"))).await;
     ids.extend(postgres.record(wishes(1, None)).await);
     eventually(SOON, "both are under way", async || script.log().len() == 2).await;
     let mut connection = postgres.database.connect().await;
-    for _ in 0..200 {
+    // A transaction around a send would stay open for as long as the gate is closed.
+    eventually(SOON, "no session is in a transaction", async || {
+        let open = "select from pg_stat_activity
+                     where application_name = 'postrider' and datname = current_database() and xact_start is not null";
+        sqlx::query(open).fetch_all(&mut connection).await.unwrap().is_empty()
+    })
+    .await;
+    // Only the full size bounds the time of the other transactions.
+    for _ in 0..sized(0, 200) {
         // A recording or a pass of cleanup is idle in its transaction for a moment between two statements.
         let idle = "select count(*) from pg_stat_activity where application_name = 'postrider'
                        and datname = current_database() and state like 'idle in transaction%'

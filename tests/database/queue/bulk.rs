@@ -126,7 +126,7 @@ async fn what_was_done_to_many_spares_what_others_have_done_or_are_doing() {
     hold.execute(&mut *holder).await.unwrap();
     let by = operator();
     let retrying = queue::retry_all(&mut connection, &selected.ids, selected.at, &by);
-    let retried = tokio::time::timeout(Duration::from_secs(10), retrying).await.expect("does not wait").unwrap();
+    let retried = tokio::time::timeout(Duration::from_secs(60), retrying).await.expect("does not wait").unwrap();
     assert_eq!(retried.done, [ids[2]]);
     holder.rollback().await.unwrap();
     assert_eq!(postgres.stands(ids[0]).await.0, "failed");

@@ -12,7 +12,7 @@ use crate::queue::audit::nothing_is_found;
 use crate::queue::enqueue::{declared, enqueue};
 use crate::queue::handover::hand_over;
 use crate::queue::harness::{Postgres, operator, postgres};
-use support::eventually;
+use support::{eventually, sized};
 
 /// An open transaction that has recorded to the key.
 async fn host(postgres: &Postgres) -> (Transaction<'static, sqlx::Postgres>, DeliveryId) {
@@ -120,8 +120,15 @@ async fn many_calls_in_one_transaction_keep_their_order_beside_cancels_and_savep
         assert_eq!(key.unfinished, 179, "{setting}");
         ids.extend(postgres.ask("laws", vec![ordered("key")]).await);
         nothing_is_found(&postgres, setting).await;
+        let stored =
+            sqlx::query_scalar("select id from postrider.deliveries where status = 'pending' order by ordinal");
+        let stored = stored.fetch_all(postgres.database.pool()).await.unwrap();
+        assert_eq!(Vec::from_iter(stored.into_iter().map(DeliveryId::from_uuid)), ids, "{setting}");
+        // The small size sends until it has passed the cancel and the first savepoint.
+        let most = sized(62, usize::MAX);
+        ids.truncate(most);
         let (mut sent, mut next) = (Vec::new(), postgres.claim("laws").await.pop());
-        while let Some(lease) = next {
+        while let Some(lease) = next.filter(|_| sent.len() < most) {
             sent.push(lease.delivery.id);
             next = hand_over(&postgres.queue, &lease).await;
         }
@@ -145,14 +152,15 @@ async fn a_call_neither_reads_the_rows_of_earlier_calls_nor_rewrites_its_key() {
     sqlx::raw_sql("vacuum analyze").execute(postgres.database.pool()).await.unwrap();
     let host = &mut postgres.connect().await;
     sqlx::raw_sql("begin").execute(&mut *host).await.unwrap();
-    for key in 0..200 {
+    for key in 0..sized(60, 200) {
         record_in(host, "laws", vec![delivery("owner", "subject").deduplicated_by(format!("r{key}")).unwrap()]).await;
     }
     let calls = format!(
         "set role {role};
          select postrider.enqueue('laws', 'owner', 'there', '1', dedup_key => n::text),
                 postrider.send_webhook('owner', 'invoice.paid', '1')
-           from generate_series(1, 500) n"
+           from generate_series(1, {}) n",
+        sized(100, 500)
     );
     sqlx::raw_sql(AssertSqlSafe(calls)).execute(&mut *host).await.unwrap();
     let read =

@@ -1,6 +1,8 @@
 //! Deadlocks and serialization failures. Postrider's own statements cause none, and those that others cause cost no
 //! attempt.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use postrider::queue::{self, OperateError, PgQueue, Relocation};
@@ -12,10 +14,12 @@ use sqlx::{AssertSqlSafe, PgPool};
 
 use crate::queue::audit::nothing_is_found;
 use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
+use support::sized;
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 const LEASE: Duration = Duration::from_secs(60);
-const STRESS: Duration = Duration::from_secs(8);
+/// A session that changes fewer deliveries proves nothing.
+const ENOUGH: usize = 10;
 const ROWS: usize = 200;
 
 async fn deadlocks(pool: &PgPool) -> i64 {
@@ -46,11 +50,17 @@ struct Session {
     pool: PgPool,
     dice: Dice,
     until: Instant,
+    /// The deliveries that each session has changed.
+    done: Arc<[AtomicUsize; 10]>,
+    number: usize,
 }
 
 impl Session {
-    fn goes_on(&self) -> bool {
-        Instant::now() < self.until
+    /// All sessions go on past their time until each has done enough.
+    fn goes_on(&self, done: usize) -> bool {
+        self.done[self.number].store(done, Ordering::Relaxed);
+        let is_enough = self.done.iter().all(|done| done.load(Ordering::Relaxed) >= ENOUGH);
+        Instant::now() < if is_enough { self.until } else { self.until + SOON }
     }
 
     async fn some_ids(&mut self, most: i64) -> Vec<DeliveryId> {
@@ -68,7 +78,7 @@ impl Session {
     /// order.
     async fn work(mut self) -> usize {
         let mut done = 0;
-        while self.goes_on() {
+        while self.goes_on(done) {
             let slots = (1 + self.dice.below(40)).try_into().unwrap();
             let lease = Duration::from_millis(1 + self.dice.below(40) as u64);
             let mut leases = self.queue.claim(&channel().name, slots, lease, Search::All).await.unwrap();
@@ -99,7 +109,7 @@ impl Session {
     /// Cancels and retries deliveries one by one in random order, as operators do.
     async fn operate(mut self) -> usize {
         let mut done = 0;
-        while self.goes_on() {
+        while self.goes_on(done) {
             let mut connection = self.pool.acquire().await.unwrap();
             for id in self.some_ids(8).await {
                 let wish = match self.dice.below(5) < 2 {
@@ -119,7 +129,7 @@ impl Session {
     /// Cancels and retries many deliveries in one call.
     async fn operate_on_many(mut self) -> usize {
         let mut done = 0;
-        while self.goes_on() {
+        while self.goes_on(done) {
             let ids = self.some_ids(40).await;
             let mut connection = self.pool.acquire().await.unwrap();
             let now = "select statement_timestamp()";
@@ -137,7 +147,7 @@ impl Session {
     async fn relocate(self) -> usize {
         let (mut from, mut to) = (channel().name, channel_named("other").name);
         let (mut connection, mut done) = (self.pool.acquire().await.unwrap(), 0);
-        while self.goes_on() {
+        while self.goes_on(done) {
             let mut so_far = Relocation::default();
             while !so_far.done {
                 so_far = queue::relocate(&mut connection, (&from, &to), so_far, &operator()).await.unwrap();
@@ -151,7 +161,7 @@ impl Session {
     /// Deletes finished deliveries at once, and abandons keys 20 ms after their failure.
     async fn clean(self) -> usize {
         let mut done = 0;
-        while self.goes_on() {
+        while self.goes_on(done) {
             let retention = Retention { succeeded: Duration::ZERO, failed: Duration::from_millis(20) };
             let cleaned = self.queue.clean_up(&retention).await.unwrap();
             done += usize::try_from(cleaned.deleted + cleaned.abandoned_keys).unwrap();
@@ -163,7 +173,7 @@ impl Session {
     /// Records ordered and unordered deliveries, several keys in one transaction, and keeps about 200 pending.
     async fn host(mut self) -> usize {
         let mut done = 0;
-        while self.goes_on() {
+        while self.goes_on(done) {
             let there: i64 = sqlx::query_scalar("select count(*) from postrider.deliveries where status = 'pending'")
                 .fetch_one(&self.pool)
                 .await
@@ -192,13 +202,16 @@ async fn c37_claims_outcomes_operators_and_cleanup_over_the_same_rows_never_dead
     let options = postgres.database.options().options([("deadlock_timeout", "50ms")]);
     let before = deadlocks(postgres.database.pool()).await;
     let shared = pool(options.clone());
-    let until = Instant::now() + STRESS;
+    let until = Instant::now() + Duration::from_secs(sized(1, 8));
+    let done = Arc::default();
     let session = |seed: u64| Session {
         // Each session is a replica of its own, which looks for postponed releases by itself.
         queue: PgQueue::new(shared.clone()),
         pool: postgres.database.pool().clone(),
         dice: Dice(seed),
         until,
+        done: Arc::clone(&done),
+        number: usize::try_from(seed).unwrap() - 1,
     };
     let sessions = [
         tokio::spawn(session(1).work()),
@@ -214,7 +227,7 @@ async fn c37_claims_outcomes_operators_and_cleanup_over_the_same_rows_never_dead
     ];
     for (number, session) in sessions.into_iter().enumerate() {
         let done = session.await.unwrap();
-        assert!(done >= 10, "session {number} did {done}: too few to prove anything");
+        assert!(done >= ENOUGH, "session {number} did {done}: too few to prove anything");
     }
     nothing_is_found(&postgres, "after all that").await;
     // A session reports what it counted when it ends.

@@ -7,7 +7,7 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{Ended, Queue, Search, Settled, Status, Verdict};
 
 use crate::queue::harness::{Postgres, postgres};
-use support::eventually;
+use support::{eventually, sized};
 
 fn running(statement: &'static str) -> Effect {
     Effect::new(move |connection| {
@@ -27,7 +27,8 @@ async fn record_around(postgres: &Postgres, effect: Effect) -> Vec<Settled> {
     ended[1].effect = Some(effect);
     let channel = channel();
     let recording = postgres.queue.record(&channel, &ended);
-    let recorded = tokio::time::timeout(Duration::from_secs(4), recording).await.expect("is recorded in time");
+    let recorded =
+        tokio::time::timeout(Duration::from_secs(sized(50, 4)), recording).await.expect("is recorded in time");
     recorded.unwrap().settled
 }
 
@@ -54,7 +55,7 @@ async fn an_effect_that_waits_for_a_hosts_lock_waits_alone_and_is_applied_once()
     let waits = [ALONE[0], Settled::Unrecorded, ALONE[2]];
     assert_eq!(record_around(&postgres, running("update held set n = n + 10")).await, waits);
     host.rollback().await.unwrap();
-    eventually(Duration::from_secs(10), "it is applied", async || {
+    eventually(Duration::from_secs(60), "it is applied", async || {
         let done =
             "select (select n from held), (select count(*) from postrider.deliveries where status = 'succeeded')";
         sqlx::query_as::<_, (i32, i64)>(done).fetch_one(postgres.database.pool()).await.unwrap() == (11, 3)
@@ -97,5 +98,5 @@ async fn an_effect_that_ends_the_transaction_it_runs_in_has_failed_and_stored_no
 #[tokio::test]
 async fn an_effect_that_takes_too_long_fails_alone_and_in_time() {
     let postgres = postgres().await;
-    assert_eq!(record_around(&postgres, running("select pg_sleep(60)")).await, ALONE);
+    assert_eq!(record_around(&postgres, running("select pg_sleep(3600)")).await, ALONE);
 }

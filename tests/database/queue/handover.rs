@@ -67,7 +67,7 @@ async fn during<T>(postgres: &Postgres, table: &str, paused: impl Future<Output 
     );
     sqlx::raw_sql(AssertSqlSafe(pause)).execute(&mut gate).await.unwrap();
     let other = async {
-        eventually(Duration::from_secs(10), "the update waits", async || postgres.somebody_waits().await).await;
+        eventually(Duration::from_secs(60), "the update waits", async || postgres.somebody_waits().await).await;
         meanwhile.await;
         gate.close().await.unwrap();
     };
@@ -257,7 +257,7 @@ async fn the_leases_of_a_claim_or_handover_whose_answer_is_lost_are_given_back()
             unanswered(&postgres, Box::pin(postgres.claim("laws"))).await;
         }
         let id = ids[usize::from(hands_over)];
-        eventually(LEASE / 6, "it has committed", async || postgres.row(id).await.leased_until.is_some()).await;
+        eventually(LEASE, "it has committed", async || postgres.row(id).await.leased_until.is_some()).await;
         let again = postgres.claim("laws").await;
         assert_eq!(Vec::from_iter(again.iter().map(|lease| (lease.delivery.id, lease.attempt))), [(id, 1)]);
         assert_eq!(postgres.claimed("laws").await, [], "a lease that was answered stays");

@@ -10,6 +10,7 @@ use postrider_actors::{Queue, Search, Verdict};
 use crate::queue::asked::{HANDOVER, LEASE, delivery, ordered};
 use crate::queue::harness::{Postgres, postgres};
 use crate::queue::plans::{explained, fill, nodes};
+use support::sized;
 
 /// Runs every statement whose plan is kept: claims with and without lanes, and recordings with and without order.
 async fn work(postgres: &Postgres, queue: &PgQueue, key: &str) {
@@ -44,7 +45,8 @@ async fn plans_of_a_small_table_read_few_rows_of_a_large_one() {
                 let read = (number("Actual Rows") + number("Rows Removed by Filter")) * number("Actual Loops");
                 assert!(read == 0.0 || node["Index Name"] != "deliveries_by_status", "it has the id last: {plan:#}");
                 // The due index has 1,500 leased deliveries of the channel. Any wrong way leads over 15,000 or more.
-                assert!(read <= 2_500.0, "after {statistics}: {node:#} in {}", plan["Query Text"]);
+                // The small size has a fifth of each.
+                assert!(read <= sized(1_300.0, 2_500.0), "after {statistics}: {node:#} in {}", plan["Query Text"]);
             }
         }
     }

@@ -10,6 +10,7 @@ use postrider_actors::{Delivery, DeliveryId, Queue, Reason, Search};
 use crate::queue::audit::nothing_is_found;
 use crate::queue::harness::postgres;
 use crate::queue::plans::{explained, walks_only_what_it_needs};
+use support::sized;
 
 #[tokio::test]
 async fn what_is_called_off_of_a_key_ends_and_what_comes_after_it_goes_on_once_no_attempt_is_under_way() {
@@ -17,7 +18,7 @@ async fn what_is_called_off_of_a_key_ends_and_what_comes_after_it_goes_on_once_n
     let recorded = postgres.record(wishes(5, Some("key"))).await;
     let (name, one) = (channel().name, 1.try_into().unwrap());
     let claim = async |lease| postgres.queue.claim(&name, one, lease, Search::All).await.unwrap();
-    assert_eq!(claim(Duration::from_secs(2)).await[0].delivery.id, recorded[0]);
+    assert_eq!(claim(Duration::from_secs(600)).await[0].delivery.id, recorded[0]);
     let mut connection = postgres.database.connect().await;
     let state = key_state(&mut connection, &name, "key").await.unwrap().unwrap();
     assert_eq!((state.last_ordinal, state.unfinished, state.head), (5, 5, Some(recorded[0].as_uuid())));
@@ -29,23 +30,21 @@ async fn what_is_called_off_of_a_key_ends_and_what_comes_after_it_goes_on_once_n
     assert_eq!((state.unfinished, state.head), (2, Some(recorded[3].as_uuid())));
     assert_eq!(claim(Duration::from_secs(60)).await, [], "the first may still be under way");
     nothing_is_found(&postgres, "after the cancel").await;
-    support::eventually(Duration::from_secs(20), "the next one is claimed", async || {
-        claim(Duration::from_secs(60)).await.first().is_some_and(|lease| lease.delivery.id == recorded[3])
-    })
-    .await;
+    postgres.let_pass(Duration::from_secs(600)).await;
+    assert_eq!(claim(Duration::from_secs(60)).await[0].delivery.id, recorded[3]);
     assert_eq!(key_state(&mut connection, &name, "another").await.unwrap(), None);
 }
 
-/// There are 20,000 deliveries, and the key of each subject has a hundred.
+/// The key of each subject has a hundred deliveries.
 #[tokio::test]
 async fn whether_a_newer_one_waits_is_found_without_a_walk() {
     let postgres = postgres().await;
-    let fill = "insert into postrider.deliveries
+    let keys = sized(40, 200);
+    let fill = format!("insert into postrider.deliveries
                        (id, event_id, channel, owner, subject, ordering_key, ordinal, destination, payload, claimable, status)
-                select gen_random_uuid(), gen_random_uuid(), 'scim', 'one', 'subject' || n % 200, 'one/subject' || n % 200, n, 'destination', '{}',
-                       n <= 200, case when n % 7 = 0 then 'succeeded' else 'pending' end
-                  from generate_series(1, 20000) n;
-                vacuum analyze postrider.deliveries";
+                select gen_random_uuid(), gen_random_uuid(), 'scim', 'one', 'subject' || n % {keys}, 'one/subject' || n % {keys}, n, 'destination', '{{}}', n <= {keys}, case when n % 7 = 0 then 'succeeded' else 'pending' end
+                  from generate_series(1, 100 * {keys}) n;
+                vacuum analyze postrider.deliveries");
     for statement in fill.split(';') {
         sqlx::raw_sql(sqlx::AssertSqlSafe(statement.to_owned())).execute(postgres.database.pool()).await.unwrap();
     }
@@ -64,7 +63,7 @@ async fn whether_a_newer_one_waits_is_found_without_a_walk() {
             traceparent: None,
         }
     };
-    let (first, last) = (at(1).await, at(19_999).await);
+    let (first, last) = (at(1).await, at(100 * keys - 1).await);
     let explained = explained(postgres);
     let mut connection = explained.connect().await;
     for _ in 0..8 {

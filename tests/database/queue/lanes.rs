@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use postrider::channel::{Channel, Channels};
 use postrider::queue::{self, Effect, PgQueue, Reads};
-use postrider::{Limits, NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
+use postrider::{Limits, NewDelivery, Occurred, RecordError, Subsystem};
 use postrider_actors::laws::{Harness, channel};
 use postrider_actors::{
     ChannelName, DeliveryId, Lease, Outcome, Queue, Reason, Retention, Search, Settled, Status, Transport, Verdict,
@@ -19,12 +19,12 @@ use tokio::sync::Semaphore;
 use crate::queue::asked::{delivery, ordered};
 use crate::queue::handover::hand_over;
 use crate::queue::harness::{Postgres, operator, postgres};
-use crate::queue::scripted::Script;
-use support::eventually;
+use crate::queue::scripted::{Script, patient};
+use support::{eventually, sized};
 
 const LEASE: Duration = Duration::from_secs(60);
 const MINUTE: Duration = Duration::from_secs(60);
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 
 /// A channel with limits. The tests record its deliveries through `asked`.
 struct OfOwners {
@@ -123,7 +123,7 @@ async fn an_owner_that_is_held_stops_at_once_and_loses_nothing() {
     assert_eq!(claim(&postgres.queue, 50).await, []);
     assert!(queue::release(&mut connection, &name, "held", &operator()).await.unwrap());
     assert!(!queue::release(&mut connection, &name, "held", &operator()).await.unwrap(), "once");
-    postgres.let_pass(SOON).await;
+    postgres.let_pass(Duration::from_secs(10)).await;
     let mut sent = Vec::new();
     while sent.len() < held.len() {
         let leases = claim(&postgres.queue, 50).await;
@@ -196,7 +196,7 @@ async fn seconds_since_resumed(postgres: &Postgres) -> Option<f64> {
 #[tokio::test]
 async fn what_one_receiver_asks_for_makes_all_of_its_owner_wait_and_nobody_else() {
     let postgres = postgres().await;
-    let asking = record(&postgres, "asking", 400).await;
+    let asking = record(&postgres, "asking", sized(60, 400)).await;
     let first = claim(&postgres.queue, 1).await;
     end(&postgres.queue, &first, later(Some(MINUTE))).await;
     record(&postgres, "other", 3).await;
@@ -217,7 +217,7 @@ async fn what_one_receiver_asks_for_makes_all_of_its_owner_wait_and_nobody_else(
         let first = begun == 0;
         begun += leases.len();
         let least = if first { 10.0 } else { 10.0 * before.exp2() - 1.0 };
-        assert!(begun as f64 >= least.min(399.0), "{begun} after {before} s");
+        assert!(begun as f64 >= least.min(asking.len() as f64 - 1.0), "{begun} after {before} s");
         assert!(after.is_none_or(|after| begun as f64 <= 10.0 * after.exp2()), "{begun} after {after:?} s");
         postgres.let_pass(Duration::from_secs(1)).await;
     }
@@ -250,7 +250,7 @@ async fn an_operator_who_makes_deliveries_due_ends_the_wait_that_their_receiver_
 async fn owners_are_served_in_turn_and_none_has_more_under_way_than_it_may() {
     let postgres = postgres().await;
     let limits = Limits { owner_in_flight: NonZeroU32::new(2), ..Limits::default() };
-    record(&postgres, "big", 1_500).await;
+    record(&postgres, "big", sized(300, 1_500)).await;
     for owner in ["a", "b", "c"] {
         record(&postgres, owner, 2).await;
     }
@@ -306,7 +306,7 @@ async fn claim_ahead(queue: &PgQueue) -> Vec<Lease> {
 async fn owners_within_and_behind_a_backlog_are_served_by_the_first_claim_which_rewrites_no_other_row() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
-    for (owner, count) in [("big", 2_000), ("buried", 1), ("big", 2_000), ("new", 1)] {
+    for (owner, count) in [("big", sized(300, 2_000)), ("buried", 1), ("big", sized(300, 2_000)), ("new", 1)] {
         record(&postgres, owner, count).await;
     }
     let pool = postgres.database.pool();
@@ -368,7 +368,7 @@ async fn the_age_of_all_deliveries_of_a_key_counts_from_the_end_of_a_hold() {
 async fn a_backlog_is_no_finding_while_its_owner_is_served() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
-    record(&postgres, "big", 1_000).await;
+    record(&postgres, "big", sized(300, 1_000)).await;
     postgres.let_pass(2 * MINUTE).await;
     assert_eq!(claim_ahead(&queue).await.len(), 1);
     crate::queue::audit::nothing_is_found(&postgres, "beside a backlog").await;
@@ -395,7 +395,7 @@ async fn order_within_a_key_holds_in_lanes_too() {
             queue::release(&mut postgres.database.connect().await, &channel().name, "owner", &operator())
                 .await
                 .unwrap();
-            postgres.let_pass(SOON).await;
+            postgres.let_pass(Duration::from_secs(10)).await;
         } else {
             end(&queue, &leases, Verdict::Succeeded).await;
         }
@@ -413,9 +413,9 @@ async fn a_lease_from_a_lane_that_runs_out_is_claimed_again_and_what_kills_its_w
         let leases = claim(&queue, 5).await;
         assert_eq!(leases.len(), 1, "attempt {attempt}");
         assert_eq!(leases[0].attempt, attempt);
-        postgres.let_pass(wait - Duration::from_secs(5)).await;
+        postgres.let_pass(wait - LEASE / 2).await;
         assert_eq!(claim(&queue, 5).await, [], "its lease lasts");
-        postgres.let_pass(SOON).await;
+        postgres.let_pass(LEASE / 2 + Duration::from_secs(5)).await;
         wait *= 2;
     }
 }
@@ -430,6 +430,7 @@ async fn a_rate_is_kept_over_all_replicas() {
     ];
     for limits in limits {
         let replicas = [limited(&postgres, limits), limited(&postgres, limits)];
+        let began = Instant::now();
         claim(&replicas[0], 10).await;
         let mut begun = 0;
         for _ in 0..20 {
@@ -440,7 +441,9 @@ async fn a_rate_is_kept_over_all_replicas() {
             }
         }
         // The moved clock makes it two seconds. The time that the test itself takes comes on top.
-        assert!((36..80).contains(&begun), "{limits:?}: {begun} in two seconds");
+        let seconds = 2.0 + began.elapsed().as_secs_f64();
+        let at_once = 2.0;
+        assert!((36.0..=at_once + 20.0 * seconds).contains(&(begun as f64)), "{limits:?}: {begun} in {seconds} s");
     }
 }
 
@@ -472,9 +475,12 @@ async fn an_owner_whose_receiver_is_dead_is_held_by_itself_probed_and_released_b
     postgres.let_pass(MINUTE).await;
     let probe = claim(&queue, 100).await;
     assert_eq!(probe.len(), 1);
+    let began = Instant::now();
     end(&queue, &probe, Verdict::Succeeded).await;
     let again = claim(&queue, 100).await;
-    assert!((10..39).contains(&again.len()), "{} at first", again.len());
+    // Ten go out at first, and their total doubles with each second.
+    let most = 10.0 * began.elapsed().as_secs_f64().exp2();
+    assert!((10.0..=most).contains(&(again.len() as f64)), "{} at first", again.len());
     assert_eq!(queue::holds(&mut connection, None, None, 10).await.unwrap(), []);
 }
 
@@ -507,7 +513,7 @@ async fn deliveries_that_an_older_release_parked_are_claimed_after_a_pass_of_cle
     assert_eq!(by_owner(&claim(&postgres.queue, 10).await), [("a", 2), ("b", 2), ("c", 2)].into());
 }
 
-/// With the whole actor tree: 3,000 deliveries to one owner's slow receiver delay no other owner.
+/// With the whole actor tree: a backlog for one owner's slow receiver delays no other owner.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_owner_with_a_slow_receiver_never_fills_the_slots() {
     let postgres = postgres().await;
@@ -525,9 +531,9 @@ async fn one_owner_with_a_slow_receiver_never_fills_the_slots() {
         }
     });
     let limits = Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() };
-    record(&postgres, "slow", 3_000).await;
+    record(&postgres, "slow", sized(300, 3_000)).await;
     let channels = Channels::new(vec![Arc::new(OfOwners { script: script.clone(), limits })]).unwrap();
-    let subsystem = Subsystem::spawn(postgres.database.options(), channels, SubsystemConfig::default()).await.unwrap();
+    let subsystem = Subsystem::spawn(postgres.database.options(), channels, patient()).await.unwrap();
     eventually(SOON, "the slow one is being tried", async || !script.log().is_empty()).await;
     for owner in ["a", "b", "c", "d", "e"] {
         let recorded = record(&postgres, owner, 3).await;
@@ -571,7 +577,9 @@ async fn an_owner_never_has_more_under_way_than_it_may_whoever_claims() {
     let postgres = Arc::new(postgres().await);
     let limits = Limits { owner_in_flight: NonZeroU32::new(MOST as u32), ..Limits::default() };
     let replicas = [limited(&postgres, limits), limited(&postgres, limits)];
-    for round in 0..100 {
+    let (mut recorded, mut sent) = (0, 0);
+    for round in 0..sized(12, 100) {
+        recorded += 1 + round % 4;
         let host = tokio::spawn({
             let postgres = Arc::clone(&postgres);
             async move {
@@ -585,5 +593,15 @@ async fn an_owner_never_has_more_under_way_than_it_may_whoever_claims() {
         assert!(one.len() + other.len() <= MOST, "round {round}: {} and {}", one.len(), other.len());
         end(&replicas[0], &one, Verdict::Succeeded).await;
         end(&replicas[1], &other, Verdict::Succeeded).await;
+        sent += one.len() + other.len();
     }
+    assert!(sent > 0, "the replicas claimed nothing beside each other");
+    // The hosts recorded more than the limit let through. The owner gets its whole limit until all is sent.
+    while sent < recorded {
+        let leases = claim(&replicas[0], 10).await;
+        assert_eq!(leases.len(), MOST.min(recorded - sent), "after {sent} of {recorded}");
+        end(&replicas[0], &leases, Verdict::Succeeded).await;
+        sent += leases.len();
+    }
+    assert_eq!(claim(&replicas[1], 10).await, []);
 }

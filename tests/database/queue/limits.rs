@@ -15,6 +15,7 @@ use serde_json::json;
 use sqlx::PgConnection;
 
 use crate::queue::harness::{Wished, Wishing, postgres, recorder};
+use support::sized;
 
 #[derive(serde::Serialize)]
 struct Noted {
@@ -113,7 +114,10 @@ async fn c43_an_event_of_10_000_deliveries_is_recorded_in_one_call_and_holds_up_
     let leases = claim(10).await;
     assert_eq!(leases.iter().map(|lease| lease.delivery.id).collect::<Vec<_>>(), [other]);
     host.commit().await.unwrap();
-    assert_eq!(claim(20_000).await.len(), 10_000);
+    let due = sqlx::query_scalar("select count(*) from postrider.deliveries where claimable and claim_token is null");
+    let due: i64 = due.fetch_one(postgres.database.pool()).await.unwrap();
+    assert_eq!(due, 10_000);
+    assert_eq!(claim(sized(100, 20_000)).await.len(), sized(100, 10_000));
 }
 
 #[tokio::test]

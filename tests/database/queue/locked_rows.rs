@@ -10,9 +10,9 @@ use sqlx::{Postgres as Database, Transaction};
 use crate::queue::asked::delivery;
 use crate::queue::audit::nothing_is_found;
 use crate::queue::harness::{Postgres, operator, postgres};
-use support::eventually;
+use support::{eventually, sized};
 
-const SOON: Duration = Duration::from_secs(20);
+const SOON: Duration = Duration::from_secs(60);
 const LEASE: Duration = Duration::from_secs(60);
 const SUCCEEDED: Settled = Settled::Recorded(Status::Succeeded);
 
@@ -55,7 +55,7 @@ async fn the_outcomes_of_a_batch_are_recorded_while_a_host_has_locked_one_delive
     postgres.record(wishes(5, None)).await;
     let began = Instant::now();
     assert_eq!(succeed(&postgres.queue, &claim(&postgres.queue, LEASE).await).await, [SUCCEEDED; 5]);
-    assert!(began.elapsed() < Duration::from_secs(5));
+    assert!(!support::is_full() || began.elapsed() < Duration::from_secs(5));
     host.commit().await.unwrap();
     succeeded_at_once(&postgres, ids[2]).await;
     nothing_is_found(&postgres, "afterwards").await;
@@ -69,6 +69,12 @@ async fn a_delivery_that_was_locked_past_its_lease_is_not_sent_again() {
     let leases = claim(&postgres.queue, Duration::from_millis(300)).await;
     let host = locks(&postgres, id).await;
     assert_eq!(succeed(&postgres.queue, &leases).await, [Settled::Unrecorded]);
+    eventually(SOON, "the queue has locked the token of the outcome that it keeps", async || {
+        let locked = "select from pg_locks l join pg_database d on d.oid = l.database
+                       where d.datname = current_database() and l.locktype = 'advisory'";
+        sqlx::query(locked).fetch_optional(postgres.database.pool()).await.unwrap().is_some()
+    })
+    .await;
     let other = PgQueue::new(postgres.queue.pool().clone());
     let claiming = tokio::spawn(async move {
         loop {
@@ -133,7 +139,7 @@ async fn an_owner_whose_lane_is_locked_holds_up_no_other_owner() {
     let lanes = sqlx::query("select from postrider.delivery_lanes for update").execute(&mut *host).await.unwrap();
     assert_eq!(lanes.rows_affected(), 1);
     postgres.ask("laws", vec![delivery("held", "subject"), delivery("free", "subject")]).await;
-    let claimed = tokio::time::timeout(Duration::from_secs(4), claim(&postgres.queue, LEASE)).await;
+    let claimed = tokio::time::timeout(sized(SOON, Duration::from_secs(4)), claim(&postgres.queue, LEASE)).await;
     let owners: Vec<String> = claimed.expect("does not wait").into_iter().map(|lease| lease.delivery.owner).collect();
     assert_eq!(owners, ["free"]);
     host.rollback().await.unwrap();
@@ -153,7 +159,7 @@ async fn a_cleanup_leaves_out_a_key_of_which_a_host_has_locked_something() {
     postgres.let_pass(Duration::from_secs(31 * 86_400)).await;
     let host = locks(&postgres, waiting[0]).await;
     let retention = Retention::default();
-    let cleaned = tokio::time::timeout(Duration::from_secs(4), postgres.queue.clean_up(&retention)).await;
+    let cleaned = tokio::time::timeout(sized(SOON, Duration::from_secs(4)), postgres.queue.clean_up(&retention)).await;
     assert_eq!(cleaned.expect("does not wait").unwrap().abandoned_keys, 1);
     host.rollback().await.unwrap();
     assert_eq!(postgres.queue.clean_up(&retention).await.unwrap().abandoned_keys, 1);

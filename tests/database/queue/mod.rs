@@ -27,7 +27,7 @@ mod open_transactions;
 mod outcome_vectors;
 mod own_errors;
 mod pages;
-mod plans;
+pub mod plans;
 mod preparing;
 mod problems;
 mod relocation;

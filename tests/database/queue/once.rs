@@ -9,9 +9,9 @@ use sqlx::Connection;
 
 use crate::queue::asked::{DOWN, delivery, record_in};
 use crate::queue::harness::{Postgres, operator, postgres};
-use support::eventually;
+use support::{eventually, sized};
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 
 fn sync(key: &str) -> NewDelivery {
     delivery("owner", "subject").deduplicated_by(key).unwrap()
@@ -112,7 +112,8 @@ async fn who_has_a_later_key_never_waits_for_an_earlier_one() {
     sqlx::query("select pg_advisory_lock(1)").execute(&mut keeper).await.unwrap();
     let at_the_gate = async |hosts: i64| {
         eventually(SOON, "hosts wait at the gate", async || {
-            let waiting = "select count(*) = $1 from pg_locks where locktype = 'advisory' and not granted";
+            let waiting = "select count(*) = $1 from pg_locks l join pg_database d on d.oid = l.database
+                            where d.datname = current_database() and l.locktype = 'advisory' and not l.granted";
             sqlx::query_scalar::<_, bool>(waiting).bind(hosts).fetch_one(postgres.database.pool()).await.unwrap()
         })
         .await;
@@ -146,7 +147,7 @@ async fn many_hosts_and_a_worker_at_once_lose_nothing_and_add_none_while_one_wai
             let postgres = std::sync::Arc::clone(&postgres);
             tokio::spawn(async move {
                 let mut told = Vec::new();
-                for round in 0..25 {
+                for round in 0..sized(8, 25) {
                     let keys = if (host + round) % 2 == 0 { ["alice", "bob"] } else { ["bob", "alice"] };
                     told.extend(postgres.ask("laws", keys.map(sync).into()).await);
                 }

@@ -9,12 +9,16 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{DeliveryId, Lease, Queue, Reason, Search, Settled, Status, Verdict};
 
 use crate::queue::harness::{Postgres, let_pass, operator, postgres};
+use support::sized;
 
 const LEASE: Duration = Duration::from_secs(60);
 const SOON: Duration = Duration::from_secs(60);
 const WORKERS: usize = 12;
 const HOSTS: usize = 3;
-const ROWS: usize = 300;
+
+fn rows() -> usize {
+    sized(36, 300)
+}
 
 async fn claim(queue: &PgQueue) -> Vec<Lease> {
     queue.claim(&channel().name, 5.try_into().unwrap(), LEASE, Search::All).await.unwrap()
@@ -61,7 +65,7 @@ struct Receipts {
 
 /// Works until everything is delivered. Every tenth send loses its worker halfway if it is a first attempt.
 async fn work(queue: PgQueue, pool: sqlx::PgPool, receipts: Arc<Receipts>) {
-    while receipts.done.load(Ordering::SeqCst) < ROWS {
+    while receipts.done.load(Ordering::SeqCst) < rows() {
         for lease in claim(&queue).await {
             let now = receipts.under_way.fetch_add(1, Ordering::SeqCst) + 1;
             receipts.most_under_way.fetch_max(now, Ordering::SeqCst);
@@ -94,7 +98,7 @@ async fn work(queue: PgQueue, pool: sqlx::PgPool, receipts: Arc<Receipts>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn c40_twelve_workers_send_one_key_one_at_a_time_in_commit_order_whoever_dies() {
     let postgres = Arc::new(postgres().await);
-    let pool = queue::pool_options(Duration::from_secs(5)).max_connections(16);
+    let pool = queue::pool_options(Duration::from_secs(60)).max_connections(16);
     let pool = pool.connect_lazy_with(queue::connect_options(postgres.database.options()));
     let receipts = Arc::<Receipts>::default();
     let workers = (0..WORKERS).map(|_| {
@@ -104,7 +108,7 @@ async fn c40_twelve_workers_send_one_key_one_at_a_time_in_commit_order_whoever_d
     let hosts = (0..HOSTS).map(|_| {
         let postgres = Arc::clone(&postgres);
         tokio::spawn(async move {
-            for _ in 0..ROWS / HOSTS / 4 {
+            for _ in 0..rows() / HOSTS / 4 {
                 assert_eq!(postgres.record(wishes(4, Some("key"))).await.len(), 4);
             }
         })
@@ -119,11 +123,11 @@ async fn c40_twelve_workers_send_one_key_one_at_a_time_in_commit_order_whoever_d
         .await
         .unwrap();
     let committed: Vec<_> = committed.into_iter().map(DeliveryId::from_uuid).collect();
-    assert_eq!(committed.len(), ROWS);
+    assert_eq!(committed.len(), rows());
     let mut received: Vec<_> = log.iter().map(|(id, _)| *id).collect();
     received.dedup();
     assert_eq!(received, committed, "in commit order, and repeated only before the next one");
-    assert!(log.len() >= ROWS + ROWS / 20, "workers died: {} sends", log.len());
+    assert!(log.len() >= rows() + rows() / 20, "workers died: {} sends", log.len());
 }
 
 /// Records two deliveries of a key. The first has failed once and waits for half of MAX_AGE.

@@ -10,7 +10,7 @@ use sqlx::PgConnection;
 use crate::queue::harness::{Postgres, Wished, operator, postgres, recorder};
 use support::eventually;
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 
 async fn record(connection: &mut PgConnection, count: usize, key: Option<&str>) -> Vec<DeliveryId> {
     recorder().record(connection, &Wished(wishes(count, key))).await.unwrap().deliveries
@@ -211,7 +211,7 @@ async fn a_claim_never_waits_for_a_row_that_somebody_holds() {
 async fn a_process_frozen_inside_a_transaction_gives_its_locks_up() {
     let postgres = postgres().await;
     postgres.record(wishes(1, Some("key"))).await;
-    let mut frozen = queue::connect(&postgres.database.options(), Duration::from_secs(1)).await.unwrap();
+    let mut frozen = queue::connect(&postgres.database.options(), Duration::from_secs(3)).await.unwrap();
     sqlx::raw_sql("begin; select from postrider.delivery_orderings for update").execute(&mut frozen).await.unwrap();
     // The frozen process does not go on, and the host needs the same lock.
     let mut host = begin(&postgres).await;

@@ -1,7 +1,7 @@
 //! Replays tests/data/http_outcomes.csv on the real queue, and the rows of smtp_replies.csv that depend on a delivery's
 //! age. A row says what an answer does to a delivery of a given attempt and age.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use postrider::mail::smtp::{Stage, judge};
 use postrider::outbound::{classify, retry_after};
@@ -10,6 +10,7 @@ use postrider_actors::{Backoff, ChannelPolicy, Jitter, Outcome, Queue, Reason, R
 
 use crate::queue::harness::{Postgres, postgres};
 use support::outbound::vectors::{self, Row};
+use support::sized;
 
 fn rows() -> Vec<Row> {
     // tests/channels/outbound checks the rows about ssf, and tests/channels/scim those about scim.
@@ -69,9 +70,22 @@ impl Attempt {
     }
 }
 
-/// Records a delivery and claims it, then records the attempt's outcome at exactly its age. Returns the status and the
-/// wait.
+/// [`measure`] may miss an age or a wait by this many seconds. The vectors differ by whole seconds.
+const PRECISION: f64 = 0.9;
+
+/// Returns the status and the wait. The database's clock cannot be stopped, so a measurement that took too long was one of
+/// another age, and is discarded whatever its result.
 async fn settle(postgres: &Postgres, ended: &Attempt, jitter: f64) -> (Status, Option<f64>) {
+    for _ in 0..60 {
+        if let Some(settled) = measure(postgres, ended, jitter).await {
+            return settled;
+        }
+    }
+    panic!("no recording ended within {PRECISION} s");
+}
+
+/// Records a delivery and claims it, then records the attempt's outcome at exactly its age.
+async fn measure(postgres: &Postgres, ended: &Attempt, jitter: f64) -> Option<(Status, Option<f64>)> {
     let attempt = ended.number;
     let id = postgres.record(wishes(1, None)).await[0];
     sqlx::query("update postrider.deliveries set attempt = $2 where id = $1")
@@ -89,7 +103,7 @@ async fn settle(postgres: &Postgres, ended: &Attempt, jitter: f64) -> (Status, O
     let verdict = Backoff::default().verdict(ended.outcome, attempt, &Jitter::from_fn(move || jitter));
     // The queue counts the age when it records the outcome. Subtract the time that a recording takes, so that "exactly
     // at MAX_AGE" is not past it. An age one second past it still is.
-    let age = (ended.age - 0.9).max(0.0);
+    let (age, began) = ((ended.age - PRECISION).max(0.0), Instant::now());
     let aged =
         "update postrider.deliveries set status_since = clock_timestamp() - $2 * interval '1 second' where id = $1";
     sqlx::query(aged).bind(id.as_uuid()).bind(age).execute(postgres.database.pool()).await.unwrap();
@@ -102,7 +116,7 @@ async fn settle(postgres: &Postgres, ended: &Attempt, jitter: f64) -> (Status, O
     let (status, wait): (String, f64) =
         sqlx::query_as(read).bind(id.as_uuid()).fetch_one(postgres.database.pool()).await.unwrap();
     let status: Status = status.parse().unwrap();
-    (status, (status == Status::Pending).then_some(wait))
+    (began.elapsed().as_secs_f64() < PRECISION).then_some((status, (status == Status::Pending).then_some(wait)))
 }
 
 fn expected(row: &Row) -> Status {
@@ -120,8 +134,8 @@ async fn every_row_of_http_outcomes_is_settled_as_it_says() {
     let rows = rows();
     assert!(rows.len() > 150, "the vectors are cut short");
     let mut wrong = Vec::new();
-    for row in &rows {
-        for jitter in [0.0, 0.5, 0.999_999] {
+    for (nth, row) in rows.iter().enumerate() {
+        for jitter in [0.0, 0.5, 0.999_999].into_iter().cycle().skip(nth).take(sized(1, 3)) {
             let (status, wait) = settle(&postgres, &Attempt::of(row), jitter).await;
             let expected = expected(row);
             let bound = |column: &str| row[column].parse::<f64>().ok();

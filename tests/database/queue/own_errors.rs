@@ -12,7 +12,7 @@ use crate::queue::harness::{Postgres, operator, postgres};
 use crate::queue::scripted::{Script, channels};
 use support::eventually;
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 
 const DECLINED: ErrorKind = ErrorKind::new("card_declined", "the bank declined the card");

@@ -2,7 +2,7 @@
 //!
 //! PostgreSQL's auto_explain sends the plan of each statement as it ran.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use postrider::queue::{self, Cursor, Filter, Listing, PgQueue};
@@ -11,12 +11,25 @@ use postrider_actors::{AuditPolicy, Queue, Retention, Search, Status, Verdict};
 use serde_json::Value;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, PgConnection};
+use tracing::Dispatch;
 use tracing::field::{Field, Visit};
+use tracing::subscriber::{DefaultGuard, NoSubscriber};
+use tracing_subscriber::Registry;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::queue::asked::delivery;
 use crate::queue::harness::{Postgres, operator, pool, postgres};
+use support::sized;
+
+/// Gives `layer` the events of this thread.
+pub fn subscribe(layer: impl Layer<Registry> + Send + Sync) -> DefaultGuard {
+    // While a process has only one subscriber, tracing asks the first thread that reaches an event whether it is wanted,
+    // and keeps the answer. That may be the thread of another test.
+    static SECOND: OnceLock<Dispatch> = OnceLock::new();
+    SECOND.get_or_init(|| Dispatch::new(NoSubscriber::new()));
+    tracing_subscriber::registry().with(layer).set_default()
+}
 
 /// Plans as the server sent them.
 #[derive(Clone, Default)]
@@ -91,7 +104,7 @@ pub struct Explained {
     explained: PgConnectOptions,
     pub queue: PgQueue,
     pub plans: Plans,
-    _subscriber: tracing::subscriber::DefaultGuard,
+    _subscriber: DefaultGuard,
 }
 
 /// The table has 20,000 deliveries succeeded, 2,000 failed or cancelled, 20,000 behind one key, 20,000 not yet due,
@@ -104,8 +117,10 @@ async fn large() -> Explained {
     explained(Postgres { queue: Arc::new(PgQueue::new(pool(database.options()))), database })
 }
 
+/// Adds the deliveries of [`large`]. The small size has a fifth of them, but as many that are due.
 pub async fn fill(postgres: &Postgres) {
-    sqlx::raw_sql(FILL).execute(postgres.database.pool()).await.unwrap();
+    let fill = FILL.replace("2000", sized("400", "2000"));
+    sqlx::raw_sql(sqlx::AssertSqlSafe(fill)).execute(postgres.database.pool()).await.unwrap();
 }
 
 const FILL: &str = "
@@ -132,7 +147,7 @@ pub fn explained(postgres: Postgres) -> Explained {
         ("client_min_messages", "notice"),
     ]);
     let plans = Plans::default();
-    let subscriber = tracing_subscriber::registry().with(plans.clone()).set_default();
+    let subscriber = subscribe(plans.clone());
     Explained { queue: PgQueue::new(pool(explained.clone())), explained, postgres, plans, _subscriber: subscriber }
 }
 
@@ -244,7 +259,7 @@ async fn what_is_done_for_one_owner_reads_no_others_deliveries() {
     let large = large().await;
     let ids =
         large.postgres.ask("laws", vec![delivery("ann", "one"), delivery("ann", "one"), delivery("ann", "two")]).await;
-    sqlx::raw_sql("vacuum analyze").execute(large.postgres.database.pool()).await.unwrap();
+    sqlx::raw_sql("vacuum analyze postrider.deliveries").execute(large.postgres.database.pool()).await.unwrap();
     let mut connection = large.connect().await;
     let unfinished = [Status::Pending, Status::Failed];
     let ann = Filter { owner: Some("ann".into()), status: Some(Status::Pending), ..Filter::default() };
@@ -276,7 +291,7 @@ async fn what_is_done_for_one_owner_reads_no_others_deliveries() {
     let index = "create index on postrider.deliveries (owner, subject) where channel = 'laws' and status = 'pending'";
     sqlx::raw_sql(index).execute(large.postgres.database.pool()).await.unwrap();
     let ids = large.postgres.ask("laws", vec![delivery("owner", "one"), delivery("owner", "one")]).await;
-    sqlx::raw_sql("vacuum analyze").execute(large.postgres.database.pool()).await.unwrap();
+    sqlx::raw_sql("vacuum analyze postrider.deliveries").execute(large.postgres.database.pool()).await.unwrap();
     assert_eq!(queue::supersede(&mut connection, ids[1]).await.unwrap(), 1);
     few("superseding with an index").await;
 }
@@ -307,7 +322,7 @@ async fn counting_and_cleanup_go_through_an_index() {
     }
 }
 
-/// 20,000 deliveries wait for twenty owners, and as many were fetched.
+/// Thousands of deliveries wait for twenty owners, and as many were fetched.
 #[tokio::test]
 async fn what_an_owner_fetches_and_settles_is_found_without_a_walk() {
     use postrider::channels::SsfPoll;
@@ -316,17 +331,17 @@ async fn what_an_owner_fetches_and_settles_is_found_without_a_walk() {
     let postgres = postgres().await;
     let fill = "insert into postrider.deliveries (id, event_id, channel, owner, subject, destination, payload, status, due_at, ready_at)
                 select postrider_identity.uuid_v7(), gen_random_uuid(), 'ssf_poll', 'owner' || n % 20,
-                       case when n % 4000 < 20 then 'owner' || n % 20 else 'somebody' end, 'destination', '{}',
-                       case when n < 20000 then 'succeeded' else 'pending' end, now() + interval '1 day', now() + interval '1 day'
-                  from generate_series(0, 39999) n";
-    sqlx::raw_sql(fill).execute(postgres.database.pool()).await.unwrap();
+                       case when n % ($1 / 5) < 20 then 'owner' || n % 20 else 'somebody' end, 'destination', '{}',
+                       case when n < $1 then 'succeeded' else 'pending' end, now() + interval '1 day', now() + interval '1 day'
+                  from generate_series(0, 2 * $1 - 1) n";
+    sqlx::query(fill).bind(sized(6_000, 20_000)).execute(postgres.database.pool()).await.unwrap();
     sqlx::raw_sql("vacuum analyze").execute(postgres.database.pool()).await.unwrap();
     let large = explained(postgres);
     let (mut connection, channel) = (large.connect().await, SsfPoll::channel_name());
     let first = waiting(&mut connection, &channel, "owner7", Which::All, 100).await.unwrap();
     assert!(first.len() == 100 && first.is_sorted_by_key(|one| one.id));
     walks_only_what_it_needs(&large.plans.take());
-    // These are few enough to be sorted. An index of their own finds them among a thousand.
+    // These are few enough to be sorted. An index of their own finds them among hundreds.
     assert_eq!(waiting(&mut connection, &channel, "owner7", Which::AboutOwner, 100).await.unwrap().len(), 5);
     for plan in large.plans.take() {
         let mut scans = nodes(&plan["Plan"]).into_iter().filter(|node| !node["Index Name"].is_null());
@@ -346,7 +361,7 @@ async fn an_audit_walks_indexes_and_no_more_of_them_than_it_was_allowed() {
     let mut connection = large.connect().await;
     let (channels, older_than, rows) = (vec![channel()], Duration::from_secs(60), 10.try_into().unwrap());
     let policy = AuditPolicy { channels, older_than, rows };
-    let audit = queue::audit::audit(&mut connection, &policy, Duration::from_secs(10)).await.unwrap();
+    let audit = queue::audit::audit(&mut connection, &policy, Duration::from_secs(60)).await.unwrap();
     assert!(audit.looked.iter().any(|looked| looked.count == 10 && looked.part), "{audit:#?}");
     for plan in large.plans.take() {
         let mut walked = 0.0;

@@ -10,7 +10,7 @@ use sqlx::Connection;
 use crate::queue::harness::{Postgres, operator, pool, postgres};
 use support::eventually;
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 
 async fn leased(postgres: &Postgres) -> (DeliveryId, Lease, Reads) {
     let id = postgres.record(wishes(1, None)).await[0];

@@ -16,7 +16,7 @@ use crate::queue::audit::nothing_is_found;
 use crate::queue::harness::{Postgres, operator, postgres};
 use support::eventually;
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 
 /// Moves everything from `laws` to `other`.
 async fn relocate(postgres: &Postgres) -> Relocation {

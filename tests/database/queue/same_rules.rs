@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::queue::asked::{Asked, delivery, name, recorder};
 use support::outbound::captured::Captured;
-use support::{Cases, TestDatabase};
+use support::{Cases, TestDatabase, sized};
 
 const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
@@ -153,7 +153,7 @@ async fn rust_and_sql_accept_the_same_deliveries_and_write_the_same_rows() {
     let database = declared().await;
     let (mut cases, mut connection) = (Cases::new(), database.connect().await);
     let (mut accepted, mut refused) = (0, 0);
-    for _ in 0..60 {
+    for _ in 0..sized(12, 60) {
         // Rust inserts up to eight deliveries in another way than more.
         let (all, trace) = cases.next((prop::collection::vec(arguments(), 1..30), traceparent()));
         let mut transaction = connection.begin().await.unwrap();
@@ -179,7 +179,7 @@ async fn rust_and_sql_accept_the_same_deliveries_and_write_the_same_rows() {
             assert!(rust == sql, "Rust: {rust:.3000}\nSQL:  {sql:.3000}");
         }
     }
-    assert!(accepted > 200 && refused > 100, "{accepted} accepted, {refused} refused");
+    assert!(accepted > sized(40, 200) && refused > sized(20, 100), "{accepted} accepted, {refused} refused");
     let differ = "select exists (select from postrider.deliveries group by owner, dedup_key, ordering_key
                                  having count(*) filter (where channel = 'laws') * 2 <> count(*))
                       or exists (select from postrider.delivery_orderings group by ordering_key, last_ordinal, unfinished
@@ -196,7 +196,7 @@ async fn a_webhook_has_the_rows_that_a_recorder_would_write() {
                   insert into postrider.webhook_endpoints (id, owner, url, event_types, is_ordered)
                   select gen_random_uuid(), 'acme', 'https://127.0.0.1/' || n, '{*}', n > 1 from generate_series(1, 3) n";
     sqlx::raw_sql(set_up).execute(&mut *connection).await.unwrap();
-    for nth in 0..40 {
+    for nth in 0..sized(10, 40) {
         let (data, delay, trace) = cases.next((small_json(), duration(), traceparent()));
         let (kind, parsed) = (format!("case.{nth}"), trace.as_deref().and_then(|text| text.parse().ok()));
         if nth % 2 == 0 {

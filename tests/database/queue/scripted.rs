@@ -10,10 +10,11 @@ use postrider::channel::{Channel, Channels};
 use postrider::queue::{Effect, Reads};
 use postrider::{NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
 use postrider_actors::laws::channel_named;
-use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, Outcome, Transport};
+use postrider_actors::{Attempted, ChannelName, DeliveryId, EngineConfig, Lease, Outcome, Transport};
 use sqlx::PgConnection;
 
 use crate::queue::harness::{Postgres, Wishing};
+use support::sized;
 
 type Acting = Pin<Box<dyn Future<Output = Outcome> + Send>>;
 
@@ -85,6 +86,20 @@ pub fn channels(script: &Script) -> Channels {
         Arc::new(Scripted { wishing, script: script.clone() }) as Arc<dyn Channel>
     });
     Channels::new(scripted.into()).unwrap()
+}
+
+/// Settings for tests that keep attempts waiting. Neither the send timeout nor the lease ends during a test.
+pub fn patient() -> SubsystemConfig {
+    let long = Duration::from_secs(600);
+    let poll_interval = sized(Duration::from_millis(200), EngineConfig::default().poll_interval);
+    let engine = EngineConfig {
+        send_timeout: long,
+        shutdown_deadline: long,
+        lease: 2 * long,
+        poll_interval,
+        ..EngineConfig::default()
+    };
+    SubsystemConfig { engine, ..SubsystemConfig::default() }
 }
 
 /// A subsystem whose channels are sent by `script`.

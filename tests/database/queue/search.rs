@@ -9,7 +9,7 @@ use postrider::queue::{self, Cursor, Filter, Log, Period};
 use postrider_actors::Status;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
-use support::TestDatabase;
+use support::{TestDatabase, sized};
 use uuid::Uuid;
 
 /// One delivery a minute for ten days. Every hundredth got its status days after it was recorded.
@@ -42,8 +42,9 @@ const CHANGE: &str = "
     returning d.id";
 
 async fn filled() -> (TestDatabase, PgConnection) {
-    let database = support::granted_database().await;
-    sqlx::raw_sql(ROWS).execute(database.pool()).await.unwrap();
+    // The rows grow old in the template, so each day has its own.
+    let today = format!("select '{}'", Utc::now().date_naive());
+    let database = support::prepared_database(&[&today, ROWS]).await;
     let connection = queue::connect(&database.options(), Duration::from_secs(120)).await.unwrap();
     (database, connection)
 }
@@ -112,7 +113,8 @@ async fn pages_neither_skip_nor_repeat_a_delivery_while_statuses_change() {
     let (database, mut connection) = filled().await;
     let now = sqlx::query_scalar("select now()").fetch_one(&mut connection).await.unwrap();
     let (mut stopped_early, mut changed_and_listed) = (0, 0);
-    for round in 0..45 {
+    // Every fourth round still has each filter and each size of page.
+    for round in (0..45).step_by(sized(4, 1)) {
         let (criteria, condition, can_change) = some_search(dice, round, now);
         let search = criteria.search(&mut connection).await.unwrap();
         let at_first = matching(&database, &condition).await;

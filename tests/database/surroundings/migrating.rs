@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use crate::surroundings::job::PATIENCE;
 use crate::surroundings::older::migrate_as_older_release;
 use crate::surroundings::settings::set;
-use support::{TestDatabase, eventually};
+use support::{TestDatabase, eventually, sized};
 
 /// Counts the advisory locks that sessions hold, or wait for if `granted` is false.
 async fn locks(database: &TestDatabase, granted: bool) -> i64 {
@@ -100,13 +100,14 @@ async fn a_limit_on_statements_ends_no_migration() {
     let slow = "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload)
                      values (gen_random_uuid(), gen_random_uuid(), 'nobodys', 'owner', 'of old', '{}');
                 create function slow() returns trigger language plpgsql as
-                    $$ begin perform pg_sleep(0.5); return new; end $$;
+                    $$ begin assert current_setting('statement_timeout') = '0'; perform pg_sleep(0.5); return new; end $$;
                 create trigger slow before update on postrider.deliveries for each row execute function slow()";
     sqlx::raw_sql(slow).execute(&mut *older).await.unwrap();
-    set(&database, &["statement_timeout = '250ms'"]).await;
+    let short = sized("50s", "250ms");
+    set(&database, &[&format!("statement_timeout = '{short}'")]).await;
     let mut connection = database.connect().await;
     postrider::migrate(&mut connection).await.unwrap();
     postrider::check_schema(&mut connection).await.unwrap();
     let limit: String = sqlx::query_scalar("show statement_timeout").fetch_one(&mut connection).await.unwrap();
-    assert_eq!(limit, "250ms");
+    assert_eq!(limit, short);
 }

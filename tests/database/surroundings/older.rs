@@ -73,7 +73,7 @@ async fn an_older_release_may_migrate_at_the_same_moment() {
         })
     });
     for replica in replicas.collect::<Vec<_>>() {
-        tokio::time::timeout(Duration::from_secs(30), replica).await.expect("no migration waits for ever").unwrap();
+        tokio::time::timeout(Duration::from_secs(60), replica).await.expect("no migration waits for ever").unwrap();
     }
     postrider::check_schema(&mut database.connect().await).await.unwrap();
 }

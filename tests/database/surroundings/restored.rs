@@ -14,7 +14,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::surroundings::job::{greetings, work};
-use support::TestDatabase;
+use support::{TestDatabase, sized};
 
 async fn run(program: &str, arguments: &[&str]) {
     let program = Binaries::find(None).unwrap().folder().join(program);
@@ -96,20 +96,19 @@ async fn a_schema_without_its_rows_records_from_sql_and_migrate_names_both_repai
     }
 }
 
-const ACCOUNTS: i64 = 20_000;
-
 /// Without statistics the tables seem empty, and a plan for empty tables reads all accounts for each account.
 #[tokio::test]
 async fn an_announcement_to_many_accounts_is_quick_without_statistics() {
     let database = support::database().await;
     let mut host = database.connect().await;
-    let fill = "alter table postrider_identity.accounts set (autovacuum_enabled = off);
+    let accounts = sized(2_000, 20_000);
+    let fill = format!("alter table postrider_identity.accounts set (autovacuum_enabled = off);
         alter table postrider_identity.email_addresses set (autovacuum_enabled = off);
         alter table postrider_identity.notifications set (autovacuum_enabled = off);
-        insert into postrider_identity.accounts (id, handle) select gen_random_uuid(), 'account ' || n from generate_series(1, 20000) n;
+        insert into postrider_identity.accounts (id, handle) select gen_random_uuid(), 'account ' || n from generate_series(1, {accounts}) n;
         insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
-        select gen_random_uuid(), a.id, 'a' || a.id || '@example.com', true, now() from postrider_identity.accounts a";
-    sqlx::raw_sql(fill).execute(&mut host).await.unwrap();
+        select gen_random_uuid(), a.id, 'a' || a.id || '@example.com', true, now() from postrider_identity.accounts a");
+    sqlx::raw_sql(sqlx::AssertSqlSafe(fill)).execute(&mut host).await.unwrap();
     let channel = Announcement::recording(Arc::new(ReferenceDirectory));
     let recorder = Recorder::new(Channels::new(vec![Arc::new(channel)]).unwrap());
     let draft = AnnouncementDraft { subject: "news", text: "text", essential: false, created_by: "a test" };
@@ -117,7 +116,10 @@ async fn an_announcement_to_many_accounts_is_quick_without_statistics() {
     let announcement = draft_announcement(&mut transaction, &draft).await.unwrap();
     let mut progress = |_| ();
     let sending = send_announcement(&mut transaction, &recorder, announcement, &mut progress);
-    let sent = timeout(Duration::from_secs(20), sending).await.expect("it is quick").unwrap();
+    let sent = timeout(Duration::from_secs(sized(100, 20)), sending).await.expect("it is quick").unwrap();
+    let read = "select sum(seq_tup_read + idx_tup_fetch)::bigint from pg_stat_xact_user_tables";
+    let read: i64 = sqlx::query_scalar(read).fetch_one(&mut *transaction).await.unwrap();
+    assert!((accounts..100 * accounts).contains(&read.unsigned_abs()), "{read} rows read");
     transaction.commit().await.unwrap();
-    assert_eq!(sent.value.mailed(), ACCOUNTS.unsigned_abs());
+    assert_eq!(sent.value.mailed(), accounts);
 }

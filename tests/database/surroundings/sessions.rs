@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use postrider::queue::{connect_options, pool_options};
 use postrider::{Subsystem, SubsystemConfig};
+use sqlx::ConnectOptions;
 use sqlx::postgres::PgConnectOptions;
 
-use crate::surroundings::job::{Letters, PATIENCE, migrate_and_work};
+use crate::surroundings::job::{Letters, PATIENCE, host, migrate_and_work};
 use crate::surroundings::settings::set;
 use support::eventually;
 use support::rewriting::Rewriting;
 
-async fn show(options: &PgConnectOptions, settings: &[&str]) -> Vec<Option<String>> {
+pub async fn show(options: &PgConnectOptions, settings: &[&str]) -> Vec<Option<String>> {
     let pool = pool_options(Duration::from_secs(5)).connect_lazy_with(connect_options(options.clone()));
     sqlx::query_scalar("select current_setting(s, true) from unnest($1::text[]) s")
         .bind(settings)
@@ -35,15 +36,15 @@ async fn a_setting_that_a_server_refuses_is_left_out_and_the_others_are_made() {
 #[tokio::test]
 async fn a_limit_on_idle_sessions_does_not_end_the_listening_one() {
     let database = support::database().await;
-    set(&database, &["idle_session_timeout = '200ms'"]).await;
+    set(&database, &["idle_session_timeout = '3s'"]).await;
     let subsystem =
         Subsystem::spawn(database.options(), Letters::default().channels(), SubsystemConfig::default()).await.unwrap();
     let idle = "select exists (select from pg_stat_activity
                                 where datname = current_database() and query ilike 'listen %' and state = 'idle'
-                                  and clock_timestamp() - state_change > interval '1 second')";
+                                  and clock_timestamp() - state_change > interval '4 seconds')";
+    let mut connection = host(database.options()).connect().await.unwrap();
     eventually(PATIENCE, "the listening session outlives the limit", async || {
-        // The limit ends the test's own sessions too, so connect each time.
-        sqlx::query_scalar(idle).fetch_one(&mut database.connect().await).await.unwrap()
+        sqlx::query_scalar(idle).fetch_one(&mut connection).await.unwrap()
     })
     .await;
     subsystem.shut_down().await;

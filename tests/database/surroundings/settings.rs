@@ -3,7 +3,8 @@
 use sqlx::{AssertSqlSafe, ConnectOptions};
 
 use crate::surroundings::job::migrate_and_work;
-use support::TestDatabase;
+use crate::surroundings::sessions::show;
+use support::{TestDatabase, sized};
 
 /// Makes `settings` those of every new session in the database.
 pub async fn set(database: &TestDatabase, settings: &[&str]) {
@@ -40,10 +41,7 @@ it_works! {
     read_only_by_default: ["default_transaction_read_only = on"];
     repeatable_read_by_default: ["default_transaction_isolation = 'repeatable read'"];
     serializable_by_default: ["default_transaction_isolation = serializable"];
-    with_short_statements: ["statement_timeout = '300ms'"];
     with_short_waits_for_locks: ["lock_timeout = '1ms'"];
-    with_short_transactions: ["idle_in_transaction_session_timeout = '300ms'"];
-    with_short_idle_sessions: ["idle_session_timeout = '300ms'"];
     with_another_time_zone_and_other_dates: ["timezone = 'Asia/Kathmandu'", "datestyle = 'German'", "intervalstyle = 'sql_standard'"];
     with_another_encoding_of_clients: ["client_encoding = 'latin1'"];
     with_other_forms_of_values: ["extra_float_digits = -15", "bytea_output = 'escape'", "standard_conforming_strings = off", "escape_string_warning = on"];
@@ -51,6 +49,29 @@ it_works! {
     with_plans_of_its_own: ["plan_cache_mode = force_generic_plan", "enable_indexscan = off", "jit_above_cost = 0"];
     with_commits_that_wait_for_no_disk: ["synchronous_commit = off"];
     with_every_statement_logged: ["log_min_duration_statement = 0", "track_activities = off"];
+}
+
+/// A limit applies until a session has replaced it, so only the full size has one that a slow machine could reach.
+async fn works_with_a_short(limit: &str) {
+    let (database, short) = (support::empty_database().await, sized("50s", "300ms"));
+    set(&database, &[&format!("{limit} = '{short}'")]).await;
+    migrate_and_work(&database, database.options()).await;
+    assert_ne!(show(&database.options(), &[limit]).await, [Some(short.to_owned())], "sessions replace the limit");
+}
+
+#[tokio::test]
+async fn with_short_statements() {
+    works_with_a_short("statement_timeout").await;
+}
+
+#[tokio::test]
+async fn with_short_transactions() {
+    works_with_a_short("idle_in_transaction_session_timeout").await;
+}
+
+#[tokio::test]
+async fn with_short_idle_sessions() {
+    works_with_a_short("idle_session_timeout").await;
 }
 
 /// PostgreSQL compares text for equality by its bytes, even under a collation that ignores case. A server without ICU

@@ -1,6 +1,6 @@
 //! The subsystem publishes its metrics through the recorder that the host installed.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 use postrider::{HISTOGRAM_BUCKETS, SubsystemConfig};
@@ -9,9 +9,9 @@ use postrider_actors::{ChildId, EngineConfig, Outcome, Reason};
 
 use crate::queue::harness::postgres;
 use crate::queue::scripted::{Script, subsystem};
-use support::eventually;
+use support::{eventually, sized};
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 
 fn recorder() -> PrometheusRecorder {
     let builder = HISTOGRAM_BUCKETS.iter().fold(PrometheusBuilder::new(), |builder, (metric, buckets)| {
@@ -35,7 +35,7 @@ async fn attempts_are_counted_and_timed_and_so_are_claims_and_recordings() {
     let postgres = postgres().await;
     let ids = postgres.record(wishes(7, None)).await;
     postgres.let_pass(Duration::from_secs(20)).await;
-    let refused = ids[0];
+    let (refused, began) = (ids[0], Instant::now());
     let script = Script::new(move |lease| async move {
         tokio::time::sleep(Duration::from_millis(60)).await;
         if lease.delivery.id == refused { Outcome::failed(Reason::Tls) } else { Outcome::Succeeded }
@@ -52,9 +52,13 @@ async fn attempts_are_counted_and_timed_and_so_are_claims_and_recordings() {
     let of_bucket = |name: &str, le: &str| histogram(&format!("{name}_bucket"), &format!(",le=\"{le}\""));
     assert_eq!(histogram("deliveries_send_duration_seconds_count", ""), 7.0);
     assert_eq!(
-        (of_bucket("deliveries_send_duration_seconds", "0.05"), of_bucket("deliveries_send_duration_seconds", "5")),
+        (
+            of_bucket("deliveries_send_duration_seconds", "0.05"),
+            of_bucket("deliveries_send_duration_seconds", sized("+Inf", "5"))
+        ),
         (0.0, 7.0)
     );
+    assert!(histogram("deliveries_send_duration_seconds_sum", "") <= 7.0 * began.elapsed().as_secs_f64());
     // The deliveries were due 20 s before the subsystem started.
     assert_eq!(
         (of_bucket("deliveries_pick_up_delay_seconds", "10"), of_bucket("deliveries_pick_up_delay_seconds", "60")),

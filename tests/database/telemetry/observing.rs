@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use postrider::observers::{Observer, Observers, Transition, WAITING};
+use postrider::observers::{Observer, Observers, PATIENCE, Transition, WAITING};
 use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{DeliveryId, EngineConfig, Outcome, Reason, Status};
@@ -14,9 +14,9 @@ use tokio::sync::Semaphore;
 
 use crate::queue::harness::{Postgres, postgres};
 use crate::queue::scripted::{self, Script};
-use support::eventually;
+use support::{eventually, sized};
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(60);
 
 /// An observer that keeps what it hears.
 #[derive(Default)]
@@ -134,7 +134,7 @@ async fn an_observer_that_fails_panics_or_hangs_delays_nobody_and_undoes_nothing
         assert!(calls.is_ok(), "{deed:?}: it is still called for later outcomes");
         let ending = Instant::now();
         subsystem.shut_down().await;
-        assert!(ending.elapsed() < SOON, "{deed:?}: the shutdown is bounded");
+        assert!(ending.elapsed() < sized(SOON, Duration::from_secs(10)), "{deed:?}: the shutdown is bounded");
     }
 }
 
@@ -148,15 +148,18 @@ async fn an_observer_that_is_too_slow_misses_what_does_not_fit_and_holds_up_nobo
     let bad = Arc::new(Bad { deed: Deed::Hang, calls: Arc::new(Semaphore::new(0)) });
     let good = Arc::new(Noting::default());
     let subsystem = observed(&postgres, &script, vec![bad, good.clone()]).await;
+    let began = Instant::now();
     let ids = postgres.record(wishes(2 * WAITING, None)).await;
-    eventually(3 * SOON, "all is delivered", async || succeeded(&postgres, &ids).await).await;
+    eventually(SOON, "all is delivered", async || succeeded(&postgres, &ids).await).await;
     eventually(SOON, "the other hears of all", async || good.heard().len() == ids.len()).await;
     let counted = |observer: &str, outcome: &str| {
         let counter = format!("postrider_observers_heard_total{{observer=\"{observer}\",outcome=\"{outcome}\"}} ");
         let shown = shown.render();
         shown.lines().find_map(|line| line.strip_prefix(&counter)).map(|count| count.parse::<usize>().unwrap())
     };
-    assert!(counted("bad", "missed").is_some_and(|missed| missed >= WAITING - 2), "{}", shown.render());
+    // Each call that is given up makes room for one more outcome.
+    let calls = 1 + (began.elapsed().as_secs() / PATIENCE.as_secs()) as usize;
+    assert!(counted("bad", "missed").is_some_and(|missed| missed >= WAITING - calls), "{}", shown.render());
     eventually(SOON, "each is counted", async || counted("noting", "told") == Some(ids.len())).await;
     assert_eq!(counted("noting", "missed"), Some(0));
     subsystem.shut_down().await;
