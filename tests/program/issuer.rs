@@ -44,6 +44,6 @@ impl Issuer {
         let (name_server, roots) = (self.dns.address().to_string(), self.ca.path().to_str().unwrap());
         let arguments = [["--issuer", &self.url], ["--name-server", &name_server], ["--extra-roots", roots]];
         let arguments = arguments.concat().into_iter().map(str::to_owned);
-        arguments.chain(["--allow-network-for-tests-and-demos", "127.0.0.0/8"].map(str::to_owned)).collect()
+        arguments.chain(["--allow-network-for-tests-and-demos", "127.0.0.1/32"].map(str::to_owned)).collect()
     }
 }

@@ -1,6 +1,7 @@
 //! Deliveries, caused as the host causes them.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock, Mutex, mpsc};
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -18,11 +19,72 @@ use serde_json::Value;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use support::TestDatabase;
+use support::outbound::dns::{Dns, Found};
 use support::outbound::receiver::{Receiver, Step, http};
 use support::program::{Scratch, Serve, key};
+use support::{TestDatabase, is_full};
 
 pub const ISSUER: &str = "https://id.example.com/Tenant%20A";
+
+/// Flags of `serve` with which no attempt, lease or shutdown runs out during a test.
+pub const NO_TIMEOUTS: [&str; 3] = ["--send-timeout=20m", "--shutdown-deadline=20m", "--lease=30m"];
+
+/// Flags of `serve` with which no retry comes during a test. A wait is random below its bound, so an hour is too short.
+pub const NO_RETRIES: [&str; 3] = [
+    "--backoff-first=900d",
+    "--backoff-cap=900d",
+    "--max-age=backchannel_logout=999d,email=999d,announcement=999d,webhook=999d,scim=999d,ssf_push=999d,ssf_poll=999d",
+];
+
+/// An RSA key, because making one takes long.
+pub const RSA_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/keys/rsa2048_pkcs8.pem");
+
+/// A name server that says at once that a name has no address. `doctor` waits for seconds if none answers.
+pub fn name_server() -> &'static str {
+    static ADDRESS: LazyLock<String> = LazyLock::new(|| {
+        let (started, address) = mpsc::channel();
+        // It has its own runtime, because the runtime of a test ends with that test.
+        std::thread::spawn(move || {
+            tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+                let dns = Dns::saying(Found::at(&[])).await;
+                started.send(dns.address().to_string()).unwrap();
+                std::future::pending::<()>().await;
+            });
+        });
+        address.recv().unwrap()
+    });
+    &ADDRESS
+}
+
+/// Bounds the time since `began` in the full size only, because the verdict depends on the machine's speed.
+#[track_caller]
+pub fn in_full_size_within(seconds: u64, began: Instant) {
+    assert!(!is_full() || began.elapsed() < Duration::from_secs(seconds), "it took {:?}", began.elapsed());
+}
+
+/// Keeps the server from resolving the deadlocks of new sessions, so that only giving way ends them.
+pub async fn leave_deadlocks_unresolved(database: &TestDatabase) {
+    let set = format!("alter database {} set deadlock_timeout = '1h'", database.name());
+    sqlx::raw_sql(sqlx::AssertSqlSafe(set)).execute(&mut database.connect().await).await.unwrap();
+}
+
+/// A step that answers 200 only after the second value is dropped. The test needs a runtime with several threads.
+pub fn withheld_answer() -> (Step, mpsc::Sender<()>) {
+    let (withholding, dropped) = mpsc::channel();
+    let dropped = Mutex::new(dropped);
+    let answer = move |_: &str| {
+        _ = tokio::task::block_in_place(|| dropped.lock().unwrap().recv());
+        Some(empty_answer("200 OK"))
+    };
+    (Step::Answer(Arc::new(answer)), withholding)
+}
+
+/// Ends the wait of a channel's claimers for their next poll. The full size waits for that poll.
+pub async fn wake(connection: &mut PgConnection, channel: &str) {
+    if !is_full() {
+        sqlx::query("select pg_notify('postrider_wake', $1)").bind(channel).execute(connection).await.unwrap();
+    }
+}
 
 fn loopback() -> AddressPolicy {
     AddressPolicy::allowing_networks_for_tests_and_demos(vec!["127.0.0.0/8".parse().unwrap()])
@@ -33,17 +95,24 @@ pub fn empty_answer(status: &str) -> Vec<u8> {
     http(status, &["content-length: 0", "connection: close"], "")
 }
 
-/// Records logouts for the program to send. It sends no wake-up, so the program finds them by polling.
-fn recorder() -> Recorder {
+/// Records logouts for the program to send. It sends no wake-up. It is made once, because its client parses all root
+/// certificates.
+static RECORDER: LazyLock<Recorder> = LazyLock::new(|| {
     let keys = SigningKeys::new(vec![SigningKey::generate(SigningAlgorithm::Es256).unwrap()]).unwrap();
     let name_server = Some("127.0.0.1:9".parse().unwrap());
     let client = HttpsClient::new(HttpsConfig { name_server, ..HttpsConfig::default() }).unwrap();
     let channel = BackchannelLogout::new(Arc::new(ReferenceDirectory), client, ISSUER.to_owned(), keys);
     Recorder::new(Channels::new(vec![Arc::new(channel) as Arc<dyn Channel>]).unwrap())
-}
+});
 
 /// Signs a user out of a session with one client. Returns the id of the delivery to `uri`.
 pub async fn sign_out(connection: &mut PgConnection, uri: &str) -> Uuid {
+    let id = record_logout(connection, uri).await;
+    wake(connection, "backchannel_logout").await;
+    id
+}
+
+async fn record_logout(connection: &mut PgConnection, uri: &str) -> Uuid {
     let client = format!("client-{}", Uuid::new_v4().simple());
     let new = NewClient {
         id: &client,
@@ -59,7 +128,7 @@ pub async fn sign_out(connection: &mut PgConnection, uri: &str) -> Uuid {
     issue_code(&mut transaction, client.as_bytes(), &client, session).await.unwrap();
     assert!(redeem_code(&mut transaction, client.as_bytes()).await.unwrap());
     let which = Sessions::One(session);
-    let revoked = revoke_sessions(&mut transaction, &recorder(), which, RevokedBy::SignOut).await.unwrap();
+    let revoked = revoke_sessions(&mut transaction, &RECORDER, which, RevokedBy::SignOut).await.unwrap();
     assert_eq!(revoked.deliveries(), 1);
     transaction.commit().await.unwrap();
     revoked.committed();
@@ -69,7 +138,7 @@ pub async fn sign_out(connection: &mut PgConnection, uri: &str) -> Uuid {
 
 /// Records a logout for a receiver that does not exist.
 pub async fn waiting(database: &TestDatabase) -> Uuid {
-    sign_out(&mut database.connect().await, "https://client.example.com/logout").await
+    record_logout(&mut database.pool().acquire().await.unwrap(), "https://client.example.com/logout").await
 }
 
 pub async fn status(database: &TestDatabase, delivery: Uuid) -> String {

@@ -15,9 +15,9 @@ use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection};
 
 use support::program::{PATIENCE, Scratch, Serve, run};
-use support::{TestDatabase, eventually};
+use support::{TestDatabase, eventually, is_full};
 
-/// A `serve` that has only a relay and a sender, on a database without the identity schema.
+/// A `serve` that has only a relay and a sender.
 pub struct Post {
     pub scratch: Scratch,
     pub database: TestDatabase,
@@ -26,24 +26,34 @@ pub struct Post {
 }
 
 impl Post {
-    /// `settings` are the lines of its settings file.
+    /// `settings` are the lines of its settings file. The small size copies a migrated database, which costs less.
     pub async fn start(scratch: Scratch, settings: &str) -> Self {
-        let (database, mailbox) = (support::empty_granted_database().await, Mailbox::start(None).await.unwrap());
+        if is_full() {
+            return Self::without_identity_schema(scratch, settings).await;
+        }
+        Self::on(support::granted_database().await, &[], scratch, settings).await
+    }
+
+    async fn without_identity_schema(scratch: Scratch, settings: &str) -> Self {
+        Self::on(support::empty_granted_database().await, &["--migrate", "--without-identity"], scratch, settings).await
+    }
+
+    async fn on(database: TestDatabase, further: &[&str], scratch: Scratch, settings: &str) -> Self {
+        let mailbox = Mailbox::start(None).await.unwrap();
         std::fs::write(scratch.path("settings"), settings).unwrap();
         let flags = [
             ["--database-url", &database.url()],
-            ["--migrate", "--without-identity"],
             ["--smtp-url", &format!("smtp+plain://{}", mailbox.address())],
             ["--mail-from", "Old Mill <post@mill.example>"],
             ["--name-server", "127.0.0.1:9"],
             ["--settings", &scratch.arg("settings")],
         ];
-        let serve = Serve::start(&scratch, flags.as_flattened()).await;
+        let serve = Serve::start(&scratch, &[flags.as_flattened(), further].concat()).await;
         Self { scratch, database, mailbox, serve }
     }
 
     pub async fn send(&self, mail: Mail<'_>) -> DeliveryId {
-        mail.send(&mut self.database.connect().await).await.unwrap()[0]
+        mail.send(&mut self.database.pool().acquire().await.unwrap()).await.unwrap()[0]
     }
 
     pub async fn arrived(&self, address: &str) -> Received {
@@ -89,7 +99,11 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
     let scratch = Scratch::new();
     let dkim = scratch.arg("dkim.pem");
     run(&["keys", "generate", "--algorithm", "EdDSA", &dkim]).await.ok();
-    let post = Post::start(scratch, &format!("POSTRIDER_MAIL_DOMAINS=Shop.example:s1:{dkim}, bücher.example\n")).await;
+    let post = Post::without_identity_schema(
+        scratch,
+        &format!("POSTRIDER_MAIL_DOMAINS=Shop.example:s1:{dkim}, bücher.example\n"),
+    )
+    .await;
 
     let mut connection = post.database.connect().await;
     let mut transaction = connection.begin().await.unwrap();

@@ -15,6 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use uuid::Uuid;
 
+use crate::world::RSA_KEY;
 use support::program::{PATIENCE, Scratch, Serve, command, key, run};
 use support::{TestDatabase, eventually};
 
@@ -53,7 +54,7 @@ async fn credentials(scratch: &Scratch, database: &TestDatabase, mailbox: &Mailb
     std::fs::create_dir(&folder).unwrap();
     let file = |name: &str| folder.join(format!("postrider_{name}")).to_str().unwrap().to_owned();
     run(&["keys", "generate", &file("signing.pem")]).await.ok();
-    run(&["keys", "generate", "--algorithm", "RS256", &file("dkim.pem")]).await.ok();
+    std::fs::copy(RSA_KEY, file("dkim.pem")).unwrap();
     run(&["keys", "generate-link-key", &file("link.key")]).await.ok();
     std::fs::write(file("database-url"), format!("{}\n", database.url())).unwrap();
     std::fs::write(file("smtp-password"), "hunter2\n").unwrap();

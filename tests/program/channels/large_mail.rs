@@ -7,6 +7,7 @@ use postrider_actors::{Queue, Retention};
 
 use crate::channels::any_mail::{Post, read, refusal, seal_key, text};
 use support::program::Scratch;
+use support::sized;
 
 const BODIES: &str = "select count(*)::text from postrider.bodies";
 
@@ -48,8 +49,8 @@ async fn files_arrive_whole_with_their_names_and_types() {
 }
 
 #[tokio::test]
-async fn a_sealed_file_of_ten_megabytes_is_stored_once_and_erased_after_its_last_recipient() {
-    let (scratch, (secret, key), content) = (Scratch::new(), seal_key(3), file(10 << 20));
+async fn a_large_sealed_file_is_stored_once_and_erased_after_its_last_recipient() {
+    let (scratch, (secret, key), content) = (Scratch::new(), seal_key(3), file(sized(1, 10) << 20));
     secret.write_file(&scratch.path("seal.key")).unwrap();
     let settings = format!("POSTRIDER_SEAL_KEYS={}", scratch.arg("seal.key"));
     let post = Post::start(scratch, &settings).await;

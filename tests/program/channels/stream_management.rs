@@ -16,8 +16,9 @@ use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use serde_json::{Value, json};
 
 use crate::http::{Answer, request};
-use support::program::{PATIENCE, Scratch, Serve, key, run};
-use support::{TestDatabase, eventually};
+use crate::world::{NO_RETRIES, RSA_KEY, leave_deadlocks_unresolved};
+use support::program::{PATIENCE, Scratch, Serve, key, run, secret};
+use support::{TestDatabase, eventually, sized};
 
 const URL: &str = "https://signals.example";
 const PUSH: &str = "urn:ietf:rfc:8935";
@@ -75,22 +76,20 @@ impl Transmitter {
     async fn start(further: &[&str]) -> Self {
         let (scratch, database) = (Scratch::new(), support::granted_database().await);
         let issuer = Issuer::start("/tenant/.well-known/openid-configuration").await;
-        let (signing_key, ssf_key, url) = (scratch.arg("rsa.pem"), scratch.arg("ssf.key"), database.url());
-        run(&["keys", "generate", "--algorithm", "RS256", &signing_key]).await.ok();
-        run(&["keys", "generate-secret", &ssf_key]).await.ok();
+        let (ssf_key, url) = (secret(&scratch, "ssf.key"), database.url());
+        leave_deadlocks_unresolved(&database).await;
         let flags = [
             ["--database-url", url.as_str()],
             ["--issuer", &issuer.url],
-            ["--signing-key", &signing_key],
+            ["--signing-key", RSA_KEY],
             ["--ssf-management", URL],
             ["--ssf-key", &ssf_key],
             ["--extra-roots", issuer.ca.path().to_str().unwrap()],
             ["--name-server", "127.0.0.1:9"],
             ["--allow-network-for-tests-and-demos", "127.0.0.1/32"],
-            ["--poll-interval", "100ms"],
-            ["--backoff-first", "50m"],
+            ["--poll-interval", "250ms"],
         ];
-        let serve = Serve::start(&scratch, &[flags.as_flattened(), &["--ssf"], further].concat()).await;
+        let serve = Serve::start(&scratch, &[flags.as_flattened(), &["--ssf"], &NO_RETRIES, further].concat()).await;
         Self { serve, issuer, database, _scratch: scratch }
     }
 
@@ -424,8 +423,10 @@ async fn a_receiver_who_deletes_its_stream_gives_way_to_the_host_and_to_other_re
         eventually(PATIENCE, "the deletion waits for the host", async || count(waiting).await == 1).await;
         assert_eq!(count("select count(*) from postrider.deliveries where status = 'pending'").await, 500);
         it.send(&other, "GET /ssf/stream", "").await.is(200);
-        let record = "set local lock_timeout = '900ms'; select postrider.tell_streams('session-revoked', 'user1')";
-        sqlx::raw_sql(record).execute(&mut *host).await.unwrap();
+        let limit = sized("60s", "900ms");
+        let record =
+            format!("set local lock_timeout = '{limit}'; select postrider.tell_streams('session-revoked', 'user1')");
+        sqlx::raw_sql(sqlx::AssertSqlSafe(record)).execute(&mut *host).await.unwrap();
         host.commit().await.unwrap();
     };
     let (first, second, ()) = tokio::join!(it.send(&own, &delete, ""), it.send(&own, &delete, ""), hosting);

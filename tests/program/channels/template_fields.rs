@@ -10,7 +10,7 @@ use crate::channels::any_mail::{Post, read, refusal};
 use crate::channels::mail_templates::write;
 use support::dice::Dice;
 use support::program::{PATIENCE, Scratch};
-use support::{Cases, eventually};
+use support::{Cases, eventually, sized};
 
 const EXAMPLE: &str = r#"{
     "team": {"name": "Mill", "owner": {"name": "Ada"}}, "roles": ["miller"], "len": 1, "is_new": true, "unused": [1],
@@ -95,8 +95,8 @@ async fn all_fields_that_the_call_accepts_are_rendered() {
     let samples = Content::samples();
     let built_in = samples.iter().filter_map(|one| Some((one.name(), serde_json::to_value(one).ok()?)));
     let mails: Vec<_> = built_in.chain(std::iter::repeat_n(("report", example(json!({}))), 16)).collect();
-    let (mut accepted, mut refused) = (0, 0);
-    for (template, fields) in mails.iter().cycle().take(600) {
+    let (cases, mut accepted, mut refused) = (sized(90, 600), 0, 0);
+    for (template, fields) in mails.iter().cycle().take(cases) {
         let mut disturbed = fields.clone();
         disturb(&mut disturbed, &mut dice);
         // Notices have so few fields that most would stay as they are.
@@ -111,7 +111,7 @@ async fn all_fields_that_the_call_accepts_are_rendered() {
         assert_eq!(of_shape, verdict(connection, template, &disturbed).await, "no value counts: {disturbed}");
         assert!(*template != "report" || sent.is_ok() == of_shape.is_none(), "{disturbed}: {sent:?}");
     }
-    assert!(accepted > 100 && refused > 100, "{accepted} accepted, {refused} refused");
+    assert!(accepted > cases / 6 && refused > cases / 6, "{accepted} accepted, {refused} refused");
     let with = async |status: &str| -> Vec<String> {
         let read = "select concat(last_error, ' ', payload) from postrider.deliveries where status = $1";
         sqlx::query_scalar(read).bind(status).fetch_all(post.database.pool()).await.unwrap()

@@ -7,10 +7,17 @@ use postrider::queue::{self, Operator};
 use sqlx::{AssertSqlSafe, Connection};
 
 use crate::channels::any_mail::{Post, refusal, seal_key, text};
-use support::eventually;
 use support::program::{PATIENCE, Scratch};
+use support::{eventually, sized};
 
-const BATCH: usize = 600;
+/// Many times the slots of [`start`].
+fn batch_size() -> usize {
+    sized(60, 600)
+}
+
+async fn start() -> Post {
+    Post::start(Scratch::new(), sized("POSTRIDER_SLOTS_PER_SENDER=2", "")).await
+}
 
 /// Records a mail after a batch, and returns how many of the batch arrived before it.
 async fn arrived_before_a_reset(post: &Post) -> usize {
@@ -20,7 +27,8 @@ async fn arrived_before_a_reset(post: &Post) -> usize {
     queue::hold_channel(connection, &email, &by).await.unwrap();
     let batch = format!(
         "select count(postrider.send_mail(array['to' || n || '@rcpt.example'], 'News', 'Text'))::text
-           from generate_series(1, {BATCH}) n"
+           from generate_series(1, {}) n",
+        batch_size()
     );
     text(&post.database, &batch).await;
     post.send(Mail::new("Reset", "Link").to("reset@rcpt.example")).await;
@@ -31,22 +39,22 @@ async fn arrived_before_a_reset(post: &Post) -> usize {
 
 #[tokio::test]
 async fn a_mail_passes_the_batch_before_it_and_the_batch_arrives_too() {
-    let post = Post::start(Scratch::new(), "").await;
+    let post = start().await;
     let before = arrived_before_a_reset(&post).await;
-    assert!(before < BATCH / 3, "{before} arrived first");
+    assert!(before < batch_size() / 3, "{before} arrived first");
     post.mailbox.answer_after(Duration::ZERO);
-    eventually(PATIENCE, "the batch", async || post.mailbox.received().len() == BATCH + 1).await;
+    eventually(PATIENCE, "the batch", async || post.mailbox.received().len() == batch_size() + 1).await;
 }
 
 #[tokio::test]
 async fn a_mail_passes_a_batch_while_owners_take_turns() {
-    let post = Post::start(Scratch::new(), "").await;
+    let post = start().await;
     let owner = "00000000-0000-0000-0000-000000000001";
     let connection = &mut post.database.connect().await;
     let by = Operator::new("kim").unwrap();
     queue::hold(connection, &"email".parse().unwrap(), owner, &by).await.unwrap();
     let before = arrived_before_a_reset(&post).await;
-    assert!(before < BATCH / 3, "{before} arrived first");
+    assert!(before < batch_size() / 3, "{before} arrived first");
 }
 
 #[tokio::test]

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::process::Stdio;
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
@@ -11,11 +13,11 @@ use serde_json::{Value, json};
 use sqlx::Connection;
 use standardwebhooks::Webhook;
 
-use crate::world::{Receiving, empty_answer};
+use crate::world::{NO_TIMEOUTS, Receiving, empty_answer};
 use support::outbound::receiver::Step;
 use support::peer::{Peer, installed, script};
-use support::program::{Done, PATIENCE, Scratch, Serve, run};
-use support::{TestDatabase, eventually};
+use support::program::{Done, PATIENCE, Scratch, Serve, run, secret};
+use support::{TestDatabase, eventually, sized};
 
 pub const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
@@ -31,8 +33,7 @@ impl Site {
     pub async fn new(steps: Vec<Step>) -> Self {
         let (scratch, database) = (Scratch::new(), support::granted_database().await);
         let receiving = Receiving::answering(&scratch, steps).await;
-        let key = scratch.arg("webhook.key");
-        run(&["keys", "generate-link-key", &key]).await.ok();
+        let key = secret(&scratch, "webhook.key");
         Self { scratch, database, receiving, key }
     }
 
@@ -182,12 +183,14 @@ async fn an_endpoint_that_is_being_deployed_is_tried_again_and_one_that_is_gone_
 /// Nothing is sent to an endpoint that has failed for days, and the host hears of it. Later it gets what it missed.
 #[tokio::test]
 async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_what_it_missed() {
-    let answer = |status: &str| vec![Step::Send(empty_answer(status))];
-    let mut site = Site::new(accepted()).await;
-    site.receiving =
-        Receiving::scripted(&site.scratch, vec![answer("500 Oops"), answer("500 Oops"), answer("200 OK")]).await;
+    let is_down = Arc::new(AtomicBool::new(true));
+    let down = Arc::clone(&is_down);
+    let answer = move |request: &str| {
+        let fails = down.load(Ordering::SeqCst) && request.contains("invoice.paid");
+        Some(empty_answer(if fails { "500 Oops" } else { "200 OK" }))
+    };
+    let site = Site::new(vec![Step::Answer(Arc::new(answer))]).await;
     let id = site.add("acme", &["--per-second", "50"]).await;
-    // A quick retry of the first message would take the answer that is meant for the second.
     let serve = site.serve_with("webhook=1h..1h", &[]).await;
     let mut connection = site.database.connect().await;
     let state =
@@ -195,7 +198,6 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
 
     site.send("acme", "invoice.paid", json!({ "number": 1 })).await;
     eventually(PATIENCE, "the failure is noted", async || state("failing_since").await.is_string()).await;
-    // The host's own endpoint is added now, so that it does not take the answers above.
     let own = site.add("postrider", &["--event", "endpoint.*"]).await;
     testing::let_pass(&mut connection, Duration::from_secs(4 * 86_400)).await.unwrap();
     // The first message is too old by now. A newer message has been tried for two hours. It gets that age in the
@@ -215,6 +217,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     })
     .await;
     assert_ne!(own, id);
+    is_down.store(false, Ordering::SeqCst);
 
     testing::let_pass(&mut connection, Duration::from_secs(3600)).await.unwrap();
     site.webhooks(&["resume", &id]).await.ok();
@@ -231,8 +234,8 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     serve.terminate().await;
 }
 
-/// Sends one message to an endpoint that always gives this answer, and waits until the host is told of its hold.
-async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str]) {
+/// Sends a message of this `age` to an endpoint that always gives this answer. Waits until the host hears of its hold.
+async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str], age: Duration) {
     let site = Site::new(accepted()).await;
     let dead = site.receiving.beside(vec![vec![Step::Send(empty_answer(status))]]).await;
     let url = format!("https://127.0.0.1:{}/in", dead.port());
@@ -240,7 +243,12 @@ async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str]) {
     let id = site.webhooks(&[&add[..], &LOOPBACK, endpoint].concat()).await.ok().trim().to_owned();
     site.add("postrider", &[]).await;
     let _serve = site.serve_with("webhook=100ms..1s", serve).await;
-    site.send("acme", "invoice.paid", json!({})).await;
+    let send = format!(
+        "select postrider.send_webhook('acme', 'invoice.paid', '{{}}');
+         update postrider.deliveries set status_since = status_since - interval '{} s'",
+        age.as_secs()
+    );
+    sqlx::raw_sql(sqlx::AssertSqlSafe(send)).execute(site.database.pool()).await.unwrap();
     eventually(PATIENCE, "the host is told", async || !site.messages().is_empty()).await;
     let told: Value = serde_json::from_str(&site.messages()[0].1).unwrap();
     assert_eq!([&told["type"], &told["data"]["endpoint"], &told["data"]["url"]], ["endpoint.held", &id, &url]);
@@ -250,12 +258,14 @@ async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str]) {
 
 #[tokio::test]
 async fn an_endpoint_that_is_gone_is_held_at_once_and_reported_without_its_query() {
-    held_and_reported("410 Gone", &[], &[]).await;
+    held_and_reported("410 Gone", &[], &[], Duration::ZERO).await;
 }
 
 #[tokio::test]
 async fn a_dead_ordered_endpoint_is_held_and_reported_when_its_oldest_message_runs_out() {
-    held_and_reported("500 Oops", &["--ordered"], &["--max-age", "webhook=24s"]).await;
+    // The hold comes with an attempt in the message's last minute, or in the second half of a shorter life.
+    let (max_age, age) = sized(("webhook=1h", 3541), ("webhook=24s", 0));
+    held_and_reported("500 Oops", &["--ordered"], &["--max-age", max_age], Duration::from_secs(age)).await;
 }
 
 /// Records messages with the numbers 1 to 4. The first two are accepted, the third fails, and the fourth is left pending.
@@ -373,7 +383,7 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
         limited.args(["-c", &format!(r#"ulimit {limit} && exec "$0" "$@""#), env!("CARGO_BIN_EXE_postrider"), "serve"]);
         limited.args(["--listen", "127.0.0.1:0", "--name-server", "127.0.0.1:9", "--webhook-key", &site.key]);
         limited.args(["--database-url", &site.database.url(), "--extra-roots", site.receiving.roots()]);
-        limited.args(["--send-timeout", "45s", "--shutdown-deadline", "45s"]);
+        limited.args(NO_TIMEOUTS);
         limited.args(LOOPBACK).args(flags).env_clear().kill_on_drop(true);
         let serve = Serve::of(&site.scratch, limited).await;
         let attempts = "select count(*) from postrider.deliveries where subject = 'silent' and attempt > 0";
@@ -392,12 +402,12 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
 #[tokio::test]
 async fn all_endpoints_that_begin_to_fail_together_are_noted() {
     let site = Site::new(vec![Step::Send(empty_answer("500 Oops"))]).await;
-    for _ in 0..12 {
+    for _ in 0..sized(4, 12) {
         site.add("acme", &[]).await;
     }
     site.send("acme", "invoice.paid", json!({})).await;
     let _serve = site.serve().await;
-    let noted = "select count(failing_since) = 12 from postrider.webhook_endpoints";
+    let noted = "select count(failing_since) = count(*) from postrider.webhook_endpoints";
     eventually(PATIENCE, "all are failing", async || {
         sqlx::query_scalar(noted).fetch_one(site.database.pool()).await.unwrap()
     })
@@ -408,15 +418,19 @@ async fn all_endpoints_that_begin_to_fail_together_are_noted() {
 async fn a_backlog_is_sent_without_reading_the_endpoint_for_each_message() {
     let site = Site::new(vec![Step::Send(empty_answer("200 OK"))]).await;
     site.add("acme", &[]).await;
-    let counted = "select postrider.send_webhook('acme', 'invoice.paid', '1') from generate_series(1, 200);
-                   create sequence public.reads;
+    let messages: i64 = sized(80, 200);
+    let send = "select postrider.send_webhook('acme', 'invoice.paid', '1') from generate_series(1, $1)";
+    sqlx::query(send).bind(messages).execute(site.database.pool()).await.unwrap();
+    let counted = "create sequence public.reads;
                    grant usage on sequence public.reads to public;
                    alter table postrider.webhook_endpoints rename to endpoints;
                    create view postrider.webhook_endpoints as select * from postrider.endpoints where nextval('public.reads') > 0;
                    grant all on postrider.webhook_endpoints to public";
     sqlx::raw_sql(counted).execute(site.database.pool()).await.unwrap();
+    let began = Instant::now();
     let _serve = site.serve().await;
-    eventually(PATIENCE, "all arrive", async || site.messages().len() >= 200).await;
+    eventually(PATIENCE, "all arrive", async || site.messages().len() as i64 >= messages).await;
     let reads: i64 = sqlx::query_scalar("select last_value from reads").fetch_one(site.database.pool()).await.unwrap();
-    assert!(reads <= 60, "{reads} reads");
+    // An endpoint is kept for a second, so a slow machine reads it more often.
+    assert!(reads <= sized(24 + 2 * began.elapsed().as_secs() as i64, 60), "{reads} reads");
 }

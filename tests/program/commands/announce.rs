@@ -1,7 +1,7 @@
 //! `postrider announce`.
 
-use support::TestDatabase;
 use support::program::{Scratch, command, run, run_command};
+use support::{TestDatabase, sized};
 
 /// Accounts `user1` and so on: the first without address, the second opted out.
 async fn accounts(database: &TestDatabase, many: i64) {
@@ -29,12 +29,15 @@ const ANNOUNCEMENTS: &str = "select count(*) from postrider_identity.announcemen
 #[tokio::test]
 async fn it_reaches_every_account_and_a_dry_run_says_whom_and_writes_nothing() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
-    accounts(&database, 4500).await;
+    let many = sized(45, 4500);
+    let mailed = many - 2;
+    accounts(&database, many).await;
     let text = scratch.arg("text");
     std::fs::write(&text, "We move on Saturday.\n\nNobody need do anything.\n").unwrap();
     let url = database.url();
     let announce = ["announce", "--database-url", &url, "--subject", "We move", "--text-file", &text, "--by", "root"];
-    let reach = "4500 accounts, 4498 of them also by e-mail; 1 opted out, 1 without a verified address\n";
+    let reach =
+        format!("{many} accounts, {mailed} of them also by e-mail; 1 opted out, 1 without a verified address\n");
 
     let dry = run(&[&announce[..], &["--dry-run"]].concat()).await.ok();
     assert_eq!(dry, format!("would reach {reach}"));
@@ -44,8 +47,11 @@ async fn it_reaches_every_account_and_a_dry_run_says_whom_and_writes_nothing() {
     let progress = done.stderr.clone();
     let told = done.ok();
     assert!(told.ends_with(&format!(" reaches {reach}")), "{told}");
-    assert!(progress.contains("4498 of 4498 e-mails recorded") && !progress.contains("WARN"), "{progress}");
-    assert_eq!((count(&database, INBOXES).await, count(&database, DELIVERIES).await), (4500, 4498));
+    assert!(
+        progress.contains(&format!("{mailed} of {mailed} e-mails recorded")) && !progress.contains("WARN"),
+        "{progress}"
+    );
+    assert_eq!((count(&database, INBOXES).await, count(&database, DELIVERIES).await), (many, mailed));
     let written: (String, String, bool, String) =
         sqlx::query_as("select subject, text, essential, created_by from postrider_identity.announcements")
             .fetch_one(database.pool())
@@ -56,7 +62,8 @@ async fn it_reaches_every_account_and_a_dry_run_says_whom_and_writes_nothing() {
 
     let essential = run(&[&announce[..], &["--essential"]].concat()).await.ok();
     assert!(
-        essential.ends_with("4499 of them also by e-mail; 0 opted out, 1 without a verified address\n"),
+        essential
+            .ends_with(&format!("{} of them also by e-mail; 0 opted out, 1 without a verified address\n", many - 1)),
         "{essential}"
     );
 }

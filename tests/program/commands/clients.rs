@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::world::name_server;
 use support::program::{Scratch, key, run};
 
 /// Every field of a client, as documented in docs/cli.md. Fields may be added; none goes and none changes.
@@ -62,7 +63,7 @@ async fn doctor_names_a_client_that_no_signing_key_fits() {
     for (algorithm, result) in [("RS256", "fail"), ("ES256", "pass")] {
         run(&[&add[..], &["--algorithm", algorithm]].concat()).await.ok();
         let doctor =
-            ["doctor", "--json", "--signing-key", &key, "--name-server", "127.0.0.1:9", "--database-url", &url];
+            ["doctor", "--json", "--signing-key", &key, "--name-server", name_server(), "--database-url", &url];
         let told: Value = serde_json::from_str(&run(&doctor).await.stdout).unwrap();
         let check = told["checks"].as_array().unwrap().iter().find(|check| check["name"] == "algorithms").unwrap();
         assert_eq!(check["result"], result);

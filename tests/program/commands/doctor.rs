@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use hickory_resolver::proto::op::ResponseCode;
 use postrider::local::mailbox::Mailbox;
 use postrider::queue::{Operator, hold};
 use serde_json::Value;
 
 use crate::issuer::Issuer;
-use crate::world::Receiving;
-use support::TestDatabase;
+use crate::world::{Receiving, name_server};
+use support::outbound::dns::{Dns, Found};
 use support::program::{Done, Scratch, key, run};
+use support::{TestDatabase, sized};
 
 /// Returns the results by name. Every check that did not pass must say how to fix it.
 fn results(done: &Done) -> BTreeMap<String, String> {
@@ -63,9 +65,11 @@ async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
     let channel = "email".parse().unwrap();
     assert!(hold(&mut database.connect().await, &channel, "somebody", &operator).await.unwrap());
     let (url, absent) = (database.url(), scratch.arg("absent.pem"));
+    let dns = Dns::saying(sized(Found::Code(ResponseCode::Refused), Found::Silence)).await;
+    let broken = dns.address().to_string();
     let settings = [
         ["doctor", "--database-url", &url, "--issuer", "https://id.example"],
-        ["--signing-key", &absent, "--name-server", "127.0.0.1:9", "--lease=15s"],
+        ["--signing-key", &absent, "--name-server", &broken, "--lease=15s"],
     ];
     let relay = ["--smtp-url", "smtps://user:hunter2@127.0.0.1:9", "--link-key", &absent];
     let arguments = [&settings.concat()[..], &relay].concat();
@@ -96,7 +100,7 @@ async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
 async fn a_database_that_is_away_or_not_migrated_is_one_failed_check_and_not_the_end() {
     let database = support::empty_granted_database().await;
     for (url, check) in [("postgresql://someone@127.0.0.1:1/x", "database"), (&database.url(), "migrations")] {
-        let done = run(&["doctor", "--json", "--database-url", url, "--name-server", "127.0.0.1:9"]).await;
+        let done = run(&["doctor", "--json", "--database-url", url, "--name-server", name_server()]).await;
         assert_eq!(done.code, Some(8), "{done:?}");
         let results = results(&done);
         assert_eq!(results[check], "fail", "{done:?}");
@@ -111,7 +115,7 @@ async fn only_the_channels_that_are_switched_on_must_fit_the_timing() {
     run(&["keys", "generate-secret", &webhook_key]).await.ok();
     let nowhere = ["doctor", "--json", "--database-url", "postgresql://someone@127.0.0.1:1/x"];
     // Two hours are within the maximum age of a webhook, but not of a logout.
-    let webhooks = ["--name-server", "127.0.0.1:9", "--webhook-key", &webhook_key, "--backoff-cap", "2h"];
+    let webhooks = ["--name-server", name_server(), "--webhook-key", &webhook_key, "--backoff-cap", "2h"];
     let logouts = ["--issuer", "https://id.example", "--signing-key", &signing_key];
     for (further, result) in [(&[][..], "pass"), (&logouts, "fail")] {
         let done = run(&[&nowhere[..], &webhooks, further].concat()).await;
@@ -175,7 +179,7 @@ async fn a_key_set_that_cannot_be_read_is_a_warning_with_the_next_step() {
         (vec![], "warn: ", "names no jwks_uri name the URL of the key set with --jwks-uri"),
         (vec![at("/keys")], "pass: ", "/keys has "),
         (vec![at("/nothing")], "warn: ", "/nothing could not be read: the answer was 404"),
-        (vec!["https://10.0.0.1/keys".to_owned()], "warn: ", "the address is not public"),
+        (vec!["https://127.0.0.2/keys".to_owned()], "warn: ", "the address is not public"),
     ] {
         let mut arguments = vec!["--signing-key", &key];
         arguments.extend(further.iter().flat_map(|uri| ["--jwks-uri", uri]));
@@ -188,7 +192,7 @@ async fn a_key_set_that_cannot_be_read_is_a_warning_with_the_next_step() {
 async fn a_proxy_in_the_environment_is_named_as_unused_without_its_password() {
     let database = support::granted_database().await;
     let mut doctor =
-        support::program::command(&["doctor", "--database-url", &database.url(), "--name-server", "127.0.0.1:9"]);
+        support::program::command(&["doctor", "--database-url", &database.url(), "--name-server", name_server()]);
     doctor.env("https_proxy", "http://kim:hunter2@127.0.0.1:9");
     let told = support::program::run_command(doctor).await.stdout;
     assert!(told.contains("https_proxy is set, but Postrider uses no proxy") && !told.contains("hunter2"), "{told}");

@@ -1,12 +1,13 @@
 //! Each exit code, and that a failed command prints nothing on stdout.
 
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tokio::net::TcpListener;
 
 use crate::world;
 use support::program::{Scratch, command, key, run, run_command, signal};
+use support::sized;
 
 const ABSENT: &str = "0190b5a4-8c7e-7c3a-9d52-3f1e6a7b8c9d";
 
@@ -75,13 +76,13 @@ async fn exit_7_is_a_database_out_of_reach_within_a_bounded_time_and_no_password
         let url = format!("postgresql://someone:hunter2@{address}/somewhere");
         for words in [&["migrate"][..], &["deliveries", "list"], &["deliveries", "show", ABSENT], &serve] {
             let mut asked = command(words);
-            asked.env("DATABASE_URL", &url).args(["--database-timeout", "500ms", "--log", "trace"]);
+            asked.env("DATABASE_URL", &url).args(["--database-timeout", sized("100ms", "500ms"), "--log", "trace"]);
             let started = Instant::now();
             let done = run_command(asked).await;
             let shown = format!("database somewhere on 127.0.0.1:{} as someone", address.port());
             let done = done.failed(7, &["cannot connect to the", &shown, "because", "next"]);
             assert!(!done.stderr.contains("hunter2"), "{}", done.stderr);
-            assert!(started.elapsed() < Duration::from_secs(10), "not bounded");
+            world::in_full_size_within(10, started);
         }
     }
 }

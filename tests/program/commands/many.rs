@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 use sqlx::AssertSqlSafe;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
 
 use support::program::{Done, PATIENCE, command, run, signal};
-use support::{TestDatabase, eventually};
+use support::{TestDatabase, eventually, sized};
 
 /// `count` deliveries of the channel e-mail for each of two owners, failed with 503; and one for a third that waits.
 async fn failed(count: u32) -> TestDatabase {
@@ -85,25 +86,40 @@ async fn several_ids_are_all_fit_for_it_or_nothing_is_done() {
     deliveries(&database, "retry --error 99").await.failed(2, &["--error"]);
 }
 
-/// Each batch takes its time here.
+/// The first batch cannot end until the program has noticed the interrupt.
 #[tokio::test]
 async fn an_interrupt_ends_after_the_batch_says_what_was_done_and_the_next_run_goes_on() {
-    let database = failed(1000).await;
-    let slow =
-        "create function slow() returns trigger language plpgsql as $$ begin perform pg_sleep(0.5); return new; end $$;
-                create trigger slow before insert on postrider.events for each row execute function slow()";
-    sqlx::raw_sql(slow).execute(database.pool()).await.unwrap();
+    let database = failed(sized(260, 1000)).await;
+    let (all, mut gate) = (count(&database, "failed").await, database.connect().await);
+    let slow = "create function slow() returns trigger language plpgsql as $$ begin
+                    while not pg_try_advisory_xact_lock(7) loop perform pg_sleep(0.02); end loop;
+                    return new;
+                end $$;
+                create trigger slow before insert on postrider.events for each row execute function slow();
+                select pg_advisory_lock(7)";
+    sqlx::raw_sql(slow).execute(&mut gate).await.unwrap();
     let mut retrying =
         command(&["deliveries", "retry", "--status", "failed", "--yes", "--database-url", &database.url()]);
-    let child = retrying.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    eventually(PATIENCE, "a batch is done", async || count(&database, "failed").await < 2000).await;
+    let mut child = retrying.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let waits =
+        "select exists (select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep')";
+    eventually(PATIENCE, "a batch is under way", async || {
+        sqlx::query_scalar(waits).fetch_one(database.pool()).await.unwrap()
+    })
+    .await;
     signal(child.id().unwrap(), "INT");
+    let (mut said, mut stderr) = (BufReader::new(child.stderr.take().unwrap()), String::new());
+    while !stderr.contains("stopping after this batch") {
+        let read = tokio::time::timeout(PATIENCE, said.read_line(&mut stderr)).await.unwrap().unwrap();
+        assert!(read > 0, "{stderr}");
+    }
+    drop(gate);
     let output = tokio::time::timeout(PATIENCE, child.wait_with_output()).await.unwrap().unwrap();
-    let stderr = String::from_utf8(output.stderr).unwrap();
+    said.read_to_string(&mut stderr).await.unwrap();
     let left = count(&database, "failed").await;
     assert_eq!((output.status.code(), output.stdout.len()), (Some(130), 0), "{stderr}");
-    assert!(left > 0 && left % 500 == 0, "{left}");
-    assert!(stderr.contains(&format!("interrupted: retried {} of 2000 deliveries", 2000 - left)), "{stderr}");
+    assert_eq!(left, all - 500);
+    assert!(stderr.contains(&format!("interrupted: retried 500 of {all} deliveries")), "{stderr}");
     let rest = deliveries(&database, "retry --status failed --yes").await.ok();
     assert_eq!(rest, format!("retried {left} deliveries\n"));
 }

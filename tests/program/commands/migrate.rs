@@ -1,9 +1,8 @@
 //! `postrider migrate`.
 
-use std::time::Duration;
-
-use support::program::{Scratch, run};
+use support::program::{PATIENCE, Scratch, run};
 use support::rewriting::Rewriting;
+use support::sized;
 
 /// The newest migration in the repository.
 fn newest(which: &str) -> usize {
@@ -13,11 +12,11 @@ fn newest(which: &str) -> usize {
 }
 
 #[tokio::test]
-async fn ten_migrate_an_empty_database_at_once() {
+async fn several_migrate_an_empty_database_at_once() {
     let database = support::empty_granted_database().await;
     let url = database.url();
     let mut running = tokio::task::JoinSet::new();
-    for _ in 0..10 {
+    for _ in 0..sized(3, 10) {
         let url = url.clone();
         running.spawn(async move { run(&["migrate", "--database-url", &url]).await });
     }
@@ -28,7 +27,7 @@ async fn ten_migrate_an_empty_database_at_once() {
     postrider::check_schema(&mut database.connect().await).await.unwrap();
     let left = "select count(*) from pg_stat_activity where datname = $1 and application_name = 'postrider'";
     // A session that has been told goodbye is listed for a moment longer.
-    support::eventually(Duration::from_secs(10), "programs that have ended leave no connection", async || {
+    support::eventually(PATIENCE, "programs that have ended leave no connection", async || {
         let left: i64 = sqlx::query_scalar(left).bind(database.name()).fetch_one(database.pool()).await.unwrap();
         left == 0
     })

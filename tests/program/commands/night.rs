@@ -8,10 +8,10 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 
 use crate::serve::running::set_reachable;
-use crate::world::{Receiving, empty_answer, sign_out, status};
+use crate::world::{NO_RETRIES, Receiving, empty_answer, in_full_size_within, sign_out, status};
 use support::outbound::receiver::Step;
 use support::program::{PATIENCE, Scratch, run};
-use support::{TestDatabase, eventually};
+use support::{TestDatabase, eventually, is_full};
 
 /// Within this time, an operator sees each fault.
 const SEEN_WITHIN: Duration = Duration::from_secs(30);
@@ -51,9 +51,9 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     run(&[&add[..], &here, &["--database-url", &url]].concat()).await.ok();
     // Retries come late, as at night, so that only the operator's act can explain what arrives.
     let (link, secrets) = (scratch.arg("link.key"), scratch.arg(""));
-    let slow = ["--backoff-first", "59m", "--backoff-cap", "1h", "--max-age", "backchannel_logout=12h"];
     let parts = ["--database-url", &url, "--smtp-url", &relay, "--link-key", &link, "--ssf", "--secrets", &secrets];
-    let serve = healthy.serve(&scratch, &[&parts[..], &slow].concat()).await;
+    let flags = [&parts[..], &NO_RETRIES].concat();
+    let mut serve = healthy.serve(&scratch, &flags).await;
 
     // The outage comes first. A claim whose answer it swallowed would keep its lease for longer than SEEN_WITHIN.
     set_reachable(&database, false).await;
@@ -85,7 +85,7 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
         faults.iter().all(|fault| has(&found, *fault))
     })
     .await;
-    assert!(began.elapsed() < SEEN_WITHIN, "{:?}", began.elapsed());
+    in_full_size_within(SEEN_WITHIN.as_secs(), began);
     let docs = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/cli.md")).unwrap();
     for field in wrong().await[0].as_object().unwrap().keys() {
         assert!(docs.contains(&format!("| `{field}` |")), "docs/cli.md lacks {field}");
@@ -96,6 +96,11 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     }
     let (_, _, overview) = serve.get("/admin").await;
     assert!(overview.contains("Wrong now") && overview.contains("Okta") && overview.contains("535"), "{overview}");
+    if !is_full() {
+        // The gauges are measured at the start, and then only twice a minute.
+        serve.terminate().await;
+        serve = healthy.serve(&scratch, &flags).await;
+    }
     eventually(SEEN_WITHIN + PATIENCE, "alerts and top have what they need", async || {
         let (_, _, metrics) = serve.get("/metrics").await;
         let top = run(&["top", "--once", "--listen", serve.address()]).await.ok();

@@ -10,10 +10,10 @@ use postrider::{Channels, Recorder};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::world::Receiving;
+use crate::world::{NO_RETRIES, Receiving, wake};
 use support::outbound::receiver::{Step, http};
 use support::program::{Done, PATIENCE, Scratch, Serve, run, secret};
-use support::{TestDatabase, eventually};
+use support::{TestDatabase, eventually, is_full};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
@@ -95,10 +95,20 @@ impl Site {
         SigningKey::generate(SigningAlgorithm::EdDsa).unwrap().write_pem_file(edwards_key.as_ref()).unwrap();
         std::fs::write(self.scratch.path("token"), "Bearer of-the-receiver\n").unwrap();
         let url = self.database.url();
-        let keys = ["--webhook-key", &webhook_key, "--signing-key", &edwards_key, "--secrets", &secrets];
-        self.receiving
-            .serve(&self.scratch, &[&keys[..], &["--ssf", "--scim", "--database-url", &url], further].concat())
-            .await
+        let usual = [&["--secrets", &secrets, "--database-url", &url], further].concat();
+        // Each channel costs connections, so the small size runs only those that this kind needs.
+        let channels: &[&str] = match self.kind.command {
+            _ if is_full() => &["--signing-key", &edwards_key, "--ssf", "--scim", "--webhook-key", &webhook_key],
+            "clients" => &["--signing-key", &edwards_key],
+            "streams" => &["--signing-key", &edwards_key, "--ssf"],
+            "scim" => &["--scim"],
+            _ => &["--webhook-key", &webhook_key],
+        };
+        if channels.contains(&"--signing-key") {
+            return self.receiving.serve(&self.scratch, &[channels, &usual].concat()).await;
+        }
+        let reach = ["--extra-roots", self.receiving.roots(), "--name-server", "127.0.0.1:9"];
+        Serve::start(&self.scratch, &[channels, &usual, &reach, &LOOPBACK].concat()).await
     }
 
     async fn run(&self, words: &[&str]) -> Done {
@@ -137,13 +147,14 @@ impl Site {
 
     /// Records one delivery for each receiver.
     async fn record(&self) {
-        let mut connection = self.database.connect().await;
+        let mut connection = self.database.pool().acquire().await.unwrap();
         if let Some(event) = self.kind.event {
-            sqlx::query(event).execute(&mut connection).await.unwrap();
+            sqlx::query(event).execute(&mut *connection).await.unwrap();
         } else {
             let channels = Channels::new(vec![Arc::new(Scim::recording(Arc::new(ReferenceDirectory)))]).unwrap();
             let account = create_account(&mut connection, &Uuid::new_v4().to_string()).await.unwrap();
             account_changed(&mut connection, &Recorder::new(channels), account).await.unwrap().committed();
+            wake(&mut connection, self.kind.channel).await;
         }
     }
 
@@ -154,6 +165,26 @@ impl Site {
 
     async fn delivered(&self, id: &str, count: usize) {
         eventually(PATIENCE, "all are delivered", async || self.statuses(id).await == vec!["succeeded"; count]).await;
+    }
+
+    /// A stream's test message waits for earlier events until it is five seconds old. The small size records it that old.
+    async fn skip_the_wait_for_earlier_events(&self) {
+        let age = "create function public.age() returns trigger language plpgsql as
+                       $$ begin new.status_since := new.status_since - interval '5 s'; return new; end $$;
+                   create trigger age before insert on postrider.deliveries
+                       for each row when (new.channel = 'ssf_push') execute function public.age()";
+        if !is_full() {
+            sqlx::raw_sql(age).execute(self.database.pool()).await.unwrap();
+        }
+    }
+
+    async fn until_held(&self, id: &str) {
+        let is_held = "select exists (select from postrider.delivery_holds where owner = $1)";
+        eventually(PATIENCE, "it is held", async || {
+            sqlx::query_scalar(is_held).bind(id).fetch_one(self.database.pool()).await.unwrap()
+        })
+        .await;
+        assert!(self.listed(id).await["held_since"].is_string());
     }
 
     fn posts_to(&self, path: &str) -> usize {
@@ -297,12 +328,13 @@ async fn a_retry_goes_to_the_corrected_url(site: Site) {
 }
 
 async fn a_test_that_succeeds_ends_a_hold_with_probes(site: Site) {
+    site.skip_the_wait_for_earlier_events().await;
     let backoff = format!("{}=100ms..1s", site.kind.channel);
     let _serve = site.serve(&["--hold-after", "2", "--backoff", &backoff]).await;
     let id = site.add("acme").await;
     site.is_down.store(true, Ordering::SeqCst);
     site.record().await;
-    eventually(PATIENCE, "it is held", async || site.listed(&id).await["held_since"].is_string()).await;
+    site.until_held(&id).await;
     let no_probe = "update postrider.delivery_lanes set turn_at = now() + interval '1 hour'";
     sqlx::query(no_probe).execute(site.database.pool()).await.unwrap();
     site.is_down.store(false, Ordering::SeqCst);
@@ -311,7 +343,8 @@ async fn a_test_that_succeeds_ends_a_hold_with_probes(site: Site) {
 }
 
 async fn a_test_message_tells_whether_the_receiver_works(site: Site) {
-    let _serve = site.serve(&[]).await;
+    site.skip_the_wait_for_earlier_events().await;
+    let _serve = site.serve(&NO_RETRIES).await;
     let id = site.add("acme").await;
     let said = site.verb(&["test", &id]).await.ok();
     assert!(said.contains("accepted the message"), "{said}");
@@ -359,7 +392,7 @@ async fn a_receiver_that_does_not_answer_is_held_automatically(site: Site) {
     let id = site.add("acme").await;
     site.is_down.store(true, Ordering::SeqCst);
     site.record().await;
-    eventually(PATIENCE, "it is held", async || site.listed(&id).await["held_since"].is_string()).await;
+    site.until_held(&id).await;
     assert!(site.verb(&["list"]).await.ok().contains("held automatically"));
     site.is_down.store(false, Ordering::SeqCst);
     site.verb(&["release", &id]).await.ok();

@@ -10,7 +10,7 @@ use tokio::process::Command;
 use uuid::Uuid;
 
 use crate::channels::webhooks::LOOPBACK;
-use crate::world::{ISSUER, Receiving, empty_answer, sign_out, status};
+use crate::world::{ISSUER, NO_RETRIES, Receiving, empty_answer, sign_out, status};
 use support::outbound::dns::{Dns, Found};
 use support::outbound::receiver::Step;
 use support::program::{Done, PATIENCE, Scratch, Serve, command, run, run_command};
@@ -231,9 +231,8 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     let (receiving, names) = (Receiving::content(&scratch).await, Dns::saying(Found::at(&["127.0.0.1"])).await);
     let (url, key) = (database.url(), scratch.arg("webhook.key"));
     run(&["keys", "generate-secret", &key]).await.ok();
-    let slow = ["--backoff-first", "59m", "--backoff-cap", "1h", "--max-age", "backchannel_logout=12h"];
     let parts = ["--database-url", &url, "--ssf", "--webhook-key", &key];
-    let serve = receiving.serve(&scratch, &[&parts[..], &slow].concat()).await;
+    let serve = receiving.serve(&scratch, &[&parts[..], &NO_RETRIES].concat()).await;
     let (listen, names) = (serve.address(), names.address());
     let settings = format!("DATABASE_URL={url}\nPOSTRIDER_LISTEN={listen}\nPOSTRIDER_NAME_SERVER={names}\n");
     std::fs::write(scratch.path("settings"), settings).unwrap();

@@ -1,20 +1,29 @@
 //! The examples run as they stand.
 
+use std::path::{Path, PathBuf};
+
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use support::program::{PATIENCE, Scratch};
+use support::program::{Done, PATIENCE, Scratch, signal};
+
+/// Builds an example, and returns its program. The tests' own build has done that, as a rule, and `--workspace` selects the
+/// same features. There is no deadline, because a build takes as long as the machine needs.
+pub async fn built(example: &str) -> PathBuf {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.current_dir(env!("CARGO_MANIFEST_DIR")).args(["build", "--quiet", "--workspace", "--example", example]);
+    Done::of(cargo.kill_on_drop(true).output().await.unwrap()).ok();
+    Path::new(env!("CARGO_BIN_EXE_postrider")).with_file_name("examples").join(example)
+}
 
 #[tokio::test]
 async fn the_witness_of_the_example_has_each_committed_checkpoint_once_and_in_order() {
     let database = support::empty_granted_database().await;
     let scratch = Scratch::new();
-    // As its own documentation says; it has been built with the tests.
-    let mut command = Command::new(env!("CARGO"));
-    command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["run", "--quiet", "--example", "audit_witness", "--"]);
+    let mut command = Command::new(built("audit_witness").await);
     command.arg(scratch.path("witness.jsonl")).env("DATABASE_URL", database.url()).kill_on_drop(true);
     let output = timeout(PATIENCE, command.output()).await.unwrap().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -30,10 +39,9 @@ async fn the_witness_of_the_example_has_each_committed_checkpoint_once_and_in_or
 async fn the_service_of_the_example_ends_a_session_and_records_who_is_to_hear_of_it() {
     let (database, scratch) = (support::empty_granted_database().await, Scratch::new());
     let key = support::program::key(&scratch).await;
-    let mut command = Command::new(env!("CARGO"));
-    command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["run", "--quiet", "--example", "axum_service", "--", &key]);
-    command.env("DATABASE_URL", database.url()).env("LISTEN", "127.0.0.1:0");
-    command.stdout(std::process::Stdio::piped()).process_group(0).kill_on_drop(true);
+    let mut command = Command::new(built("axum_service").await);
+    command.arg(&key).env("DATABASE_URL", database.url()).env("LISTEN", "127.0.0.1:0");
+    command.stdout(std::process::Stdio::piped()).kill_on_drop(true);
     let mut service = command.spawn().unwrap();
     let mut lines = BufReader::new(service.stdout.take().unwrap()).lines();
     let url = timeout(PATIENCE, lines.next_line()).await.unwrap().unwrap().expect("the address that it serves at");
@@ -44,9 +52,7 @@ async fn the_service_of_the_example_ends_a_session_and_records_who_is_to_hear_of
     assert!(post(address, &format!("/sign-out/{session}")).await.starts_with("HTTP/1.1 404"), "it has ended");
     let recorded = "select count(*) from postrider.events where kind = 'session_revoked'";
     assert_eq!(sqlx::query_scalar::<_, i64>(recorded).fetch_one(database.pool()).await.unwrap(), 1);
-    // A terminal sends Ctrl-C to the whole group: cargo and the program that it runs.
-    let group = format!("-{}", service.id().unwrap());
-    assert!(Command::new("kill").args(["-INT", "--", &group]).status().await.unwrap().success());
+    signal(service.id().unwrap(), "INT");
     timeout(PATIENCE, service.wait()).await.unwrap().unwrap();
 }
 

@@ -13,7 +13,7 @@ mod shown;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use base64::Engine as _;
@@ -26,9 +26,10 @@ use tokio::process::Command;
 
 use self::scene::Scene;
 use self::shown::{Ids, matching};
-use support::eventually;
+use super::examples::built;
 use support::outbound::dns::{Dns, Found};
 use support::program::{PATIENCE, Scratch, Serve, command, run_command};
+use support::{eventually, sized};
 
 /// The guides' receivers. One local server plays all of them.
 const HOSTS: [&str; 2] = ["shop.example", "hooks.acme.example"];
@@ -108,6 +109,7 @@ impl Reader {
             ("DATABASE_URL", &self.scene.url),
             ("POSTRIDER_LISTEN", self.serve.as_ref().map_or("127.0.0.1:0", Serve::address)),
             ("POSTRIDER_OPERATOR", "ada"),
+            ("POSTRIDER_BACKOFF_FIRST", sized("1s", "")),
             ("POSTRIDER_NAME_SERVER", &self.outside.names.address().to_string()),
             ("POSTRIDER_EXTRA_ROOTS", self.outside.ca.path().to_str().unwrap()),
         ]);
@@ -143,7 +145,10 @@ impl Reader {
 
     async fn compare(&mut self, line: &str, shown: &[&str]) {
         let line = match line.strip_prefix("cargo run --quiet --example ") {
-            Some(example) => built(example).await,
+            Some(example) => {
+                built(example).await;
+                example
+            }
             None => line,
         };
         let began = Instant::now();
@@ -157,6 +162,7 @@ impl Reader {
             }
             let may_change = LOOKS.iter().any(|look| line.contains(look)) && began.elapsed() < PATIENCE;
             assert!(may_change, "$ {line}\n{}\nand not\n{}", printed.join("\n"), shown.join("\n"));
+            tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 
@@ -186,14 +192,6 @@ impl Reader {
         .await;
         serde_json::from_str(&inbox().await).unwrap()
     }
-}
-
-/// Builds an example, so that the guide's shell finds it by this name. The tests' own build has done that, as a rule.
-async fn built(example: &str) -> &str {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.current_dir(env!("CARGO_MANIFEST_DIR")).args(["build", "--quiet", "--example", example]).kill_on_drop(true);
-    run_command(cargo).await.ok();
-    example
 }
 
 async fn follow(page: &str, scene: Scene, outside: Outside) {

@@ -6,13 +6,13 @@ use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 use tokio::net::{TcpListener, UnixStream};
 use tokio::task::JoinSet;
 
-use crate::world::{Receiving, sign_out, waiting};
+use crate::world::{Receiving, name_server, sign_out, waiting};
 use support::outbound::dns::{Dns, Found};
 use support::program::{PATIENCE, Scratch, Serve, run};
 use support::{TestDatabase, eventually};
 
 /// How often each outage is looked at: the default would make the tests slow.
-const QUICK: [&str; 4] = ["--poll-interval", "100ms", "--queue-timeout", "2s"];
+const QUICK: [&str; 4] = ["--poll-interval", "250ms", "--queue-timeout", "2s"];
 
 async fn ready(serve: &Serve) {
     eventually(PATIENCE, "ready", async || serve.get("/health/ready").await.0 == 200).await;
@@ -151,7 +151,7 @@ async fn operators_learn_of(database: &TestDatabase, fault: &str) {
     let summary = async || run(&["deliveries", "summary", "--database-url", &url]).await;
     eventually(PATIENCE, "summary names it", async || summary().await.stderr.contains(&named)).await;
     assert!(!summary().await.stderr.contains("nothing is wrong"));
-    let doctor = run(&["doctor", "--name-server", "127.0.0.1:9", "--database-url", &url]).await.stdout;
+    let doctor = run(&["doctor", "--name-server", name_server(), "--database-url", &url]).await.stdout;
     assert!(doctor.lines().any(|line| line.starts_with("fail  replicas") && line.contains(&named)), "{doctor}");
 
     waiting(database).await;

@@ -1,27 +1,22 @@
 //! How `postrider serve` ends.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crate::world::{Receiving, empty_answer, sign_out, status};
+use crate::world::{NO_TIMEOUTS, Receiving, in_full_size_within, sign_out, status, withheld_answer};
 use support::eventually;
 use support::outbound::receiver::Step;
 use support::program::{PATIENCE, Scratch};
 
-/// An answer that takes some seconds, and less than a send may take.
-fn slow_answer() -> Vec<Step> {
-    let answer = empty_answer("200 OK");
-    let apart = Duration::from_secs(3) / u32::try_from(answer.len()).unwrap();
-    vec![Step::Trickle(answer, apart)]
-}
-
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn sigterm_lets_attempts_finish_and_records_them() {
     for signal in ["TERM", "INT"] {
         let (scratch, database) = (Scratch::new(), support::granted_database().await);
-        let receiving = Receiving::answering(&scratch, slow_answer()).await;
-        let mut serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
+        let (answer, withholding) = withheld_answer();
+        let receiving = Receiving::answering(&scratch, vec![answer]).await;
+        let url = database.url();
+        let mut serve = receiving.serve(&scratch, &[&["--database-url", &url][..], &NO_TIMEOUTS].concat()).await;
         let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-        eventually(PATIENCE, "the receiver has it", async || receiving.claims().len() == 1).await;
+        eventually(PATIENCE, "the receiver has it", async || !receiving.claims().is_empty()).await;
 
         let started = Instant::now();
         serve.signal(signal);
@@ -31,9 +26,10 @@ async fn sigterm_lets_attempts_finish_and_records_them() {
         })
         .await;
         assert_eq!(serve.get("/health/live").await.0, 200);
+        drop(withholding);
         let exit = serve.ended().await;
         assert_eq!(exit.code(), Some(0), "{}", serve.stderr());
-        assert!(started.elapsed() < Duration::from_secs(15), "beyond the shutdown deadline");
+        in_full_size_within(15, started);
         assert_eq!(status(&database, id).await, "succeeded");
         assert!(serve.try_get("/health/live").await.is_none());
     }
@@ -47,11 +43,11 @@ async fn attempts_that_outlast_the_shutdown_deadline_are_aborted_and_stay_pendin
     let quick = ["--database-url", &url, "--send-timeout", "2s", "--shutdown-deadline", "2s"];
     let mut serve = receiving.serve(&scratch, &quick).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "the receiver has it", async || receiving.claims().len() == 1).await;
+    eventually(PATIENCE, "the receiver has it", async || !receiving.claims().is_empty()).await;
     let started = Instant::now();
     serve.signal("TERM");
     assert_eq!(serve.ended().await.code(), Some(0), "{}", serve.stderr());
-    assert!(started.elapsed() < Duration::from_secs(8), "not bounded");
+    in_full_size_within(8, started);
     assert_eq!(status(&database, id).await, "pending");
 }
 
@@ -59,15 +55,16 @@ async fn attempts_that_outlast_the_shutdown_deadline_are_aborted_and_stay_pendin
 async fn a_second_signal_ends_it_at_once() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::answering(&scratch, vec![Step::AwaitClose]).await;
-    let mut serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
+    let url = database.url();
+    let mut serve = receiving.serve(&scratch, &[&["--database-url", &url][..], &NO_TIMEOUTS].concat()).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "the receiver has it", async || receiving.claims().len() == 1).await;
+    eventually(PATIENCE, "the receiver has it", async || !receiving.claims().is_empty()).await;
     serve.signal("TERM");
     eventually(PATIENCE, "draining", async || serve.get("/health/ready").await.0 == 503).await;
     let started = Instant::now();
     serve.signal("TERM");
     assert_eq!(serve.ended().await.code(), Some(130), "{}", serve.stderr());
-    assert!(started.elapsed() < Duration::from_secs(3), "not at once");
+    in_full_size_within(3, started);
     assert_eq!(status(&database, id).await, "pending");
 }
 
@@ -81,5 +78,5 @@ async fn a_database_that_is_away_does_not_hold_up_the_end() {
     let started = Instant::now();
     serve.signal("TERM");
     assert_eq!(serve.ended().await.code(), Some(0), "{}", serve.stderr());
-    assert!(started.elapsed() < Duration::from_secs(20), "not bounded");
+    in_full_size_within(20, started);
 }

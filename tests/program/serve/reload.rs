@@ -2,19 +2,19 @@
 
 use serde_json::Value;
 
-use crate::world::{ISSUER, Receiving, empty_answer, sign_out, status};
+use crate::world::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status, withheld_answer};
 use support::eventually;
 use support::outbound::receiver::Step;
 use support::program::{PATIENCE, Scratch, Serve, command, key, run};
 use support::relay::Relay;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.path("settings"));
     run(&["keys", "generate", &new]).await.ok();
-    // The first answer comes slowly, so that an attempt is under way while the settings are read.
-    let slow = Step::Trickle(empty_answer("200 OK"), std::time::Duration::from_millis(50));
+    // The first answer is withheld, so that an attempt is under way while the settings are read.
+    let (slow, withholding) = withheld_answer();
     let at_once = Step::Send(empty_answer("200 OK"));
     let receiving = Receiving::scripted(&scratch, vec![vec![slow], vec![at_once]]).await;
     let common = format!(
@@ -25,7 +25,7 @@ async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
     let write = |keys: &str| std::fs::write(&settings, format!("{common}POSTRIDER_SIGNING_KEYS={keys}\n")).unwrap();
     write(&old);
     let mut serving = command(&["serve", "--listen", "127.0.0.1:0", "--log-format", "json"]);
-    serving.args(["--allow-network-for-tests-and-demos", "127.0.0.0/8", "--settings"]).arg(&settings);
+    serving.args(["--allow-network-for-tests-and-demos", "127.0.0.0/8", "--settings"]).arg(&settings).args(NO_TIMEOUTS);
     let serve = Serve::of(&scratch, serving).await;
     let keys = async || {
         let published = serve.try_get("/jwks.json").await?;
@@ -39,6 +39,7 @@ async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
     write(&format!("{old},{new}"));
     serve.signal("HUP");
     eventually(PATIENCE, "both keys are published", async || keys().await == Some(2)).await;
+    drop(withholding);
     eventually(PATIENCE, "the attempt ended well", async || status(&database, under_way).await == "succeeded").await;
     assert_eq!(receiving.receiver.seen().len(), 1, "it was sent once");
     let next = sign_out(&mut connection, &receiving.uri()).await;

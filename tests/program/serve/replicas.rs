@@ -3,9 +3,9 @@
 use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 
-use crate::world::{ISSUER, Receiving, sign_out};
+use crate::world::{ISSUER, Receiving, name_server, sign_out};
 use support::program::{PATIENCE, Scratch, Serve, key, run, secret};
-use support::{TestDatabase, eventually};
+use support::{TestDatabase, eventually, sized};
 
 struct Site {
     scratch: Scratch,
@@ -34,9 +34,9 @@ impl Site {
     async fn serve_as(&self, issuer: &str, key: &str) -> Serve {
         let (url, roots) = (self.database.url(), self.receiving.roots());
         let own = ["--database-url", &url, "--issuer", issuer, "--signing-key", key, "--extra-roots", roots];
-        let local = ["--name-server", "127.0.0.1:9", "--allow-network-for-tests-and-demos", "127.0.0.0/8"];
-        // If it claimed at all, it would be the first to find most deliveries.
-        Serve::start(&self.scratch, &[&own[..], &local, &["--poll-interval", "10ms"]].concat()).await
+        let local = ["--name-server", name_server(), "--allow-network-for-tests-and-demos", "127.0.0.0/8"];
+        // If it claimed at all, it would be the first to find some deliveries.
+        Serve::start(&self.scratch, &[&own[..], &local, &["--poll-interval", sized("200ms", "10ms")]].concat()).await
     }
 
     async fn run(&self, words: &[&str]) -> support::program::Done {
@@ -130,7 +130,7 @@ async fn a_replica_with_another_issuer_is_named_and_waits_until_the_older_one_en
     assert!(younger.stderr().contains(&format!("--issuer is {NEW}")), "{}", younger.stderr());
     let (_, _, page) = older.get("/admin").await;
     assert!(page.contains("end the older replica") && page.contains("Not in backchannel_logout"), "{page}");
-    let checks = site.run(&["doctor", "--name-server", "127.0.0.1:9"]).await.stdout;
+    let checks = site.run(&["doctor", "--name-server", name_server()]).await.stdout;
     assert!(checks.lines().any(|line| line.starts_with("fail  replicas") && line.contains("--issuer")), "{checks}");
 
     let mut connection = site.database.connect().await;
@@ -203,7 +203,7 @@ async fn webhooks_that_no_replica_sends_are_named_with_the_missing_flag() {
     .await;
 
     let missing = site.scratch.arg("missing.key");
-    let checks = site.run(&["doctor", "--name-server", "127.0.0.1:9", "--webhook-key", &missing]).await.stdout;
+    let checks = site.run(&["doctor", "--name-server", name_server(), "--webhook-key", &missing]).await.stdout;
     assert!(checks.contains("fail  webhook key") && checks.contains("warn  replicas"), "{checks}");
     serve.terminate().await;
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::world::{ISSUER, Receiving, empty_answer, sign_out, status};
-use support::eventually;
+use crate::world::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status};
 use support::outbound::receiver::Step;
 use support::program::{PATIENCE, Scratch, Serve, command, key, run};
+use support::{eventually, is_full, sized};
 
 #[tokio::test]
 async fn it_delivers_and_publishes_keys_metrics_and_health() {
@@ -142,18 +142,27 @@ pub async fn set_reachable(database: &support::TestDatabase, reachable: bool) {
 #[tokio::test]
 async fn killed_in_the_middle_of_a_send_it_sends_again_under_the_same_jti() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
-    let receiving = Receiving::answering(&scratch, vec![Step::AwaitClose]).await;
+    let receiving =
+        Receiving::scripted(&scratch, vec![vec![Step::AwaitClose], vec![Step::Send(empty_answer("200 OK"))]]).await;
     let url = database.url();
     let quick = ["--lease", "4s", "--send-timeout", "1s", "--recording-margin", "2s", "--queue-timeout", "2s"];
-    let arguments = [&["--database-url", &url][..], &quick].concat();
+    let arguments = [&["--database-url", &url][..], sized(&NO_TIMEOUTS[..], &quick)].concat();
     let serve = receiving.serve(&scratch, &arguments).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
     eventually(PATIENCE, "the receiver has it", async || receiving.claims().len() == 1).await;
     serve.kill().await;
     assert_eq!(status(&database, id).await, "pending");
+    if !is_full() {
+        let end_lease =
+            "update postrider.deliveries set due_at = now(), ready_at = now() where claim_token is not null";
+        assert_eq!(sqlx::query(end_lease).execute(database.pool()).await.unwrap().rows_affected(), 1);
+        let signed_at = receiving.claims()[0]["iat"].as_i64().unwrap();
+        eventually(PATIENCE, "the next second", async || chrono::Utc::now().timestamp() > signed_at).await;
+    }
 
     let serve = receiving.serve(&scratch, &arguments).await;
-    eventually(Duration::from_secs(15), "it arrives again", async || receiving.claims().len() >= 2).await;
+    eventually(sized(PATIENCE, Duration::from_secs(15)), "it arrives again", async || receiving.claims().len() >= 2)
+        .await;
     let claims = receiving.claims();
     assert_eq!([&claims[0]["jti"], &claims[1]["jti"]], [&id.to_string(), &id.to_string()]);
     assert_ne!(claims[0]["iat"], claims[1]["iat"], "signed for each attempt");
@@ -185,7 +194,7 @@ async fn a_channel_waits_between_attempts_by_the_backoff_that_is_set_for_it() {
     let serve = receiving.serve(&scratch, &backoff).await;
     // Each wait is random under its bound: one of six over 10 s, the usual bound, is certain enough.
     for _ in 0..6 {
-        sign_out(&mut database.connect().await, &receiving.uri()).await;
+        sign_out(&mut database.pool().acquire().await.unwrap(), &receiving.uri()).await;
     }
     let waits =
         "select extract(epoch from due_at - now())::float8 from postrider.deliveries where last_error is not null";
@@ -206,8 +215,12 @@ async fn with_sending_off_deliveries_wait_and_all_else_works() {
     let usual = ["--database-url", &url, "--poll-interval", "50ms"];
     let serve = receiving.serve(&scratch, &[&usual[..], &["--send", "off"]].concat()).await;
     eventually(PATIENCE, "ready", async || serve.get("/health/ready").await.0 == 200).await;
-    // By the next measurement of the queue, a claimer would have sent the delivery.
+    // By the next heartbeat, or the next measurement of the queue, a claimer would have sent the delivery.
     let progress = async || {
+        if !is_full() {
+            let beats = sqlx::query_scalar::<_, String>("select seen_at::text from postrider.replicas");
+            return beats.fetch_all(database.pool()).await.unwrap();
+        }
         let (_, _, metrics) = serve.get("/metrics").await;
         let calls = metrics.lines().filter(|line| line.starts_with("postrider_database_call_duration_seconds_count"));
         calls.map(str::to_owned).collect::<Vec<_>>()

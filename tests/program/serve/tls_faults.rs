@@ -10,10 +10,10 @@ use tokio::net::TcpListener;
 use uuid::Uuid;
 
 use crate::channels::webhooks::{LOOPBACK, Site, accepted};
-use crate::world::ISSUER;
-use support::eventually;
+use crate::world::{ISSUER, NO_RETRIES};
 use support::outbound::receiver::Receiver;
-use support::program::{Serve, key, run};
+use support::program::{PATIENCE, Serve, key, run};
+use support::{eventually, is_full, sized};
 
 /// The regular look for problems, twice a minute, waited for a minute of failures.
 const SOONER_THAN_A_MINUTE: Duration = Duration::from_secs(55);
@@ -34,6 +34,18 @@ async fn plain_relay() -> String {
     url
 }
 
+/// Moves the first attempts of `count` webhooks back, because a receiver is logged only after ten seconds of failures.
+async fn age_the_failures(site: &Site, count: usize) {
+    let pool = site.database.pool();
+    let failed = "select from postrider.deliveries where channel = 'webhook' and last_error is not null";
+    eventually(PATIENCE, "all have failed", async || sqlx::query(failed).fetch_all(pool).await.unwrap().len() == count)
+        .await;
+    let age = "update postrider.deliveries
+                  set history[1] = regexp_replace(history[1], ' [0-9]+', ' ' || split_part(history[1], ' ', 2)::bigint - 10000)
+                where channel = 'webhook'";
+    sqlx::query(age).execute(pool).await.unwrap();
+}
+
 #[tokio::test]
 async fn each_cause_of_a_tls_error_has_its_sentence_and_the_stored_error_stays_tls() {
     let (site, ca) = (Site::new(accepted()).await, Ca::new());
@@ -52,19 +64,25 @@ async fn each_cause_of_a_tls_error_has_its_sentence_and_the_stored_error_stays_t
         cases.push((id.trim().to_owned(), sentence, receiver));
     }
     let usual = ["--database-url", &database, "--webhook-key", &site.key, "--name-server", "127.0.0.1:9"];
-    let own = ["--extra-roots", ca.path().to_str().unwrap(), "--backoff", "webhook=1h..1h"];
+    let own = ["--extra-roots", ca.path().to_str().unwrap()];
     let mail = ["--smtp-url", &relay, "--link-key", &site.key];
     let signing = ["--issuer", ISSUER, "--signing-key", &key(&site.scratch).await];
-    let serve = Serve::start(&site.scratch, &[&usual[..], &own, &mail, &signing, &LOOPBACK].concat()).await;
+    let serve =
+        Serve::start(&site.scratch, &[&usual[..], &own, &mail, &signing, &LOOPBACK, &NO_RETRIES].concat()).await;
     site.send("acme", "invoice.paid", json!({})).await;
     program(&["test", "email", "--to", "ada@rcpt.example"]).await.failed(1, &["does not offer STARTTLS", "smtps://"]);
 
+    if !is_full() {
+        age_the_failures(&site, cases.len()).await;
+    }
     let logged = |id: &str| -> Vec<String> {
         let is_its = |line: &&str| line.contains(id) && line.contains("does not accept deliveries");
         serve.stderr().lines().filter(is_its).map(str::to_owned).collect()
     };
-    eventually(SOONER_THAN_A_MINUTE, "all are logged", async || cases.iter().all(|(id, ..)| !logged(id).is_empty()))
-        .await;
+    eventually(sized(PATIENCE, SOONER_THAN_A_MINUTE), "all are logged", async || {
+        cases.iter().all(|(id, ..)| !logged(id).is_empty())
+    })
+    .await;
     let summary = program(&["deliveries", "summary"]).await.ok();
     for (id, sentence, _) in &cases {
         let stored = sqlx::query_as("select id, last_error from postrider.deliveries where owner = $1").bind(id);

@@ -3,49 +3,51 @@
 use tokio::net::TcpListener;
 
 use crate::commands::migrate::has_schema;
-use support::program::{Scratch, key, run};
+use crate::world::name_server;
+use support::TestDatabase;
+use support::program::{Done, Scratch, key, run};
 
 /// Runs `serve --migrate` on an empty database, which must stay as it is.
-async fn refused(arguments: &[&str], code: i32, words: &[&str]) {
-    let database = support::empty_granted_database().await;
+async fn refused(database: &TestDatabase, arguments: &[&str], code: i32, words: &[&str]) -> Done {
     let url = database.url();
-    let mut all = vec!["serve", "--migrate", "--database-url", &url];
+    let mut all = vec!["serve", "--migrate", "--database-url", &url, "--name-server", name_server()];
     all.extend(arguments);
     if !arguments.contains(&"--listen") {
         all.extend(["--listen", "127.0.0.1:0"]);
     }
-    run(&all).await.failed(code, words);
-    assert!(!has_schema(&database).await, "{arguments:?} changed the database");
+    let done = run(&all).await.failed(code, words);
+    assert!(!has_schema(database).await, "{arguments:?} changed the database");
+    done
 }
 
 #[tokio::test]
 async fn what_serve_needs_is_named() {
-    let scratch = Scratch::new();
+    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let key = key(&scratch).await;
-    refused(&["--signing-key", &key], 2, &["--issuer"]).await;
-    refused(&["--issuer", "https://id.example"], 2, &["--signing-key", "postrider keys generate"]).await;
+    refused(&database, &["--signing-key", &key], 2, &["--issuer"]).await;
+    refused(&database, &["--issuer", "https://id.example"], 2, &["--signing-key", "postrider keys generate"]).await;
     for issuer in ["", "id.example", "http://id.example", "https://id.example?x", "https://id.example#x", "https:// x"]
     {
-        refused(&["--issuer", issuer, "--signing-key", &key], 2, &["--issuer"]).await;
+        refused(&database, &["--issuer", issuer, "--signing-key", &key], 2, &["--issuer"]).await;
     }
 }
 
 #[tokio::test]
 async fn an_unusable_file_is_named_and_nothing_of_it_is_told() {
-    let scratch = Scratch::new();
+    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let text = scratch.arg("not-a-key");
     std::fs::write(&text, "correct horse battery staple").unwrap();
     let issuer = ["--issuer", "https://id.example"];
     for file in [scratch.arg("absent"), text.clone()] {
         let words = ["--signing-key (POSTRIDER_SIGNING_KEYS)", file.as_str()];
-        refused(&[&issuer[..], &["--signing-key", &file]].concat(), 2, &words).await;
+        refused(&database, &[&issuer[..], &["--signing-key", &file]].concat(), 2, &words).await;
         let words = ["--extra-roots (POSTRIDER_EXTRA_ROOTS)", file.as_str()];
         let roots = ["--signing-key", &key, "--extra-roots", &file];
-        refused(&[&issuer[..], &roots].concat(), 2, &words).await;
+        refused(&database, &[&issuer[..], &roots].concat(), 2, &words).await;
     }
     let twice = ["--signing-key", &key, "--signing-key", &key];
-    refused(&[&issuer[..], &twice].concat(), 2, &["the same signing key"]).await;
+    refused(&database, &[&issuer[..], &twice].concat(), 2, &["the same signing key"]).await;
 }
 
 #[tokio::test]
@@ -59,7 +61,7 @@ async fn only_a_private_network_can_be_opened_to_receivers() {
 
 #[tokio::test]
 async fn timing_that_cannot_hold_is_refused_with_both_settings() {
-    let scratch = Scratch::new();
+    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let cases: [(&[&str], &[&str]); 8] = [
         (&["--lease", "20s"], &["send timeout (10s)", "recording margin (10s)", "lease (20s)", "--lease"]),
@@ -79,7 +81,7 @@ async fn timing_that_cannot_hold_is_refused_with_both_settings() {
     ];
     for (flags, words) in cases {
         let all = [&["--issuer", "https://id.example", "--signing-key", &key][..], flags].concat();
-        refused(&all, 2, words).await;
+        refused(&database, &all, 2, words).await;
     }
     for (flags, words) in [
         (["--lease", "60"], ["--lease", "the unit is missing: write 60s"]),
@@ -95,13 +97,13 @@ async fn timing_that_cannot_hold_is_refused_with_both_settings() {
         (["--allow-network-for-tests-and-demos", "loopback"], ["--allow-network-for-tests-and-demos", "loopback"]),
     ] {
         let all = [&["--issuer", "https://id.example", "--signing-key", &key][..], &flags].concat();
-        refused(&all, 2, &words).await;
+        refused(&database, &all, 2, &words).await;
     }
 }
 
 #[tokio::test]
 async fn what_no_mail_can_be_sent_with_is_named_and_no_password_repeated() {
-    let scratch = Scratch::new();
+    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let link = scratch.arg("link.key");
     run(&["keys", "generate-link-key", &link]).await.ok();
@@ -131,11 +133,11 @@ async fn what_no_mail_can_be_sent_with_is_named_and_no_password_repeated() {
             &["--smtp-url (POSTRIDER_SMTP_URLS) number 1", "percent-encode", "a comma is %2C"],
         ),
         (
-            &[&["--smtp-url", "smtp+plain://192.0.2.1"], &links],
+            &[&["--smtp-url", "smtp+plain://relay.example"], &links],
             &["--smtp-url (POSTRIDER_SMTP_URLS) number 1", "this machine", "--allow-plain-smtp-to-any-host"],
         ),
         (
-            &[&["--smtp-url", "smtp+plain://u:hunter2@192.0.2.1", "--allow-plain-smtp-to-any-host"], &links],
+            &[&["--smtp-url", "smtp+plain://u:hunter2@relay.example", "--allow-plain-smtp-to-any-host"], &links],
             &["password in clear"],
         ),
         (&[&relay, &links, &["--mail-from", "a b@id.example"]], &["--mail-from (POSTRIDER_MAIL_FROM)"]),
@@ -152,20 +154,19 @@ async fn what_no_mail_can_be_sent_with_is_named_and_no_password_repeated() {
     ];
     for (flags, words) in cases {
         let all = [&usual[..], &flags.concat()].concat();
-        let done = run(&[&["serve", "--listen", "127.0.0.1:0"], &all[..]].concat()).await.failed(2, words);
+        let done = refused(&database, &all, 2, words).await;
         assert!(!done.stderr.contains("hunter2"), "{}", done.stderr);
-        refused(&all, 2, words).await;
     }
 }
 
 #[tokio::test]
 async fn a_port_that_is_taken_is_named() {
-    let scratch = Scratch::new();
+    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let all = ["--issuer", "https://id.example", "--signing-key", &key, "--listen", &address];
-    refused(&all, 1, &["--listen (POSTRIDER_LISTEN)", &address, "another process uses this port"]).await;
+    refused(&database, &all, 1, &["--listen (POSTRIDER_LISTEN)", &address, "another process uses this port"]).await;
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 
 use crate::channels::any_mail::Post;
+use crate::world::{RSA_KEY, name_server};
 use support::program::{PATIENCE, Scratch, Serve, command, run_command};
 use support::{TestDatabase, eventually};
 
@@ -21,7 +22,7 @@ fn pem(algorithm: SigningAlgorithm) -> String {
 
 /// The result and the words of each check with this name.
 async fn doctor(database: &TestDatabase, variables: &[(&str, &str)], name: &str) -> Vec<String> {
-    let mut doctor = command(&["doctor", "--json", "--name-server", "127.0.0.1:9"]);
+    let mut doctor = command(&["doctor", "--json", "--name-server", name_server()]);
     doctor.env("DATABASE_URL", database.url()).envs(variables.iter().copied());
     let report: Value = serde_json::from_str(&run_command(doctor).await.stdout).unwrap();
     let checks = report["checks"].as_array().unwrap().iter().filter(|check| check["name"] == name);
@@ -36,13 +37,13 @@ async fn every_key_can_be_in_a_variable_and_none_is_shown() {
         [0x8a, 0x9b, 0xac, 0xbd, 0xce, 0xdf].map(secret);
     std::fs::write(scratch.path("seal.key"), &in_file).unwrap();
     std::fs::write(scratch.path("webhook.key"), &webhook).unwrap();
-    let [first, second, dkim, of_shop] =
-        [SigningAlgorithm::Rs256, SigningAlgorithm::Es256, SigningAlgorithm::EdDsa, SigningAlgorithm::EdDsa].map(pem);
+    let first = std::fs::read_to_string(RSA_KEY).unwrap();
+    let [second, dkim, of_shop] = [SigningAlgorithm::Es256, SigningAlgorithm::EdDsa, SigningAlgorithm::EdDsa].map(pem);
     let variables = [
         ("DATABASE_URL", database.url()),
         ("POSTRIDER_LOG", "debug".into()),
         ("POSTRIDER_LISTEN", "127.0.0.1:0".into()),
-        ("POSTRIDER_NAME_SERVER", "127.0.0.1:9".into()),
+        ("POSTRIDER_NAME_SERVER", name_server().into()),
         ("POSTRIDER_ISSUER", "https://id.example".into()),
         ("POSTRIDER_SMTP_URLS", format!("smtp+plain://{}", mailbox.address())),
         ("POSTRIDER_SSF", "true".into()),

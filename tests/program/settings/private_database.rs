@@ -38,7 +38,8 @@ async fn it_is_made_migrated_and_kept_across_runs_and_kills() {
     assert_eq!(look(&folder).unwrap(), Found::Stopped);
     run(&["migrate", "--data", &data]).await.ok();
 
-    let serve = receiving.serve(&scratch, &["--data", &data]).await;
+    // If it claimed the delivery before the kill, the next one would have to wait for the lease.
+    let serve = receiving.serve(&scratch, &["--data", &data, "--send", "off"]).await;
     let second = sign_out(&mut connect(&folder).await, &receiving.uri()).await;
     serve.kill().await;
 

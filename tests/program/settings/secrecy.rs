@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::world::name_server;
 use support::TestDatabase;
 use support::outbound::dns::{Dns, Found};
 use support::program::{Scratch, command, run, run_command};
@@ -158,6 +159,7 @@ async fn neither_doctor_nor_the_help_repeats_a_secret() {
     for (last, (secret, part)) in [("--json", PASSWORD), ("--log-format=json", KEY), ("--help", PASSWORD)] {
         let mut doctor = command(&["doctor", last]);
         doctor.current_dir(stage.0.path("")).envs(Stage::SETTINGS).env("POSTRIDER_MAIL_FROM", KEY.0);
+        doctor.env("POSTRIDER_NAME_SERVER", name_server());
         doctor.envs(files.clone().map(|flag| (flag.variable.as_ref().unwrap(), secret)));
         let done = run_command(doctor).await;
         assert!(done.stdout.contains("--seal-key") || done.stdout.contains("--signing-key"), "{done:?}");

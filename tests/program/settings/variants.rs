@@ -14,8 +14,9 @@ use postrider::local::ca::Ca;
 use postrider::secrets::{LocalSecrets, Secrets};
 use tokio::io::AsyncWriteExt;
 
-use support::TestDatabase;
+use crate::world::RSA_KEY;
 use support::program::{Done, Scratch, command, key, run, run_command};
+use support::{TestDatabase, is_full};
 
 type Save = fn(&str) -> Vec<u8>;
 
@@ -59,7 +60,7 @@ const PASSWORD: &str = "correct horse battery staple";
 
 async fn files(scratch: &Scratch) -> Vec<(&'static str, String, Result)> {
     let read = |path: &str| std::fs::read_to_string(scratch.path(path)).unwrap();
-    run(&["keys", "generate", "--algorithm", "RS256", &scratch.arg("dkim.pem")]).await.ok();
+
     let secret = |path: &Path| {
         let secrets = LocalSecrets::new(path.parent().map(Path::to_owned));
         let name = format!("file:{}", path.file_name().unwrap().to_str().unwrap());
@@ -69,7 +70,7 @@ async fn files(scratch: &Scratch) -> Vec<(&'static str, String, Result)> {
     vec![
         ("a signing key", read("key.pem"), Result::Of(vec!["keys", "jwks"])),
         ("a signing key as a JWK", JWK.to_owned(), Result::Of(vec!["keys", "jwks"])),
-        ("a DKIM key", read("dkim.pem"), Result::Of(dkim)),
+        ("a DKIM key", std::fs::read_to_string(RSA_KEY).unwrap(), Result::Of(dkim)),
         ("a link key", "5e".repeat(32) + "\n", Result::Read(|path| LinkKey::from_file(path).unwrap().to_text())),
         ("a secret", "Bearer  x y\n".to_owned(), Result::Read(secret)),
         ("root certificates", Ca::new().pem() + &Ca::new().pem(), Result::OfServe("--extra-roots")),
@@ -139,9 +140,11 @@ async fn result(of: &Result, scratch: &Scratch, database: &TestDatabase, saved: 
 async fn a_file_gives_the_same_result_however_it_was_saved() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     key(&scratch).await;
-    for (name, clean, of) in files(&scratch).await {
+    for (nth, (name, clean, of)) in files(&scratch).await.into_iter().enumerate() {
         let expected = result(&of, &scratch, &database, clean.clone().into_bytes()).await;
-        for (form, save) in FORMS {
+        // In the small size, the files that the program reads take turns with the forms. Each gets one in UTF-16.
+        let step = if is_full() || matches!(of, Result::Read(_)) { 1 } else { 3 };
+        for (form, save) in FORMS.into_iter().skip(nth % step).step_by(step) {
             assert_eq!(result(&of, &scratch, &database, save(&clean)).await, expected, "{name} {form}");
         }
     }
@@ -211,7 +214,7 @@ async fn a_value_is_read_as_people_type_it_from_a_flag_a_variable_and_the_settin
     let scratch = Scratch::new();
     // All values that are accepted are tried together, as far as they are for different settings.
     let mut accepted: Vec<Vec<(&str, &str, &str)>> = Vec::new();
-    for (flag, variable, typed, message) in VALUES {
+    for (nth, (flag, variable, typed, message)) in VALUES.into_iter().enumerate() {
         let setting = (flag, variable, typed);
         if message.is_empty() {
             match accepted.iter_mut().find(|together| together.iter().all(|(other, _, _)| *other != flag)) {
@@ -220,7 +223,7 @@ async fn a_value_is_read_as_people_type_it_from_a_flag_a_variable_and_the_settin
             }
             continue;
         }
-        for source in 0..4 {
+        for source in (0..4).filter(|source| is_full() || *source == nth % 4) {
             let done = given(&scratch, &[setting], source).await;
             let named = done.stderr.contains(if source == 0 { flag } else { variable });
             assert!(done.code == Some(2) && named && done.stderr.contains(message), "{setting:?}: {done:?}");

@@ -12,9 +12,9 @@ use uuid::Uuid;
 
 use crate::world::{Receiving, sign_out, status, waiting};
 use support::outbound::receiver::{Step, http};
-use support::peer;
 use support::program::{PATIENCE, Scratch, Serve, command, run};
 use support::{TestDatabase, eventually};
+use support::{peer, sized};
 
 /// Status, head and body.
 pub(super) type Answer = (u16, String, String);
@@ -126,7 +126,16 @@ async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
     let fail = "update postrider.deliveries set status = 'failed', last_error = '410', status_since = statement_timestamp() where id = $1";
     sqlx::query(fail).bind(late).execute(database.pool()).await.unwrap();
     let form = format!("token={token}&act=retry-all&error=410&count=3&at={at}");
-    let done = send(&serve, "POST /admin/operations", &cookie, &form).await;
+    let mut done = send(&serve, "POST /admin/operations", &cookie, &form).await;
+    // An operation that takes over two seconds gets a page of its own.
+    if done.0 == 303 && !support::is_full() {
+        let page = format!("GET {}", header(&done, "location"));
+        eventually(PATIENCE, "the operation ends", async || {
+            done = send(&serve, &page, &cookie, "").await;
+            done.2.contains("3 of 3 retried")
+        })
+        .await;
+    }
     assert!(done.0 == 200 && done.2.contains("3 of 3 retried"), "{}", done.2);
     assert_eq!(status(&database, late).await, "failed");
     serve.terminate().await;
@@ -200,7 +209,7 @@ async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after
     };
 
     let serve = Serve::start(&scratch, &flags).await;
-    for round in 0..22 {
+    for round in 0..sized(2, 22) {
         let mut guesses = Vec::new();
         for name in 0..50 {
             guesses.push(guess(&serve, &format!("{round}-{name}")).await);
@@ -223,10 +232,14 @@ async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after
         guesses.push(guess(&serve, "ann").await);
     }
     let forged = [("Cookie", "postrider_admin_browser=forged")];
+    // A guess that finds a place waits for half a minute. Give it up, but later each time, in case the machine is slow.
+    let mut wait = std::time::Duration::from_millis(100);
     eventually(PATIENCE, "the line of the name is full", async || {
-        guesses.push(guess(&serve, "ann").await);
-        let answer =
-            timeout(std::time::Duration::from_millis(500), send(&serve, login, &forged, "name=ann&password=wrong"));
+        for _ in 0..16 {
+            guesses.push(guess(&serve, "ann").await);
+        }
+        wait *= 2;
+        let answer = timeout(wait, send(&serve, login, &forged, "name=ann&password=wrong"));
         answer.await.is_ok_and(|answer| answer.0 == 429)
     })
     .await;

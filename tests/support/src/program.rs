@@ -93,6 +93,11 @@ pub fn command(arguments: &[&str]) -> Command {
     for proxy in ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"] {
         command.env_remove(proxy);
     }
+    if !crate::is_full() {
+        // Each channel of `serve` parses all root certificates, and the tests' receivers need none of the machine's.
+        let one_root = crate::repository("tests/data/keys/refused_certificate.pem");
+        command.env("SSL_CERT_FILE", one_root).env_remove("SSL_CERT_DIR");
+    }
     command.env_remove("DATABASE_URL").args(arguments).stdin(Stdio::null()).kill_on_drop(true);
     command
 }

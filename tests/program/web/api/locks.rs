@@ -4,8 +4,9 @@ use serde_json::json;
 use sqlx::Connection;
 
 use super::{Answer, Client, Site};
-use support::eventually;
+use crate::world::leave_deadlocks_unresolved;
 use support::program::PATIENCE;
+use support::{eventually, sized};
 
 /// The sessions that wait for a lock in a statement about endpoints.
 const WAITING: &str = "select count(*) from pg_stat_activity
@@ -67,6 +68,7 @@ async fn an_operator_who_removes_an_ordered_endpoint_gives_way_to_the_host_too()
 /// `scope` has the flags of the token that removes the endpoint.
 async fn removes_beside_the_host(scope: &[&str]) {
     let site = Site::new().await;
+    leave_deadlocks_unresolved(&site.database).await;
     let serve = site.serve_idle(&[]).await;
     let tokens = [site.token(&["backend"]).await, site.token(&[&["remover"], scope].concat()).await];
     let [operator, remover] = tokens.each_ref().map(|token| Client { serve: &serve, token });
@@ -82,8 +84,10 @@ async fn removes_beside_the_host(scope: &[&str]) {
     eventually(PATIENCE, "the removal waits for the host", async || site.sql(WAITING).await == "1").await;
     let left = "select concat(count(*), ' up to ', max(ordinal)) from postrider.deliveries where status = 'pending'";
     assert_eq!(site.sql(left).await, "500 up to 500");
-    let record = "set local lock_timeout = '900ms'; select postrider.send_webhook('acme', 'invoice.paid', '{}')";
-    sqlx::raw_sql(record).execute(&mut *host).await.unwrap();
+    let limit = sized("60s", "900ms");
+    let record =
+        format!("set local lock_timeout = '{limit}'; select postrider.send_webhook('acme', 'invoice.paid', '{{}}')");
+    sqlx::raw_sql(sqlx::AssertSqlSafe(record)).execute(&mut *host).await.unwrap();
     host.commit().await.unwrap();
 
     Answer::of(removal).await.is(204);

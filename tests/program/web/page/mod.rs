@@ -9,9 +9,9 @@ use postrider::local::mailbox::Mailbox;
 use sqlx::{AssertSqlSafe, Row};
 
 use crate::web::admin::{Answer, header, send, token};
-use crate::world::Receiving;
+use crate::world::{NO_RETRIES, Receiving};
 use support::TestDatabase;
-use support::program::{Scratch, Serve, run};
+use support::program::{Scratch, Serve, secret};
 
 /// `serve` with every channel, a receiver that accepts everything, and an operator's browser.
 struct Page {
@@ -28,13 +28,10 @@ impl Page {
     async fn start() -> Self {
         let (scratch, database) = (Scratch::new(), support::granted_database().await);
         let (receiving, mailbox) = (Receiving::content(&scratch).await, Mailbox::start(None).await.unwrap());
-        let (url, key, link) = (database.url(), scratch.arg("webhook.key"), scratch.arg("link.key"));
-        for file in [&key, &link] {
-            run(&["keys", "generate-secret", file]).await.ok();
-        }
+        let (url, key, link) = (database.url(), secret(&scratch, "webhook.key"), secret(&scratch, "link.key"));
         let relay = format!("smtp+plain://{}", mailbox.address());
         let flags = ["--database-url", &url, "--webhook-key", &key, "--link-key", &link, "--smtp-url", &relay];
-        let serve = receiving.serve(&scratch, &[&flags[..], &["--ssf", "--scim"]].concat()).await;
+        let serve = receiving.serve(&scratch, &[&flags[..], &["--ssf", "--scim"], &NO_RETRIES].concat()).await;
         let (cookie, token) = token(&serve, &[]).await;
         Self { database, receiving, serve, cookie, token, _mailbox: mailbox, scratch }
     }
