@@ -128,7 +128,7 @@ struct Site {
 impl Site {
     async fn rows(&self) -> BTreeMap<Uuid, DeliveryRow> {
         let listing = Listing { status: None, channel: None, limit: 10_000 };
-        let rows = queue::list(&mut self.database.connect().await, &listing).await.unwrap();
+        let rows = queue::list(&mut self.database.pool().acquire().await.unwrap(), &listing).await.unwrap();
         rows.into_iter().map(|row| (row.id, row)).collect()
     }
 
@@ -142,7 +142,7 @@ impl Site {
         let deadline = Instant::now() + SOON;
         while !late().await.is_empty() {
             assert!(Instant::now() < deadline, "not delivered: {:#?}", late().await);
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
 

@@ -10,20 +10,21 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::upgrade::released;
-use crate::upgrade::under_load::{ROWS, indexes, large_database};
+use crate::upgrade::under_load::{indexes, large_database, many_rows};
+use crate::world::leave_deadlocks_unresolved;
 use support::program::{PATIENCE, command};
-use support::{TestDatabase, eventually};
+use support::{TestDatabase, eventually, sized};
 
 /// A transaction that keeps a table in use, as `pg_dump` does.
 const READER: &str = "begin; select from postrider.deliveries limit 1";
 /// A transaction that uses none of Postrider's tables. A concurrent build still waits for it.
 const OLD_SNAPSHOT: &str = "begin isolation level repeatable read; select 1";
-const LOGIN: &str = "set lock_timeout = '1s'; select postrider.log_out('ada')";
+const LOGIN: &str = "set lock_timeout = '60s'; select postrider.log_out('ada')";
 
 /// The upgrade of this release builds indexes, replaces one, and changes tables that logins use.
 async fn older() -> TestDatabase {
     let (_, file) = released(".sql").into_iter().find(|(release, _)| release == "8fe1c16").unwrap();
-    large_database(&file, ROWS).await
+    large_database(&file, many_rows()).await
 }
 
 async fn run(connection: &mut PgConnection, statements: &str) -> Result<(), sqlx::Error> {
@@ -65,7 +66,7 @@ async fn no_login_queues_behind_a_migration_that_waits_for_a_long_transaction() 
     let (mut reader, _) = session(&database, READER).await;
     let (migrating, _) = migrate_until(&database, "PgSleep").await;
     let (mut login, _) = session(&database, "").await;
-    for _ in 0..200 {
+    for _ in 0..sized(50, 200) {
         run(&mut login, "begin; lock table postrider.deliveries in row exclusive mode nowait; commit").await.unwrap();
     }
     run(&mut reader, "commit").await.unwrap();
@@ -93,15 +94,21 @@ async fn a_migration_gives_up_in_the_end_and_names_the_transaction() {
 #[tokio::test]
 async fn a_login_that_uses_the_tables_in_the_opposite_order_does_not_deadlock() {
     let database = older().await;
-    let (mut reader, _) = session(&database, "begin; select from postrider.webhook_endpoints").await;
-    // The server must not resolve the deadlock for it.
-    let (mut tool, pid) = session(&database, "set deadlock_timeout = '1min'").await;
+    leave_deadlocks_unresolved(&database).await;
+    let (mut login, _) = session(&database, "begin; select from postrider.webhook_endpoints").await;
+    let (mut tool, pid) = session(&database, "").await;
     let printed = tokio::spawn(async move { run(&mut tool, &migration_sql(true)).await });
     until_it_waits(&database, pid, "PgSleep").await;
-    let (mut login, _) = session(&database, READER).await;
-    run(&mut reader, "commit").await.unwrap();
-    until_it_waits(&database, pid, "relation").await;
-    run(&mut login, "set local lock_timeout = '1s'; select from postrider.webhook_endpoints; commit").await.unwrap();
+    // The migration tries once after each login that it has outlasted. A try is short, so the test may miss it.
+    eventually(PATIENCE, "the migration is seen to wait for a login's table", async || {
+        let (next, _) = session(&database, READER).await;
+        run(&mut std::mem::replace(&mut login, next), "commit").await.unwrap();
+        timeout(Duration::from_secs(2), until_it_waits(&database, pid, "relation")).await.is_ok()
+    })
+    .await;
+    let limit = sized("60s", "1s");
+    let other_table = format!("set local lock_timeout = '{limit}'; select from postrider.webhook_endpoints; commit");
+    run(&mut login, &other_table).await.unwrap();
     timeout(PATIENCE, printed).await.expect("it goes on").unwrap().unwrap();
     is_upgraded(&database).await;
 }

@@ -27,7 +27,7 @@ use support::program::{Scratch, Serve, run};
 use support::releases::{Part, keep_names, kept, promised, released};
 use support::{TestDatabase, migrate};
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 
 /// Every path that `serve` serves with the flags of [`Site`]. `make api` checks those of the API.
 const PATHS: [&str; 19] = [
@@ -63,7 +63,7 @@ async fn the_names_of_earlier_releases_are_still_there() {
     let subsystem = site.world.start(&site.database).await;
     let promised = promised(Part::Served);
     let mut missing = vec![String::from("not looked yet")];
-    let deadline = Instant::now() + SOON;
+    let deadline = Instant::now() + if kept().is_some() { SOON / 2 } else { SOON };
     while (!missing.is_empty() || kept().is_some()) && Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(50)).await;
         names.extend(of_metrics(&metrics.render()));

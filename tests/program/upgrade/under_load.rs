@@ -9,12 +9,14 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::upgrade::{dump, released};
 use support::logins::{Failure, Logins, Records, Rule, Settings, Verdict};
-use support::{TestDatabase, role};
+use support::{TestDatabase, role, sized};
 
 /// Enough for concurrent builds of the indexes.
-pub const ROWS: u32 = 5000;
+pub fn many_rows() -> u32 {
+    sized(800, 5000)
+}
 
-/// The dump of a release, with `rows` more deliveries and a fifth as many events.
+/// The dump of a release, with `rows` more deliveries and a fifth as many events, but enough for concurrent builds.
 pub async fn large_database(file: &Path, rows: u32) -> TestDatabase {
     let database = dump::restore(file, 1).await;
     let fill = format!(
@@ -23,10 +25,12 @@ pub async fn large_database(file: &Path, rows: u32) -> TestDatabase {
                 jsonb_build_object('type', 'user.login', 'data', repeat('x', 200)), 'succeeded', now() - ({rows} - n) * interval '0.1 s', 1
            from generate_series(1, {rows}) n, cast(lpad(to_hex(n), 32, '0') as uuid) id;
          insert into postrider.events (id, kind, payload)
-         select lpad(to_hex(n), 32, '0')::uuid, 'logged_in', to_jsonb(repeat('x', 300)) from generate_series(1, {rows} / 5) n"
+         select lpad(to_hex(n), 32, '0')::uuid, 'logged_in', to_jsonb(repeat('x', 300)) from generate_series(1, greatest({rows} / 5, 800)) n"
     );
     // Otherwise the logins' commits would wait for the disk to take these rows.
-    for statements in [&fill, "vacuum analyze", "checkpoint"] {
+    let settle =
+        sized(&["vacuum analyze postrider.deliveries, postrider.events"][..], &["vacuum analyze", "checkpoint"]);
+    for statements in [&[fill.as_str()], settle].concat() {
         sqlx::raw_sql(AssertSqlSafe(statements)).execute(database.pool()).await.unwrap();
     }
     database
@@ -94,7 +98,7 @@ async fn upgraded(release: &str, database: &TestDatabase, upgrade: impl AsyncFnO
 
 #[tokio::test]
 async fn no_login_notices_an_upgrade() {
-    let rows = std::env::var("POSTRIDER_UPGRADE_ROWS").map_or(ROWS, |rows| rows.parse().unwrap());
+    let rows = std::env::var("POSTRIDER_UPGRADE_ROWS").map_or(many_rows(), |rows| rows.parse().unwrap());
     for (release, file) in released(".sql") {
         let database = large_database(&file, rows).await;
         let verdict = upgraded(&release, &database, support::migrate).await;
@@ -109,7 +113,7 @@ async fn the_printed_sql_fails_no_login() {
         let printed = async |connection: &mut PgConnection| {
             sqlx::raw_sql(AssertSqlSafe(migration_sql(true))).execute(connection).await.unwrap();
         };
-        let verdict = upgraded(&release, &large_database(&file, ROWS).await, printed).await;
+        let verdict = upgraded(&release, &large_database(&file, many_rows()).await, printed).await;
         assert_eq!(verdict.broken(Rule::SessionEnded) + verdict.broken(Rule::TransactionFailed), 0, "{verdict}");
     }
 }

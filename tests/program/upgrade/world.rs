@@ -118,7 +118,7 @@ impl World {
     }
 
     pub async fn start(&self, database: &TestDatabase) -> Subsystem {
-        let soon = Duration::from_millis(50);
+        let soon = Duration::from_millis(support::sized(250, 50));
         let engine = EngineConfig { poll_interval: soon, gauge_interval: soon, ..EngineConfig::default() };
         let observers = Observers::new(vec![Arc::new(Listener)]);
         let config = SubsystemConfig { engine, observers, ..SubsystemConfig::default() };
