@@ -83,6 +83,7 @@ async fn an_expired_connection_is_ended_and_not_used() {
     settings.connections.idle = Duration::from_nanos(1);
     let smtp = Smtp::new(settings).unwrap();
     assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
+    tokio::time::sleep(Duration::from_millis(1)).await; // the simulated clock may not have moved yet
     assert!(!server.log().only().gone);
     assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
     server.log().until("the first is gone", |all| all.len() == 2 && all[0].gone).await;
