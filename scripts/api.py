@@ -10,6 +10,8 @@ variants of an enum that others match, and what implementations of a trait must 
 
 An item may move and be renamed, as long as its old path still leads to it: by `pub use` or by a type alias. Whether types
 are UnwindSafe, and the values of constants, are not compared.
+
+A new list leaves out every `#[doc(hidden)]` path. If an earlier release offered such a path, its own list still promises it.
 """
 
 import json
@@ -29,6 +31,7 @@ GAINS_NOTHING = {
     "matched-by": "an enum that others match has a new variant",
     "implemented-by": "a trait that others implement requires more",
 }
+HIDDEN = {"other": "#[doc(hidden)]"}
 AUTO_TRAITS = {"Send", "Sync", "Unpin"}
 # derive(PartialEq) adds these traits for the compiler.
 OF_THE_COMPILER = {"StructuralPartialEq", "StructuralEq"}
@@ -66,6 +69,7 @@ class Interface:
             sys.exit(f"no interface in {folder}: run make api")
         self.crates = {crate.name: crate for crate in crates}
         self.paths: dict[Key, set[str]] = {}
+        self.hidden: set[str] = set()
         for crate in crates:
             self._walk((crate.name, crate.root), crate.name, ())
 
@@ -82,7 +86,7 @@ class Interface:
             return "", f"{home}::{last}"
         return home, self.crates[home].defined[(path["kind"], *path["path"])]
 
-    def _walk(self, module: Key, path: str, within: tuple[Key, ...]) -> None:
+    def _walk(self, module: Key, path: str, within: tuple[Key, ...], is_hidden: bool = False) -> None:
         if module in within:
             return
         crate = module[0]
@@ -91,20 +95,23 @@ class Interface:
             if item is None:
                 continue
             kind, what = inner(item)
+            hides = is_hidden or HIDDEN in item["attrs"]
             if kind != "use":
-                self._add((crate, str(id)), f"{path}::{item['name']}", (*within, module))
+                self._add((crate, str(id)), f"{path}::{item['name']}", (*within, module), hides)
             elif what["is_glob"]:
-                self._walk(self.resolve(crate, what["id"]), path, (*within, module))
+                self._walk(self.resolve(crate, what["id"]), path, (*within, module), hides)
             elif what["id"] is not None:
-                self._add(self.resolve(crate, what["id"]), f"{path}::{what['name']}", (*within, module))
+                self._add(self.resolve(crate, what["id"]), f"{path}::{what['name']}", (*within, module), hides)
 
-    def _add(self, key: Key, path: str, within: tuple[Key, ...]) -> None:
+    def _add(self, key: Key, path: str, within: tuple[Key, ...], is_hidden: bool) -> None:
+        if is_hidden or (key[0] and HIDDEN in self.item(key)["attrs"]):
+            self.hidden.add(path)
         if not key[0]:
             self.paths.setdefault(key, set()).add(path)
             return
         kind, what = inner(self.item(key))
         if kind == "module":
-            self._walk(key, path, within)
+            self._walk(key, path, within, path in self.hidden)
             return
         target = what["type"].get("resolved_path") if kind == "type_alias" else None
         if target and not target["args"] and (meant := self.resolve(key[0], target["id"]))[0]:
@@ -233,6 +240,8 @@ class Promises:
             if what["trait"] is None:
                 with self.numbering(what["generics"]):
                     for item in self._items(what["items"]):
+                        if HIDDEN in item["attrs"]:
+                            self.interface.hidden.add(f"{name}::{item['name']}")
                         self._member(name, item)
 
     def _trait_impls(self, crate: Crate) -> None:
@@ -443,10 +452,16 @@ def breaks(old: list[str], interface: Interface) -> list[str]:
     return found
 
 
+def offered(interface: Interface) -> list[str]:
+    """The promises of a new release."""
+    interface.paths = {key: paths - interface.hidden or paths for key, paths in interface.paths.items()}
+    return [line for line in Promises(interface, {}).lines if interface.hidden.isdisjoint(owners(split(line)[1]))]
+
+
 def main(folder: str, *arguments: str) -> None:
     interface = Interface(Path(folder))
     if arguments[0] == "--keep":
-        Path(arguments[1]).write_text("".join(f"{line}\n" for line in Promises(interface, {}).lines))
+        Path(arguments[1]).write_text("".join(f"{line}\n" for line in offered(interface)))
         return
     broken = False
     for file in map(Path, arguments):

@@ -3,10 +3,11 @@
 //!
 //! `tests/data/releases` has these files for each release, called after it:
 //!
-//! * `NAME.sql`, a database that it wrote ([`past`]), with sealed values and tokens from 07036b7 on ([`secrets`]),
+//! * `NAME.sql`, a database that it wrote ([`past`]), with sealed values and tokens from 07036b7 on ([`secrets`]), and
+//!   large, bulk and replaced [`mail`] from bf0734d on,
 //! * `NAME.statements.sql`, its central statements, which must run beside the newer schema ([`rolling`]),
 //! * `NAME.names`, what its users may have written into scripts, rules and dashboards ([`names`]),
-//! * `NAME.api`, the public interface of both crates, which `make api` compares,
+//! * `NAME.api`, the public interface of both crates, without hidden items, which `make api` compares,
 //! * `NAME.openapi`, `NAME.python` and `NAME.node`, the HTTP API ([`openapi`]) and the public names of the packages, if it
 //!   has them. `make api` compares these too.
 //!
@@ -24,6 +25,7 @@ mod dump;
 mod giving_way;
 mod http;
 mod letters;
+mod mail;
 mod names;
 mod openapi;
 mod past;

@@ -25,7 +25,7 @@ use sqlx::PgConnection;
 use crate::upgrade::letters::{Written, channel_name, letter};
 use crate::upgrade::receivers::Mood;
 use crate::upgrade::world::{World, loopback};
-use crate::upgrade::{dump, keep, secrets};
+use crate::upgrade::{dump, keep, mail, secrets};
 use support::{TestDatabase, eventually};
 
 /// The lease outlasts the test's deliveries, and ends within `dump::DOWN_FOR`.
@@ -37,6 +37,7 @@ async fn a_database_in_use_has_every_state_in_it_and_can_be_kept_for_later_relea
     let host = Host::new().await;
     host.fill().await;
     let tokens = secrets::store(&mut host.database.connect().await).await;
+    mail::store(&mut host.database.connect().await).await;
     for (table, rows) in dump::rows(&host.database).await {
         assert!(!rows.is_empty(), "fill {table} too: a later release must carry on with its rows");
     }
