@@ -353,11 +353,11 @@ impl<Q: Queue> Supervisor<Q> {
             return;
         }
         tracing::info!(deadline = ?self.config.shutdown_deadline, "stopping these actors: finishing the attempts in progress, claiming no more");
-        self.board.set_all(ActorState::Draining);
         for claimer in state.claimers.values() {
             // A claimer that is being restarted is told when it starts.
             claimer.send(ClaimerMsg::Drain);
         }
+        self.board.set_all(ActorState::Draining);
         let undrained: Vec<ChildId> = state
             .children
             .iter()
