@@ -4,32 +4,37 @@
 CARGO ?= cargo
 # .ci/run adds --locked.
 CARGO_FLAGS ?=
+# SIZE=full runs the tests with their full volumes, seeds and timers: tests/README.md.
+SIZE ?= small
+export POSTRIDER_TEST_SIZE = $(SIZE)
+export NEXTEST_PROFILE = $(if $(filter full,$(SIZE)),full,default)
+chaos failovers progress simulate upgrades: SIZE = full
+# At any time, some four tests wait for a timer and use no core.
+THREADS := $(shell echo $$(($$(nproc) + 4)))
+export NEXTEST_TEST_THREADS ?= $(THREADS)
+export RUST_TEST_THREADS ?= $(THREADS)
+# With --workspace, the dependencies get the features that the tests need, so the tests compile none of them again.
+BUILD_PROGRAM = $(CARGO) build $(CARGO_FLAGS) --workspace --bin postrider
 NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 ifdef NEXTEST
 RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
-# Without the suites that another release of PostgreSQL cannot change: they use no database, or try files, settings,
-# pages and third-party programs. The statements behind them are in the other suites.
-ON_POSTGRES = -E 'not (package(postrider-actors) | kind(bin) \
-	| (binary(channels) & test(/^(mail::(content|message|smtp)|outbound|keys|interop)::/)) \
-	| test(/^(commands::(exit_codes|health|keys|mail|night|test_messages)|serve::(monitoring|reload)|web::(admin|page::jobs))::/) \
-	| test(/^patroni::/) \
-	| test(/^(manual::(docs|examples|guides|hosts|packages|transcripts)|settings::(bad_settings|secrecy|variants))::/))'
-# At any time, some four tests wait for a timer and use no core.
-export NEXTEST_TEST_THREADS ?= $(shell echo $$(($$(nproc) + 4)))
+# Without the tests of third-party programs that another release of PostgreSQL cannot change. The statements behind them
+# are in the other suites.
+ON_POSTGRES = -E 'not test(/^(interop|patroni|manual::(hosts|packages)|web::page::jobs)::|::(in_a_browser|a_prometheus_that)/)'
 else
-RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --examples
+RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --no-fail-fast
 endif
 # Tests start Python hundreds of times. Without these, it may compile each package at each start.
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX = $(CURDIR)/target/pycache
 
-.PHONY: test-chaos test-binaries test-others test-statements lint-source lint-builds
+.PHONY: test-statements lint-source lint-builds
 .PHONY: demo deb image packages test test-peers test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
 demo: prerequisites
-	@$(CARGO) build $(CARGO_FLAGS) --bin postrider
-	@$(CARGO) run --quiet $(CARGO_FLAGS) --bin postrider -- demo
+	@$(BUILD_PROGRAM)
+	@"$$(scripts/target-folder.sh)/debug/postrider" demo
 
 # The files of a release, in target/dist: docs/install.md. It makes an optimised build, which takes long.
 # PROGRAM=FILE packs a program that is already built.
@@ -48,24 +53,15 @@ WITHOUT_PEERS = -- $(addprefix --skip ,$(PEER_TESTS))
 # Runs every test that needs only PostgreSQL, and installs nothing else.
 test: export POSTRIDER_TEST_WITHOUT_PEERS = yes
 test: prerequisites
-ifdef NEXTEST
-	@# The actors' tests compile on the core that the library leaves idle.
-	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run --test chaos --test model --test simulation --test watchdog
-	@$(MAKE) --no-print-directory --jobs=1 --keep-going test-chaos test-others
-else
-	@scripts/with-postgres.sh $(RUN_TESTS) $(WITHOUT_PEERS)
-endif
+	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
+	@POSTRIDER_PG_STATEMENTS=yes scripts/with-postgres.sh $(MAKE) --no-print-directory test-statements
 	$(CARGO) test $(CARGO_FLAGS) --workspace --doc
 
-# The parts of `make test`. The long chaos tests run alone and leave a core idle, so the other tests compile meanwhile.
-test-chaos:
-	@scripts/with-postgres.sh scripts/meanwhile.sh 19 test-binaries $(RUN_TESTS) --test chaos $(WITHOUT_PEERS)
-test-binaries:
-	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
-test-others:
-	@POSTRIDER_PG_STATEMENTS=yes scripts/with-postgres.sh $(MAKE) --no-print-directory test-statements
+# Every TLS client would parse all of the machine's roots. The tests bring their own, so any one certificate will do here.
+test-statements: export SSL_CERT_FILE = $(CURDIR)/tests/data/keys/refused_certificate.pem
+test-statements: export SSL_CERT_DIR =
 test-statements:
-	@$(RUN_TESTS) -E 'not binary(chaos)' $(WITHOUT_PEERS)
+	@$(RUN_TESTS) $(WITHOUT_PEERS)
 	@if command -v python3 >/dev/null; then scripts/check-statements.py; else echo "without Python: statements not checked"; fi
 
 # Runs the other tests. It installs third-party servers, frameworks and a browser: see scripts/install-test-peers.sh.
@@ -95,7 +91,7 @@ test-dist: prerequisites peers dist
 .PHONY: test-chart
 test-chart: prerequisites peers
 	@scripts/install-kubernetes.sh
-	$(if $(PROGRAM),,$(CARGO) test $(CARGO_FLAGS) --workspace --test program --no-run)
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
 	scripts/with-postgres.sh python3 -B tests/chart/run.py $(or $(PROGRAM),target/debug/postrider)
 
 # Tests with third-party servers, started for each test: Apache with mod_auth_openidc, Postfix, Exim, scim2-server, and
@@ -152,7 +148,7 @@ upgrades: prerequisites
 .PHONY: rolling-upgrade
 rolling-upgrade: FROM = 07036b7
 rolling-upgrade: prerequisites
-	$(if $(NEW),,$(CARGO) build $(CARGO_FLAGS) --bin postrider)
+	$(if $(NEW),,$(BUILD_PROGRAM))
 	@old=$$($(if $(OLD),echo "$(OLD)",scripts/build-commit.sh "$(FROM)")) && \
 		PYTHONPATH=tests/chart:benches/capacity POSTRIDER_PG_DURABLE=yes \
 		scripts/with-postgres.sh python3 -B tests/rolling_upgrade/run.py "$$old" "$(or $(NEW),target/debug/postrider)"
@@ -212,6 +208,7 @@ lint-source: prerequisites
 	@# The engine must not depend on a database, HTTP or mail.
 	@if $(CARGO) tree $(CARGO_FLAGS) -p postrider-actors -e normal --prefix none | grep -E '^(sqlx|hyper|axum|rustls)'; then \
 		echo "postrider-actors must not depend on these" >&2; exit 1; fi
+	@scripts/check-features.sh
 	@python3 scripts/check-imports.py
 	@python3 scripts/check-queue.py
 	@python3 scripts/check-docs.py

@@ -13,6 +13,8 @@ fail() { echo "build-program.sh: $1" >&2; exit 1; }
 [ "$(uname -s)" = Linux ] || fail "the files of a release are built on Linux; elsewhere, run cargo install --path ."
 scripts/install-dist-tools.sh program >&2
 export PATH=$tools/bin:$PATH CARGO_INCREMENTAL=0 CARGO_ZIGBUILD_CACHE_DIR=$tools/cache ZIG_GLOBAL_CACHE_DIR=$tools/cache/zig
+# A release seeds its randomness as aws-lc does by default, whatever .cargo/config.toml says.
+export AWS_LC_SYS_NO_JITTER_ENTROPY=0
 # Messages of panics name source files, which would show the builder's home folder.
 export RUSTFLAGS="--remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo"
 cargo-zigbuild zigbuild --locked --profile dist --bin postrider --target "$target.$glibc" --target-dir target/dist-build >&2

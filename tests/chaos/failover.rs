@@ -124,7 +124,7 @@ async fn judged(test: &'static str, scratch: &Scratch) {
         let waiting = "select count(*) > $1 and bool_or(application_name = $2)
                          from pg_stat_activity where wait_event = 'SyncRep'";
         let waiting = sqlx::query_scalar::<_, bool>(waiting).bind(sized(1_i64, 3)).bind(OTHER_HOST);
- waiting.fetch_one(&mut on_primary).await.unwrap()
+        waiting.fetch_one(&mut on_primary).await.unwrap()
     })
     .await;
     let killed = Instant::now();
