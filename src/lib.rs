@@ -17,6 +17,7 @@ pub mod outbound;
 pub mod primary;
 pub mod queue;
 pub mod receivers;
+mod schema;
 pub mod telemetry;
 #[cfg(feature = "http")]
 pub mod web;
@@ -30,7 +31,7 @@ pub use model::delivery::{InvalidDelivery, NewDelivery, metadata};
 pub use model::event::{Event, Occurred};
 pub use model::limits::Limits;
 pub use queue::Connections;
-pub use queue::{check_schema, migrate, migrate_without_identity};
+pub use schema::{check_schema, migrate, migrate_without_identity};
 pub use telemetry::metrics::HISTOGRAM_BUCKETS;
 
 pub use postrider_actors as actors;

@@ -26,7 +26,6 @@ pub(crate) mod record;
 mod replicas;
 mod rows;
 mod sql;
-mod table_locks;
 mod upkeep;
 mod watch;
 
@@ -138,15 +137,14 @@ pub(crate) use self::replicas::heartbeat::was_served;
 pub(crate) use self::replicas::{CANNOT_SEND, SEND_OFF};
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::interval;
-pub(crate) use self::table_locks::lock_tables;
-pub use self::upkeep::migrate::{
-    MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity, migration_sql,
-    oldest_supported_server,
-};
 use self::watch::ProblemWatch;
 pub use crate::model::hold::HoldKind;
 use crate::model::limits::Limits;
 use crate::model::service::Service;
+pub use crate::schema::{
+    MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity, migration_sql,
+    oldest_supported_server,
+};
 use crate::telemetry::metrics::{Call, Meters};
 
 /// Applies to each statement of the actors' audit. One call runs several.

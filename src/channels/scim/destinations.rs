@@ -7,9 +7,9 @@ use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::SecretRef;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::queue::Operator;
-use crate::queue::lock_tables;
 use crate::queue::pooler::statement;
 use crate::receivers;
+use crate::schema::lock_tables;
 
 /// A SCIM service provider that receives the host's accounts and groups.
 #[derive(Debug, Clone, PartialEq, Eq)]

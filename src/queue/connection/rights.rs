@@ -1,8 +1,9 @@
 //! Checks at start that the role has the privileges on tables and functions that claims and recordings need.
 
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::PgConnection;
 
 use crate::model::functions;
+use crate::schema::{Installed, installed_functions};
 
 /// The database role lacks rights on a table or function of Postrider's. [`check_rights`] finds out, and every
 /// [`Subsystem`](crate::Subsystem) does when it starts.
@@ -95,47 +96,6 @@ fn judge(Refused { name, role, hidden }: &Refused, others: usize, schemas: &str)
              grant select, insert, update, delete on all tables in schema {schemas} to {role};"
         ),
     }
-}
-
-/// One of Postrider's functions in the database.
-#[derive(sqlx::FromRow)]
-pub(in crate::queue) struct Installed {
-    name: String,
-    /// With its schema and the types of its arguments.
-    signature: String,
-    /// It runs with its owner's privileges, and is no trigger.
-    is_for_hosts: bool,
-    /// It runs with its owner's privileges, and still has PostgreSQL's default, which lets every role call it.
-    pub(in crate::queue) is_open: bool,
-    /// The current role may change it.
-    pub(in crate::queue) is_own: bool,
-    /// The current role may call it, or need not.
-    is_allowed: bool,
-}
-
-/// The statement that selects each function as [`Installed`], with its `oid` and `is_definer`.
-pub(in crate::queue) fn select_installed() -> String {
-    let names = functions::names().join("', '");
-    format!(
-        "select p.oid, p.proname::text as name,
-                pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
-                p.prosecdef as is_definer, p.prosecdef and p.prorettype <> 'pg_catalog.trigger'::pg_catalog.regtype as is_for_hosts,
-                -- The default comes first in the list. An operator's own grant to public comes after the owner's entry.
-                p.prosecdef and (p.proacl is null or p.proacl[1]::text like '=%') is true as is_open,
-                pg_catalog.pg_has_role(p.proowner, 'usage') as is_own,
-                p.prorettype = 'pg_catalog.trigger'::pg_catalog.regtype
-                    or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
-           from pg_catalog.pg_proc p
-           join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('{names}')
-          order by signature"
-    )
-}
-
-pub(in crate::queue) async fn installed_functions(
-    connection: &mut PgConnection,
-) -> Result<Vec<Installed>, sqlx::Error> {
-    sqlx::query_as(AssertSqlSafe(select_installed())).fetch_all(connection).await
 }
 
 /// Checks that the role of `connection` may call Postrider's SQL functions, and that roles without a grant may not record

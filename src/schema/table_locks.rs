@@ -18,7 +18,7 @@ pub(crate) fn lock_tables(relations: &[&str]) -> String {
 }
 
 /// Like [`lock_tables`], as a block of PL/pgSQL for the names in the expression `relations`.
-pub(in crate::queue) fn block(relations: &str, patience: Duration) -> String {
+pub(super) fn block(relations: &str, patience: Duration) -> String {
     format!(
         include_str!("table_locks.sql"),
         relations = relations,
@@ -28,6 +28,6 @@ pub(in crate::queue) fn block(relations: &str, patience: Duration) -> String {
 }
 
 /// Postrider's own names of relations as an expression of SQL.
-pub(in crate::queue) fn text_array(names: &[&str]) -> String {
+pub(super) fn text_array(names: &[&str]) -> String {
     format!("'{{{}}}'::text[]", names.join(","))
 }

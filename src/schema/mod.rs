@@ -2,6 +2,7 @@
 
 mod apply;
 mod functions;
+mod installed;
 mod lock;
 mod plan;
 #[cfg(all(test, feature = "cli"))]
@@ -9,14 +10,17 @@ mod rules;
 mod script;
 mod settings;
 mod statements;
+mod table_locks;
 
 use sqlx::migrate::{Migrate, MigrateError as SqlxMigrateError, Migrator};
 use sqlx::{AssertSqlSafe, PgConnection};
 
+pub(crate) use self::installed::{Installed, installed_functions};
+use self::lock::Locks;
 pub use self::script::migration_sql;
+use self::settings::Before;
+pub(crate) use self::table_locks::lock_tables;
 use crate::model::functions::{Function, REVISION};
-use crate::queue::upkeep::migrate::lock::Locks;
-use crate::queue::upkeep::migrate::settings::Before;
 
 /// A part of the schema, with migrations and functions of its own.
 struct Part {

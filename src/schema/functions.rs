@@ -5,10 +5,10 @@
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
+use super::installed::{installed_functions, select_installed};
 use super::script::quoted;
 use super::{IDENTITY, Part, QUEUE};
 use crate::model::functions::{RESTRICTED, REVISION};
-use crate::queue::connection::rights::{installed_functions, select_installed};
 
 /// The revision of a part's functions in the database. The queue's migrations must be applied.
 pub(super) async fn revision(connection: &mut PgConnection, part: &Part) -> Result<i32, sqlx::Error> {

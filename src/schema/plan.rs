@@ -4,7 +4,7 @@
 //! migration says plainly `create index`, and this module decides how. `rules.rs` proves that it misses no lock.
 
 use super::statements::{Statement, statements};
-use crate::queue::table_locks::lock_tables;
+use super::table_locks::lock_tables;
 
 /// How the indexes on existing tables are built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,8 +6,7 @@ use sqlx::migrate::Migration;
 use super::apply::LONGEST_WAIT_FOR_TABLES;
 use super::plan::{Indexes, Plan};
 use super::settings::WHILE_MIGRATING;
-use super::{IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, oldest_supported_server};
-use crate::queue::table_locks;
+use super::{IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, oldest_supported_server, table_locks};
 
 /// The SQL that does the same as [`migrate`](crate::migrate), or, unless it `adds_identity`, as
 /// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It applies only
