@@ -9,6 +9,7 @@ use sqlx::migrate::Migration;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use tokio::time::{Instant, sleep};
 
+use super::Part;
 use super::lock::LONGEST_WAIT;
 use super::plan::{Index, Indexes, Plan};
 use super::script::{checksum, quoted};
@@ -21,17 +22,22 @@ const BETWEEN_TRIES: Duration = Duration::from_millis(200);
 /// database instead, also in a new installation.
 const SMALL_TABLE: i64 = 256 * 1024;
 
-/// Applies a migration that `list` does not have yet.
-pub(super) async fn apply(connection: &mut PgConnection, list: &str, migration: &Migration) -> Result<(), sqlx::Error> {
+/// Applies a migration that the database does not list yet.
+pub(super) async fn apply(
+    connection: &mut PgConnection,
+    part: &Part,
+    migration: &Migration,
+) -> Result<(), sqlx::Error> {
     let plan = Plan::of(migration.sql.as_str());
     let indexes = how_to_build(connection, &plan).await?;
     // All of it is one message, so the server commits without us. A process that stalls cannot keep the tables locked.
     let transaction = format!(
-        "{}{}insert into {list} (version, description, success, checksum, execution_time)
+        "{}{}insert into {} (version, description, success, checksum, execution_time)
          values ({}, {}, {}, decode('{}', 'hex'), extract(epoch from clock_timestamp() - now()) * 1e9)",
         plan.locking(indexes),
         plan.changes(indexes),
-        migration.version,
+        part.table,
+        part.listed_as(migration),
         quoted(&migration.description),
         indexes == Indexes::InTransaction,
         checksum(migration),
@@ -39,7 +45,7 @@ pub(super) async fn apply(connection: &mut PgConnection, list: &str, migration: 
     commit(connection, &transaction).await?;
     match indexes {
         Indexes::InTransaction => Ok(()),
-        Indexes::Concurrently => finish(connection, list, migration).await,
+        Indexes::Concurrently => finish(connection, part, migration).await,
     }
 }
 
@@ -80,7 +86,7 @@ async fn commit(connection: &mut PgConnection, transaction: &str) -> Result<(), 
 /// Builds the indexes that a listed migration still lacks.
 pub(super) async fn finish(
     connection: &mut PgConnection,
-    list: &str,
+    part: &Part,
     migration: &Migration,
 ) -> Result<(), sqlx::Error> {
     let (plan, started) = (Plan::of(migration.sql.as_str()), Instant::now());
@@ -93,7 +99,7 @@ pub(super) async fn finish(
     for drop in plan.late_drops().collect::<Vec<_>>() {
         run(connection, &drop).await?;
     }
-    let (took, version) = (started.elapsed().as_nanos(), migration.version);
+    let (took, list, version) = (started.elapsed().as_nanos(), part.table, part.listed_as(migration));
     let done = format!(
         "update {list} set success = true, execution_time = execution_time + {took} where version = {version};
          set lock_timeout = '{LOCK_TIMEOUT}'"

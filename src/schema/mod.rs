@@ -12,7 +12,7 @@ mod settings;
 mod statements;
 mod table_locks;
 
-use sqlx::migrate::{Migrate, MigrateError as SqlxMigrateError, Migrator};
+use sqlx::migrate::{Migrate, MigrateError as SqlxMigrateError, Migration, Migrator};
 use sqlx::{AssertSqlSafe, PgConnection};
 
 pub(crate) use self::installed::{Installed, installed_functions};
@@ -28,15 +28,26 @@ struct Part {
     migrator: Migrator,
     /// The table that lists the applied migrations.
     table: &'static str,
+    /// The newest migration of 0.3.0: see [`Part::listed_as`].
+    last_of_0_3: i64,
     functions: &'static [Function],
     /// The column with the revision of the installed functions.
     revision: &'static str,
+}
+
+impl Part {
+    /// The number of a migration in the list. A host of 0.3.0 fails to start if it finds a higher number than its own, even
+    /// on a schema that it can serve. So later migrations are listed with a minus sign.
+    fn listed_as(&self, migration: &Migration) -> i64 {
+        if migration.version > self.last_of_0_3 { -migration.version } else { migration.version }
+    }
 }
 
 static QUEUE: Part = Part {
     name: "queue",
     migrator: sqlx::migrate!("migrations/queue"),
     table: "postrider.queue_migrations",
+    last_of_0_3: 39,
     functions: crate::model::functions::QUEUE,
     revision: "queue_functions",
 };
@@ -44,6 +55,7 @@ static IDENTITY: Part = Part {
     name: "identity",
     migrator: sqlx::migrate!("migrations/identity"),
     table: "postrider.identity_migrations",
+    last_of_0_3: 16,
     functions: crate::model::functions::IDENTITY,
     revision: "identity_functions",
 };
@@ -65,7 +77,7 @@ pub enum SchemaError {
         /// The server's version.
         found: String,
     },
-    /// A newer release has migrated the database.
+    /// A newer release has migrated the database, and it lacks something that this release needs.
     #[error(
         "a newer release of postrider has migrated the database (to {table} {found}; this release knows {known}): use that release"
     )]
@@ -118,7 +130,7 @@ struct Unlisted;
 /// Brings the database up to this release: the tables and functions of the queue and of the reference domain. Migrations
 /// are listed in tables of Postrider's own, so a host's migrations are never touched. Any number of replicas may start at
 /// once: one migrates, and the others wait. If there is nothing to do, this only reads, and needs no right to create
-/// anything.
+/// anything. That includes a database of a newer release that this one [can work with](check_schema).
 ///
 /// Hosts can record meanwhile. A migration gives way to them if it cannot lock its tables within half a second, and tries
 /// again. It builds indexes on large tables concurrently, and logs its progress.
@@ -127,7 +139,7 @@ struct Unlisted;
 /// Afterwards the connection has its settings back. Call it outside a transaction.
 ///
 /// # Errors
-/// The server is older than PostgreSQL 14, the schema is newer than this release, a migration failed, another
+/// The server is older than PostgreSQL 14, a newer release has removed what this one needs, a migration failed, another
 /// process has been migrating for half an hour, or a transaction has kept a table in use for five minutes.
 pub async fn migrate(connection: &mut PgConnection) -> Result<(), MigrateError> {
     migrate_parts(connection, true).await
@@ -219,7 +231,7 @@ async fn apply_missing(connection: &mut PgConnection, parts: &[&Part]) -> Result
         connection.ensure_migrations_table(part.table).await?;
         let applied = applied(connection, part).await?;
         for migration in part.migrator.iter() {
-            let listed = applied.iter().find(|applied| applied.version == migration.version);
+            let listed = applied.iter().find(|applied| applied.version == part.listed_as(migration));
             if listed.is_some_and(|listed| listed.success) {
                 continue;
             }
@@ -234,8 +246,8 @@ async fn apply_missing(connection: &mut PgConnection, parts: &[&Part]) -> Result
                 );
             }
             let done = match listed {
-                None => apply::apply(connection, part.table, migration).await,
-                Some(_) => apply::finish(connection, part.table, migration).await,
+                None => apply::apply(connection, part, migration).await,
+                Some(_) => apply::finish(connection, part, migration).await,
             };
             done.map_err(|error| SqlxMigrateError::ExecuteMigration(error, migration.version))?;
         }
@@ -243,14 +255,15 @@ async fn apply_missing(connection: &mut PgConnection, parts: &[&Part]) -> Result
     Ok(())
 }
 
-/// Whether every migration of this release is applied, with the same content.
+/// Whether every migration of this release is applied, with the same content. This release adds nothing to the schema of
+/// a newer one, whose replicas would refuse an older part.
 async fn is_complete(connection: &mut PgConnection, parts: &[&Part]) -> Result<bool, MigrateError> {
-    let mut complete = true;
+    let (mut complete, mut known) = (true, Ok(()));
     for part in parts {
         let applied = applied(connection, part).await?;
-        refuse_newer(part, newest_of(&applied))?;
+        known = known.and(refuse_newer(part, newest_of(&applied)));
         for migration in part.migrator.iter() {
-            match applied.iter().find(|applied| applied.version == migration.version) {
+            match applied.iter().find(|applied| applied.version == part.listed_as(migration)) {
                 Some(applied) if applied.checksum != *migration.checksum => {
                     return Err(SqlxMigrateError::VersionMismatch(migration.version).into());
                 }
@@ -258,6 +271,10 @@ async fn is_complete(connection: &mut PgConnection, parts: &[&Part]) -> Result<b
                 None => complete = false,
             }
         }
+    }
+    match known {
+        Err(_) if complete => refuse_incompatible(connection).await?,
+        known => known?,
     }
     Ok(complete)
 }
@@ -283,6 +300,10 @@ pub async fn check_schema(connection: &mut PgConnection) -> Result<(), SchemaErr
     for part in &parts {
         refuse_older(part.revision, functions::revision(connection, part).await?.into(), REVISION.into())?;
     }
+    refuse_incompatible(connection).await
+}
+
+async fn refuse_incompatible(connection: &mut PgConnection) -> Result<(), SchemaError> {
     let oldest: i64 =
         sqlx::query_scalar("select c.oldest_migration from postrider.compatibility c").fetch_one(connection).await?;
     refuse_newer(&QUEUE, oldest)
@@ -326,7 +347,7 @@ struct Applied {
 }
 
 fn newest_of(applied: &[Applied]) -> i64 {
-    applied.iter().map(|applied| applied.version).max().unwrap_or(0)
+    applied.iter().map(|applied| applied.version.abs()).max().unwrap_or(0)
 }
 
 async fn applied(connection: &mut PgConnection, part: &Part) -> Result<Vec<Applied>, SchemaError> {

@@ -6,7 +6,7 @@ use sqlx::migrate::Migration;
 use super::apply::LONGEST_WAIT_FOR_TABLES;
 use super::plan::{Indexes, Plan};
 use super::settings::WHILE_MIGRATING;
-use super::{IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, oldest_supported_server, table_locks};
+use super::{IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, newest, oldest_supported_server, table_locks};
 
 /// The SQL that does the same as [`migrate`](crate::migrate), or, unless it `adds_identity`, as
 /// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It applies only
@@ -20,7 +20,7 @@ pub fn migration_sql(adds_identity: bool) -> String {
         migrations.extend(part.migrator.iter().map(|migration| {
             let locks = table_locks::text_array(&Plan::of(migration.sql.as_str()).locks(Indexes::InTransaction));
             let (description, text) = (quoted(&migration.description), quoted(migration.sql.as_str()));
-            let (list, version, checksum) = (part.table, migration.version, checksum(migration));
+            let (list, version, checksum) = (part.table, part.listed_as(migration), checksum(migration));
             format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{text})")
         }));
     }
@@ -36,6 +36,7 @@ pub fn migration_sql(adds_identity: bool) -> String {
         longest_wait_for_older = lock::LONGEST_WAIT_FOR_OLDER.as_secs(),
         migrations = migrations.join(",\n\n"),
         queue_list = QUEUE.table,
+        newest_of_queue = newest(&QUEUE),
         unlisted = quoted(&Unlisted.to_string()),
         lock_tables = table_locks::block("to_lock", LONGEST_WAIT_FOR_TABLES),
         functions = functions::block(),

@@ -22,6 +22,7 @@ declare
     missing   jsonb := '[]';
     to_lock   text[] := '{{}}';
     newest    bigint;
+    newer     text;
     started   timestamptz;
 begin
     if current_setting('server_version_num')::integer < {oldest_server} then
@@ -60,11 +61,11 @@ begin
     end if;
     for migration in
         select m.list, m.is_added, m.version, m.description, decode(m.checksum, 'hex') as checksum, m.locks, m.text,
-               max(m.version) over (partition by m.list) as known
+               max(abs(m.version)) over (partition by m.list) as known
           from (values
 {migrations}
                ) as m (part, list, is_added, version, description, checksum, locks, text)
-         order by m.part, m.version
+         order by m.part, abs(m.version)
     loop
         if to_regclass(migration.list) is null then
             continue when not migration.is_added;
@@ -73,14 +74,14 @@ begin
                                 installed_on timestamptz not null default now(), success boolean not null,
                                 checksum bytea not null, execution_time bigint not null)', migration.list);
         end if;
-        execute format('select max(version), (select checksum from %1$s where version = $1), bool_and(success) from %1$s',
-                       migration.list)
+        execute format('select (select max(abs(version)) from %1$s), (select checksum from %1$s where version = $1),
+                               (select success from %1$s where version = $1)', migration.list)
            into newest, listed, is_whole using migration.version;
         if newest > migration.known then
-            raise exception 'postrider: a newer release has migrated the database (to % %; this release knows %): use that release',
-                migration.list, newest, migration.known;
-        elsif listed <> migration.checksum then
-            raise exception 'postrider: migration % in % was applied with another text', migration.version, migration.list;
+            newer := format('to %s %s; this release knows %s', migration.list, newest, migration.known);
+        end if;
+        if listed <> migration.checksum then
+            raise exception 'postrider: migration % in % was applied with another text', abs(migration.version), migration.list;
         elsif not is_whole then
             raise exception 'postrider: `postrider migrate` was interrupted while it built an index. Run it again to finish';
         elsif newest is null and migration.list = '{queue_list}' and to_regclass('postrider.compatibility') is not null then
@@ -90,6 +91,12 @@ begin
             to_lock := to_lock || migration.locks;
         end if;
     end loop;
+
+    if newer is not null then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > {newest_of_queue} then
+            raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
+        end if;
+    end if;
 
     -- All tables at once, because a later wait for one of them could deadlock with a login.
 {lock_tables}

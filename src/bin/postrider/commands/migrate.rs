@@ -94,12 +94,12 @@ fn is_locked(error: &sqlx::Error) -> bool {
 }
 
 async fn versions(connection: &mut PgConnection) -> Result<String, sqlx::Error> {
-    let queue = sqlx::query_scalar("select max(version) from postrider.queue_migrations");
+    let queue = sqlx::query_scalar("select max(abs(version)) from postrider.queue_migrations");
     let queue: i64 = queue.fetch_one(&mut *connection).await?;
     if !has_identity_schema(connection).await? {
         return Ok(format!("queue {queue}, no identity schema"));
     }
-    let identity = sqlx::query_scalar("select max(version) from postrider.identity_migrations");
+    let identity = sqlx::query_scalar("select max(abs(version)) from postrider.identity_migrations");
     let identity: i64 = identity.fetch_one(connection).await?;
     Ok(format!("queue {queue}, identity {identity}"))
 }
