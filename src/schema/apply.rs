@@ -66,7 +66,7 @@ async fn how_to_build(connection: &mut PgConnection, plan: &Plan<'_>) -> Result<
 }
 
 /// Runs the transaction, and again while its tables are in use.
-async fn commit(connection: &mut PgConnection, transaction: &str) -> Result<(), sqlx::Error> {
+pub(super) async fn commit(connection: &mut PgConnection, transaction: &str) -> Result<(), sqlx::Error> {
     let started = Instant::now();
     loop {
         match run(connection, transaction).await {

@@ -226,7 +226,7 @@ async fn apply_missing(connection: &mut PgConnection, parts: &[&Part]) -> Result
     if is_complete(connection, parts).await? {
         return Ok(());
     }
-    connection.create_schema_if_not_exists("postrider").await?;
+    apply::commit(connection, &plan::create_schema("postrider")).await.map_err(failed)?;
     for part in parts {
         connection.ensure_migrations_table(part.table).await?;
         let applied = applied(connection, part).await?;

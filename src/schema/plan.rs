@@ -1,6 +1,6 @@
 //! Reads from a migration's text which tables it locks, and which indexes can be built after its transaction.
 //!
-//! A released text cannot change, because databases store its checksum. And `migrate --print-sql` runs it as it stands. So a
+//! A released text cannot change, because databases store its checksum. And `migrate --print-sql` has one transaction. So a
 //! migration says plainly `create index`, and this module decides how. `rules.rs` proves that it misses no lock.
 
 use super::statements::{Statement, statements};
@@ -33,12 +33,18 @@ pub(super) struct Plan<'a>(Vec<(&'a str, Step<'a>)>);
 enum Step<'a> {
     Build(Index<'a>),
     DropIndex(&'a str),
+    CreateSchema(&'a str),
     /// Any other statement, with the tables that it locks against hosts.
     Change(Vec<&'a str>),
 }
 
 /// A dropped index has this suffix while it serves on, until the new ones are built.
 const REPLACED: &str = "_replaced";
+
+/// `create schema if not exists` needs `create` on the database even if an administrator has prepared the schema.
+pub(super) fn create_schema(name: &str) -> String {
+    format!("do $$ begin if to_regnamespace('{name}') is null then create schema {name}; end if; end $$;\n")
+}
 
 impl<'a> Plan<'a> {
     pub(super) fn of(text: &'a str) -> Self {
@@ -59,6 +65,10 @@ impl<'a> Plan<'a> {
                 }
                 ["drop", "index", name] => {
                     steps.push((text, Step::DropIndex(name)));
+                    continue;
+                }
+                ["create", "schema", "if", "not", "exists", name] => {
+                    steps.push((text, Step::CreateSchema(name)));
                     continue;
                 }
                 ["create", "table", table, ..] => created.push(table),
@@ -92,7 +102,7 @@ impl<'a> Plan<'a> {
     pub(super) fn locks(&self, indexes: Indexes) -> Vec<&'a str> {
         let of_step = |(_, step): &(_, Step<'a>)| match (step, indexes) {
             (Step::Change(tables), _) => tables.clone(),
-            (_, Indexes::Concurrently) => Vec::new(),
+            (Step::CreateSchema(_), _) | (_, Indexes::Concurrently) => Vec::new(),
             (Step::Build(index), _) => vec![index.table],
             (Step::DropIndex(name), _) => vec![*name],
         };
@@ -115,6 +125,7 @@ impl<'a> Plan<'a> {
             (Step::DropIndex(name), Indexes::Concurrently) => {
                 format!("alter index {name} rename to {}{REPLACED};\n", name.rsplit('.').next().unwrap_or_default())
             }
+            (Step::CreateSchema(name), _) => create_schema(name),
             _ => format!("{text};\n"),
         };
         self.0.iter().map(of_step).collect()

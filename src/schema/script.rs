@@ -18,8 +18,9 @@ pub fn migration_sql(adds_identity: bool) -> String {
     let mut migrations = Vec::new();
     for (nth, (part, is_added)) in [(&QUEUE, true), (&IDENTITY, adds_identity)].into_iter().enumerate() {
         migrations.extend(part.migrator.iter().map(|migration| {
-            let locks = table_locks::text_array(&Plan::of(migration.sql.as_str()).locks(Indexes::InTransaction));
-            let (description, text) = (quoted(&migration.description), quoted(migration.sql.as_str()));
+            let plan = Plan::of(migration.sql.as_str());
+            let locks = table_locks::text_array(&plan.locks(Indexes::InTransaction));
+            let (description, text) = (quoted(&migration.description), quoted(&plan.changes(Indexes::InTransaction)));
             let (list, version, checksum) = (part.table, part.listed_as(migration), checksum(migration));
             format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{text})")
         }));

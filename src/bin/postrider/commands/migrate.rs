@@ -11,7 +11,7 @@ use crate::database::Database;
 use crate::failure::{Exit, Failure, exit_of, is_denied};
 use crate::index_builds::log_index_builds;
 
-const AS_OWNER: &str = "migrate as the role that owns Postrider's tables; the first time, it needs `create` on the database (docs/install.md)";
+const AS_OWNER: &str = "migrate as the role that owns Postrider's tables; the first time, it needs `create` on the database, or schemas that an administrator has prepared (docs/install.md)";
 const WHEN_FREE: &str =
     "wait for that transaction or end it, then migrate again; it goes on where it stopped (docs/upgrading.md)";
 
