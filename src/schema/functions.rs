@@ -1,14 +1,23 @@
 //! Installs the SQL functions, and keeps roles without a grant from calling those that run with their owner's privileges.
 //!
 //! Functions are replaced and never dropped, so grants and the host's objects that depend on them stay. For the same reason
-//! a released function keeps its arguments, and can only gain optional ones at its end. The rules stand in `functions.sql`, because `migrate --print-sql` needs them too.
+//! a released function keeps its arguments. The rules stand in `functions.sql`, because `migrate --print-sql` needs them too.
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
 use super::installed::{installed_functions, select_installed};
 use super::script::quoted;
 use super::{IDENTITY, Part, QUEUE};
-use crate::model::functions::{RESTRICTED, REVISION};
+use crate::model::functions::{Function, RESTRICTED, REVISION};
+
+/// Release 0.3.0 gave two functions for hosts more arguments, and renamed the earlier ones: see `more_arguments.sql`.
+pub(super) const RENAMED: [Function; 2] = [
+    ("send_mail_with_17_arguments", include_str!("../../migrations/functions/renamed/send_mail_with_17_arguments.sql")),
+    (
+        "send_webhook_with_5_arguments",
+        include_str!("../../migrations/functions/renamed/send_webhook_with_5_arguments.sql"),
+    ),
+];
 
 /// The revision of a part's functions in the database. The queue's migrations must be applied.
 pub(super) async fn revision(connection: &mut PgConnection, part: &Part) -> Result<i32, sqlx::Error> {
@@ -37,8 +46,14 @@ pub(super) fn block() -> String {
     let restricted = RESTRICTED
         .iter()
         .map(|(name, privilege, tables)| format!("('{name}', '{privilege}', array['{}'])", tables.join("', '")));
+    // They have only their caller's privileges, so the grant on today's function decides.
+    let renamed = RENAMED.map(|(name, text)| {
+        format!("execute {};\ngrant execute on function postrider.{name} to public;\n", quoted(text))
+    });
     format!(
         include_str!("functions.sql"),
+        revision = REVISION,
+        renamed = renamed.concat(),
         installed = select_installed(),
         hand_over = format_args!(include_str!("more_arguments.sql"), installed = select_installed()),
         replacements = [&QUEUE, &IDENTITY].map(replacement).concat(),

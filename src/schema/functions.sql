@@ -2,11 +2,15 @@ declare
     existing  oid[] := array(select f.oid from ({installed}) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
+    is_older  boolean := (select queue_functions < {revision} from postrider.compatibility);
     one       record;
     holder    record;
 begin
 {replacements}
 {hand_over}
+    if is_older then
+{renamed}
+    end if;
     for one in
         select f.oid, f.name, f.signature, f.is_definer, f.is_for_hosts, f.is_open, f.oid <> all (existing) as is_new,
                r.name is not null as is_restricted, coalesce(r.privilege, 'insert') as privilege,

@@ -1,5 +1,6 @@
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one
-    -- takes over the name, the owner and the grants.
+    -- takes over the name, the owner and the grants. This serves only the functions from before 0.3.0: a grant that names the
+    -- earlier types fails afterwards, so no function may gain an argument again.
     for one in
         select n.oid, n.signature, o.signature as earlier, o.is_open, p.proacl, pg_get_userbyid(p.proowner) as owner,
                p.pronamespace::regnamespace as schema, n.name, format('%s_with_%s_arguments', n.name, p.pronargs) as renamed,
