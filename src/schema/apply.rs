@@ -9,11 +9,11 @@ use sqlx::migrate::Migration;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use tokio::time::{Instant, sleep};
 
-use super::Part;
 use super::lock::LONGEST_WAIT;
 use super::plan::{Index, Indexes, Plan};
 use super::script::{checksum, quoted};
 use super::settings::LOCK_TIMEOUT;
+use super::{Part, ownership};
 
 /// How long a migration tries to lock its tables.
 pub(super) const LONGEST_WAIT_FOR_TABLES: Duration = Duration::from_secs(5 * 60);
@@ -32,10 +32,12 @@ pub(super) async fn apply(
     let indexes = how_to_build(connection, &plan).await?;
     // All of it is one message, so the server commits without us. A process that stalls cannot keep the tables locked.
     let transaction = format!(
-        "{}{}insert into {} (version, description, success, checksum, execution_time)
+        "{}{}do $owner$ {} $owner$;
+         insert into {} (version, description, success, checksum, execution_time)
          values ({}, {}, {}, decode('{}', 'hex'), extract(epoch from clock_timestamp() - now()) * 1e9)",
         plan.locking(indexes),
         plan.changes(indexes),
+        ownership::transfer(),
         part.table,
         part.listed_as(migration),
         quoted(&migration.description),

@@ -7,7 +7,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 use super::installed::{installed_functions, select_installed};
 use super::script::quoted;
-use super::{IDENTITY, Part, QUEUE};
+use super::{IDENTITY, Part, QUEUE, ownership};
 use crate::model::functions::{Function, RESTRICTED, REVISION};
 
 /// Release 0.3.0 gave two functions for hosts more arguments, and renamed the earlier ones: see `more_arguments.sql`.
@@ -53,6 +53,7 @@ pub(super) fn block() -> String {
     format!(
         include_str!("functions.sql"),
         revision = REVISION,
+        transfer = ownership::transfer(),
         renamed = renamed.concat(),
         installed = select_installed(),
         hand_over = format_args!(include_str!("more_arguments.sql"), installed = select_installed()),

@@ -11,6 +11,7 @@ begin
     if is_older then
 {renamed}
     end if;
+{transfer}
     for one in
         select f.oid, f.name, f.signature, f.is_definer, f.is_for_hosts, f.is_open, f.oid <> all (existing) as is_new,
                r.name is not null as is_restricted, coalesce(r.privilege, 'insert') as privilege,

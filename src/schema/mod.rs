@@ -4,6 +4,7 @@ mod apply;
 mod functions;
 mod installed;
 mod lock;
+mod ownership;
 mod plan;
 #[cfg(all(test, feature = "cli"))]
 mod rules;
@@ -132,6 +133,8 @@ struct Unlisted;
 /// once: one migrates, and the others wait. If there is nothing to do, this only reads, and needs no right to create
 /// anything. That includes a database of a newer release that this one [can work with](check_schema).
 ///
+/// New tables and functions get the owner of the existing ones, also if an administrator migrates.
+///
 /// Hosts can record meanwhile. A migration gives way to them if it cannot lock its tables within half a second, and tries
 /// again. It builds indexes on large tables concurrently, and logs its progress.
 ///
@@ -171,7 +174,10 @@ async fn parts(connection: &mut PgConnection, adds_identity: bool) -> Result<Vec
 async fn migrate_parts(connection: &mut PgConnection, adds_identity: bool) -> Result<(), MigrateError> {
     refuse_old_server(connection).await?;
     let parts = parts(connection, adds_identity).await?;
-    if is_complete(connection, &parts).await? && !functions::are_due(connection, &parts).await.map_err(failed)? {
+    if is_complete(connection, &parts).await?
+        && !functions::are_due(connection, &parts).await.map_err(failed)?
+        && !ownership::is_due(connection).await.map_err(failed)?
+    {
         return Ok(());
     }
     let before = Before::set(connection).await.map_err(failed)?;
@@ -190,6 +196,7 @@ async fn migrate_locked(connection: &mut PgConnection, adds_identity: bool) -> R
     let migrated = async {
         // The process that had the lock may have added the identity schema.
         let parts = parts(connection, adds_identity).await?;
+        apply::commit(connection, &ownership::repair()).await.map_err(failed)?;
         apply_all(connection, &parts).await?;
         functions::install(connection).await.map_err(failed)
     }

@@ -6,7 +6,9 @@ use sqlx::migrate::Migration;
 use super::apply::LONGEST_WAIT_FOR_TABLES;
 use super::plan::{Indexes, Plan};
 use super::settings::WHILE_MIGRATING;
-use super::{IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, newest, oldest_supported_server, table_locks};
+use super::{
+    IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, newest, oldest_supported_server, ownership, table_locks,
+};
 
 /// The SQL that does the same as [`migrate`](crate::migrate), or, unless it `adds_identity`, as
 /// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It applies only
@@ -39,6 +41,8 @@ pub fn migration_sql(adds_identity: bool) -> String {
         queue_list = QUEUE.table,
         newest_of_queue = newest(&QUEUE),
         unlisted = quoted(&Unlisted.to_string()),
+        refuse_other_owner = ownership::refusal(),
+        tables_to_transfer = ownership::tables(),
         lock_tables = table_locks::block("to_lock", LONGEST_WAIT_FOR_TABLES),
         functions = functions::block(),
     )

@@ -98,6 +98,11 @@ begin
         end if;
     end if;
 
+    if missing <> '[]' then
+{refuse_other_owner}
+    end if;
+    to_lock := to_lock || {tables_to_transfer};
+
     -- All tables at once, because a later wait for one of them could deadlock with a login.
 {lock_tables}
 

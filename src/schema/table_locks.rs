@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::model::tables::LOCK_ORDER;
 
 /// How long [`lock_tables`] tries.
-const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The statement that locks tables in access exclusive mode until its transaction ends. An index stands for its table, and
 /// a name that does not exist is skipped. If the tables stay in use, it fails with `lock_not_available` and names the cause.

@@ -78,7 +78,7 @@ pub(crate) async fn migrate(
             let failure = Failure::new(exit, format!("cannot migrate {}", database.shown())).because(&error);
             match source {
                 Execute(error) | ExecuteMigration(error, _) if is_denied(error) => failure.advise(AS_OWNER),
-                ExecuteMigration(error, _) if is_locked(error) => failure.advise(WHEN_FREE),
+                Execute(error) | ExecuteMigration(error, _) if is_locked(error) => failure.advise(WHEN_FREE),
                 _ => failure,
             }
         }

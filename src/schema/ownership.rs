@@ -1,0 +1,67 @@
+//! Gives all of Postrider's objects to the role that owns the deliveries, whichever role migrates.
+//!
+//! The functions run with their owner's privileges, so a table of another role would fail a host's call. Each transaction
+//! therefore transfers what it has created. `set role` would not do: the owner may lack `create`, and releases up to 0.3.0
+//! have left objects with the administrator who migrated.
+
+use std::sync::LazyLock;
+
+use sqlx::{AssertSqlSafe, PgConnection};
+
+use super::statements::statements;
+use super::{IDENTITY, QUEUE, functions, table_locks};
+
+/// The statement that selects the objects to transfer. It goes by their names, because a host may keep its own in the schemas.
+static MISPLACED: LazyLock<String> = LazyLock::new(|| {
+    let migrations = QUEUE.migrator.iter().chain(IDENTITY.migrator.iter());
+    let created = migrations.flat_map(|one| statements(one.sql.as_str())).filter_map(|one| match one.words[..] {
+        ["create", "table" | "type" | "view" | "sequence", name, ..] => Some(name),
+        _ => None,
+    });
+    let relations = created.chain([QUEUE.table, IDENTITY.table]).filter_map(|name| name.rsplit('.').next());
+    let mut names = crate::model::functions::names();
+    names.extend(functions::RENAMED.map(|(name, _)| name));
+    format!(
+        include_str!("misplaced.sql"),
+        relations = relations.collect::<Vec<_>>().join(","),
+        functions = names.join(",")
+    )
+});
+
+/// Whether an earlier release has left objects with an administrator, and this role can transfer all of them.
+pub(super) async fn is_due(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    let ask = format!("select pg_catalog.bool_and(m.is_own and m.is_accepted) is true from ({}) m", *MISPLACED);
+    sqlx::query_scalar(AssertSqlSafe(ask)).fetch_one(connection).await
+}
+
+/// The transaction that transfers the objects of earlier upgrades.
+pub(super) fn repair() -> String {
+    let lock = table_locks::block(&tables(), table_locks::PATIENCE);
+    format!("do $owner$ begin {} {lock} set local lock_timeout = '100ms'; {} end $owner$", refusal(), transfer())
+}
+
+/// The expression for the tables that [`transfer`] locks.
+pub(super) fn tables() -> String {
+    format!("array(select m.name from ({}) m where m.kind = 'table' and m.is_own)", *MISPLACED)
+}
+
+/// The block of PL/pgSQL that stops an upgrade which this role could not finish.
+pub(super) fn refusal() -> String {
+    format!(
+        "declare
+             one record;
+         begin
+             for one in select m.name, m.holder, m.owner from ({}) m where not m.is_own order by m.kind <> 'table', m.name loop
+                 raise exception 'postrider: % belongs to %, but the deliveries belong to %, as after an upgrade by an \
+                     administrator. Run `postrider migrate` once as %, which gives everything to %',
+                     one.name, one.holder, one.owner, one.holder, one.owner using errcode = 'object_not_in_prerequisite_state';
+             end loop;
+         end;",
+        *MISPLACED
+    )
+}
+
+/// The block of PL/pgSQL that changes the owners. Its transaction must have created or locked the tables.
+pub(super) fn transfer() -> String {
+    format!(include_str!("transfer.sql"), misplaced = *MISPLACED)
+}
