@@ -1,9 +1,128 @@
 //! Reads the fields that a host passes with the name of a template.
 
 use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value};
 
+use super::json_text::{children, tokens};
 use super::{Content, RecoveryLink, VerificationLink, harmless};
+
+/// The most bytes of JSON that are read as a whole tree.
+const LARGEST_TREE: usize = 256 * 1024;
+/// The fields of all built-in templates.
+const BUILT_IN: [&str; 14] = [
+    "alerts",
+    "at",
+    "device",
+    "done",
+    "expires_at",
+    "handle",
+    "link",
+    "page",
+    "passkey",
+    "subject",
+    "text",
+    "title",
+    "undo",
+    "unsubscribe",
+];
+
+/// A JSON object as text. Its tree can take a hundred times the memory. It has no `Debug`, because a field may be secret.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(try_from = "Box<RawValue>")]
+pub(crate) struct Fields(Box<RawValue>);
+
+impl TryFrom<Box<RawValue>> for Fields {
+    type Error = &'static str;
+
+    /// Spells each value as a tree would. So sizes do not depend on the caller's escapes, and numbers fit 64 bits.
+    fn try_from(json: Box<RawValue>) -> Result<Self, Self::Error> {
+        const UNREADABLE: &str = "the fields have a number above 1e308 or half a surrogate pair: correct it";
+        if !json.get().starts_with('{') {
+            return Err("the fields are not a JSON object: pass names and their values");
+        }
+        let (mut text, mut depth) = (String::new(), 0);
+        for token in tokens(&json) {
+            match token.as_bytes() {
+                [b'{' | b'['] if depth == 128 => {
+                    return Err("the fields are nested over 100 levels deep: flatten them");
+                }
+                [b'{' | b'['] => depth += 1,
+                [b'}' | b']'] => depth -= 1,
+                _ => {}
+            }
+            if token.len() == 1 || token.starts_with('"') && !token.contains('\\') {
+                text.push_str(token);
+            } else {
+                text.push_str(&token.parse::<Value>().map_err(|_| UNREADABLE)?.to_string());
+            }
+        }
+        RawValue::from_string(text).map(Self).map_err(|_| UNREADABLE)
+    }
+}
+
+impl From<Map<String, Value>> for Fields {
+    fn from(fields: Map<String, Value>) -> Self {
+        // Writing a tree to memory cannot fail.
+        Self(to_raw_value(&fields).unwrap_or_default())
+    }
+}
+
+impl Default for Fields {
+    fn default() -> Self {
+        Map::new().into()
+    }
+}
+
+impl Fields {
+    pub(super) fn json(&self) -> &RawValue {
+        &self.0
+    }
+
+    /// The names, values and signs, as JSON.
+    pub(crate) fn tokens(&self) -> impl Iterator<Item = &str> {
+        tokens(&self.0)
+    }
+
+    /// Only the shape: without texts, numbers and truth values.
+    pub(in crate::channels::mail) fn blanked(self) -> Self {
+        let (mut text, mut tokens) = (String::new(), self.tokens().peekable());
+        while let Some(token) = tokens.next() {
+            text.push_str(match token.as_bytes() {
+                [b'"', ..] if tokens.peek() != Some(&":") => "\"\"",
+                [b'-' | b'0'..=b'9', ..] => "0",
+                b"true" => "false",
+                _ => token,
+            });
+        }
+        Self(RawValue::from_string(text).unwrap_or_default())
+    }
+
+    /// The fields that built-in templates read. A long list or object fits none of them, and neither does its stand-in.
+    pub(in crate::channels::mail) fn built_in(&self) -> Map<String, Value> {
+        let mut known = Map::new();
+        children(&self.0, |name, value| {
+            if BUILT_IN.contains(&name.as_str()) {
+                known.insert(name, tree(value).unwrap_or(Value::Bool(false)));
+            }
+            Some(())
+        });
+        known
+    }
+}
+
+/// The tree of a value, unless it is a long list or object.
+fn tree(json: &RawValue) -> Option<Value> {
+    Some(json.get()).filter(|text| text.len() <= LARGEST_TREE || !text.starts_with(['{', '[']))?.parse().ok()
+}
+
+/// Like [`tree`], for an operator's template.
+pub(super) fn clean_tree(json: &RawValue) -> Option<Value> {
+    let mut value = tree(json)?;
+    clean(&mut value);
+    Some(value)
+}
 
 /// The built-in content `name`, or `None` if the fields do not fit it. `recorded` is the default of the field `at`.
 pub(super) fn content(name: &str, mut fields: Map<String, Value>, recorded: DateTime<Utc>) -> Option<Content> {
@@ -25,11 +144,40 @@ pub(super) fn content(name: &str, mut fields: Map<String, Value>, recorded: Date
 }
 
 /// Removes controls from every text in the fields of an operator's template.
-pub(super) fn clean(value: &mut Value) {
+fn clean(value: &mut Value) {
     match value {
         Value::String(text) => *text = harmless::text(text),
         Value::Array(items) => items.iter_mut().for_each(clean),
         Value::Object(fields) => fields.values_mut().for_each(clean),
         _ => {}
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_field_of_a_built_in_template_is_read() {
+        for sample in Content::samples() {
+            if let Ok(Value::Object(mut all)) = serde_json::to_value(&sample) {
+                all.remove("content");
+                assert_eq!(Fields::from(all.clone()).built_in(), all);
+            }
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn fields_keep_their_values_and_their_shape_keeps_none(text in r#"[\\":,{}\[\] é\n\x00a1]{0,9}"#, number: i64) {
+            let of = |value: Value, number: i64, truth: bool| json!({ text.as_str(): [value, { "n": number }, null, truth] });
+            let given = of(json!(text), number, true);
+            let fields: Fields = serde_json::from_str(&format!("{given:#}").replace('é', r"\u00e9")).unwrap();
+            assert_eq!(serde_json::to_string(&fields).unwrap(), given.to_string());
+            assert_eq!(json!(fields.blanked()), of(json!(""), 0, false));
+        }
     }
 }

@@ -31,8 +31,8 @@ pub(super) fn authored_text(text: &str) -> String {
 
 fn many_lines(text: &str, kept: impl Fn(&str) -> Vec<char>) -> String {
     let text = text.replace("\r\n", "\n").replace(['\r', '\u{2028}'], "\n").replace('\u{2029}', "\n\n");
-    let line = |line: &str| kept(line).into_iter().map(shown).collect::<String>().trim_end().to_owned();
-    text.lines().map(line).collect::<Vec<_>>().join("\n").trim_matches('\n').to_owned()
+    let line = |line: &str| kept(line).into_iter().map(shown).collect::<String>().trim_end().to_owned() + "\n";
+    text.lines().map(line).collect::<String>().trim_matches('\n').to_owned()
 }
 
 /// The characters of an administrator's line that are kept. An isolate without a partner in its line is removed: it would

@@ -6,7 +6,12 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
+
+use super::fields::clean_tree;
+use super::json_text::{children, tokens};
+use super::lists::Packed;
 
 /// The step from a list to its items, in the path of a field.
 pub(super) const ITEM: &str = "";
@@ -54,18 +59,44 @@ impl Needs {
         place.kind = kind.or(place.kind);
     }
 
-    pub(super) fn are_met_by(&self, fields: &Map<String, Value>) -> bool {
-        self.within.iter().all(|(name, needs)| fields.get(name).map_or(!needs.is_required, |value| needs.fit(value)))
-    }
-
-    fn fit(&self, value: &Value) -> bool {
-        match (self.kind, value) {
-            (None, _) | (_, Value::Null) => true,
-            (Some(Kind::Object), Value::Object(members)) => self.are_met_by(members),
-            (Some(Kind::List), Value::Array(items)) => {
-                self.within.get(ITEM).is_none_or(|needs| items.iter().all(|item| needs.fit(item)))
+    /// The part of `json` that the templates use, with clean texts and [packed](Packed) lists. `None` if it does not fit.
+    pub(super) fn select(&self, json: &RawValue) -> Option<Value> {
+        match (self.kind, json.get().as_bytes().first()?) {
+            (_, b'n') => Some(Value::Null),
+            (Some(Kind::Object), b'{') => self.select_members(json),
+            (Some(Kind::List), b'[') => {
+                let (mut list, unused) = (Packed::default(), Self::default());
+                let of_item = self.within.get(ITEM).unwrap_or(&unused);
+                children(json, |_, item| of_item.select(item).map(|item| list.push(&item)))?;
+                Some(list.finish())
             }
-            (Some(kind), value) => kind == Kind::Value && !value.is_object() && !value.is_array(),
+            (None, b'{' | b'[') => Some(has_children(json).into()),
+            (Some(Kind::Object | Kind::List), _) | (_, b'{' | b'[') => None,
+            _ => clean_tree(json),
         }
     }
+
+    fn select_members(&self, object: &RawValue) -> Option<Value> {
+        let (mut given, mut members) = (BTreeMap::new(), Map::new());
+        children(object, |name, value| {
+            given.extend(self.within.contains_key(&name).then_some((name, value)));
+            Some(())
+        })?;
+        for (name, needs) in &self.within {
+            match given.get(name) {
+                Some(value) => _ = members.insert(name.clone(), needs.select(value)?),
+                None if needs.is_required => return None,
+                None => {}
+            }
+        }
+        // A condition holds for an object with any member.
+        if members.is_empty() && has_children(object) {
+            members.insert(String::new(), Value::Null);
+        }
+        Some(members.into())
+    }
+}
+
+fn has_children(list_or_object: &RawValue) -> bool {
+    tokens(list_or_object).nth(2).is_some()
 }

@@ -12,7 +12,7 @@ use super::escape::{self, encode_queries};
 use super::facts::{Twin, is_link};
 use super::folder::Folder;
 use super::templates::{OF_SUBJECT, Parsed, ParsedText, Sources, embedded, file};
-use super::{Content, check, fields, harmless, wrap};
+use super::{Content, Fields, check, fields, harmless, lists, wrap};
 
 /// The service that the e-mails come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -123,8 +123,8 @@ impl Renderer {
         let samples = Content::samples();
         let built_in = samples.iter().map(|sample| (sample.name(), self.render_in(sample, language).ok()));
         let added = self.folder.added.iter();
-        let added =
-            added.map(|(name, mail)| (name.as_str(), self.render_added(name, mail.sample.clone(), language).ok()));
+        let added = added
+            .map(|(name, mail)| (name.as_str(), self.render_added(name, &mail.sample.clone().into(), language).ok()));
         let named = |(name, rendered): (&str, Option<Rendered>)| {
             let unrenderable = || TemplateError::Unrenderable { template: file(name, Twin::Text) };
             Ok((name.to_owned(), rendered.ok_or_else(unrenderable)?))
@@ -145,29 +145,26 @@ impl Renderer {
     pub(in crate::channels::mail) fn render_fields(
         &self,
         name: &str,
-        values: Map<String, Value>,
+        values: &Fields,
         language: &str,
         recorded: DateTime<Utc>,
     ) -> Result<Rendered, NotRendered> {
         if !Content::NAMES.contains(&name) {
             return self.render_added(name, values, language);
         }
-        let content = fields::content(name, values, recorded).ok_or(NotRendered::Fields)?;
+        let content = fields::content(name, values.built_in(), recorded).ok_or(NotRendered::Fields)?;
         self.render_in(&content, language).map_err(|_| NotRendered::Fields)
     }
 
-    fn render_added(
-        &self,
-        name: &str,
-        mut values: Map<String, Value>,
-        language: &str,
-    ) -> Result<Rendered, NotRendered> {
+    fn render_added(&self, name: &str, values: &Fields, language: &str) -> Result<Rendered, NotRendered> {
         let language = self.folder.language_of(name, language).ok_or(NotRendered::NoTemplate)?;
-        values.values_mut().for_each(fields::clean);
         // The call has not checked the fields if no replica ran, or if it saw only a seal. Those that it would refuse
         // must not go out with gaps.
-        let are_fit = self.folder.added.get(name).is_some_and(|mail| mail.needs.are_met_by(&values));
-        let registries = if are_fit { &language.lenient } else { &language.registries };
+        let (registries, values) = match self.folder.added.get(name).and_then(|mail| mail.needs.select(values.json())) {
+            Some(fit) => (&language.lenient, Some(fit)),
+            None => (&language.registries, fields::clean_tree(values.json())),
+        };
+        let Some(Value::Object(values)) = values else { return Err(NotRendered::Fields) };
         self.fill(registries, name, values.clone(), values).ok_or(NotRendered::Fields)
     }
 
@@ -226,8 +223,10 @@ impl Registries {
 
     pub(super) fn lenient(&self) -> Self {
         let mut lenient = self.clone();
-        lenient.text.set_strict_mode(false);
-        lenient.html.set_strict_mode(false);
+        for registry in [&mut lenient.text, &mut lenient.html] {
+            registry.set_strict_mode(false);
+            registry.register_helper("each", Box::new(lists::Each));
+        }
         lenient
     }
 

@@ -27,6 +27,8 @@ pub(super) fn wrap(text: &str) -> String {
 fn wrap_line(line: &str, wrapped: &mut String) {
     let spaces = line.len() - line.trim_start_matches(' ').len();
     let indent = spaces + if line[spaces..].starts_with("- ") { 2 } else { 0 };
+    // A deep indent would be repeated for each word.
+    let indent = indent.min(WIDTH / 2);
     let mut width = spaces;
     wrapped.push_str(&line[..spaces]);
     for (index, word) in line[spaces..].split(' ').enumerate() {
@@ -60,6 +62,12 @@ mod tests {
         assert_eq!(wrap(&format!("a\n\n\n\n{link}\n\n")), format!("a\n\n{link}\n"));
         let item = wrap(&format!("- {}", "item ".repeat(20)));
         assert!(item.lines().skip(1).all(|line| line.starts_with("  item")), "{item}");
+    }
+
+    #[test]
+    fn a_deep_indent_does_not_multiply_the_text() {
+        let text = " ".repeat(5000) + &"a ".repeat(5000);
+        assert!(wrap(&text).len() < 3 * text.len());
     }
 
     proptest::proptest! {

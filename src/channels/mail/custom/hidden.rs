@@ -21,9 +21,9 @@ impl Parts {
         }
         [&self.text, &self.html, &self.language].into_iter().flatten().try_for_each(|text| check_text(text))?;
         let Some(fields) = &self.fields else { return Ok(()) };
-        check_members(fields)?;
+        fields.tokens().try_for_each(check_token)?;
         match self.template.as_deref() {
-            Some(name) if Content::NAMES.contains(&name) => check_built_in(name, fields),
+            Some(name) if Content::NAMES.contains(&name) => check_built_in(name, &fields.built_in()),
             _ => Ok(()),
         }
     }
@@ -33,16 +33,12 @@ fn check_text(text: &str) -> Result<(), &'static str> {
     if text.contains('\0') { Err("the content has a NUL character: remove it") } else { Ok(()) }
 }
 
-fn check_members(members: &Map<String, Value>) -> Result<(), &'static str> {
-    members.iter().try_for_each(|(name, member)| check_text(name).and(check_value(member)))
-}
-
-fn check_value(value: &Value) -> Result<(), &'static str> {
-    match value {
-        Value::String(text) => check_text(text),
-        Value::Array(items) => items.iter().try_for_each(check_value),
-        Value::Object(members) => check_members(members),
-        _ if value.as_f64().is_some_and(|number| number.abs() > 1e308) => {
+fn check_token(token: &str) -> Result<(), &'static str> {
+    match token.as_bytes() {
+        [b'"', ..] if token.contains(r"\u0000") => {
+            check_text(&serde_json::from_str::<String>(token).unwrap_or_default())
+        }
+        [b'-' | b'0'..=b'9', _, ..] if token.parse::<f64>().is_ok_and(|number| number.abs() > 1e308) => {
             Err("the fields have a number above 1e308: pass it as a text")
         }
         _ => Ok(()),

@@ -158,7 +158,7 @@ impl Envelope<'_> {
         let Rendered { subject, text, html } = match template {
             Some(name) => {
                 let (fields, language) = (fields.unwrap_or_default(), language.unwrap_or_default());
-                self.mailer.renderer().render_fields(&name, fields, &language, self.date).map_err(unrendered)?
+                self.mailer.renderer().render_fields(&name, &fields, &language, self.date).map_err(unrendered)?
             }
             None => Rendered {
                 subject: subject.unwrap_or_default(),

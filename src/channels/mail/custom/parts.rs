@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use postrider_actors::Reason;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 
+use crate::channels::mail::content::Fields;
 use crate::channels::mail::message::extra_headers;
 use crate::channels::mail::unsent::{INVALID_ATTACHMENT, INVALID_CONTENT, INVALID_HEADER, INVALID_SUBJECT};
 use crate::channels::mail::{Attachment, EmailAddress, check_header_text};
@@ -23,7 +23,7 @@ pub(super) struct Parts {
     pub(super) reply_to: Option<String>,
     pub(super) headers: Option<BTreeMap<String, String>>,
     pub(super) template: Option<String>,
-    pub(super) fields: Option<Map<String, Value>>,
+    pub(super) fields: Option<Fields>,
     pub(super) language: Option<String>,
     /// Replicas of 0.2.0 refuse the member, even if it is null.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,23 +35,10 @@ pub(super) fn given(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.is_empty())
 }
 
-/// The shape of a value: without its texts, numbers and truth values.
-fn blanked(value: Value) -> Value {
-    match value {
-        Value::Null => Value::Null,
-        Value::Bool(_) => false.into(),
-        Value::Number(_) => 0.into(),
-        Value::String(_) => "".into(),
-        Value::Array(items) => items.into_iter().map(blanked).collect(),
-        Value::Object(members) => members.into_iter().map(|(name, member)| (name, blanked(member))).collect(),
-    }
-}
-
 impl Parts {
     /// The part of sealed content that the database may check: the template's name and the shape of its fields.
     pub(super) fn blanked(self) -> Self {
-        let fields = self.fields.map(|all| all.into_iter().map(|(name, field)| (name, blanked(field))).collect());
-        Self { template: self.template, fields, ..Self::default() }
+        Self { template: self.template, fields: self.fields.map(Fields::blanked), ..Self::default() }
     }
 
     /// Applies the rules of `postrider.send_mail`, which cannot look into a seal. Returns the first rule that is broken.

@@ -7,16 +7,18 @@ use axum::http::HeaderMap;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use utoipa::ToSchema;
 use uuid::Uuid;
 
+use super::bounded::AtMost;
 use super::{Accepted, Call, Recording, Refusal, seconds, traceparent};
+use crate::channels::mail::content::Fields;
 use crate::channels::mail::{self, Mail};
 
 pub(super) const PATH: &str = "/mail";
 /// The largest content as a MIME message in base64, and room for the other fields. The function checks the exact size.
 pub(super) const LARGEST_BODY: usize = 23 * 1024 * 1024;
+const LARGEST_CONTENT: usize = 16 * 1024 * 1024;
 
 // It has no `Debug`, because any field may be secret.
 /// A mail. It has exactly one kind of content: a subject with text or HTML, a template, or a MIME message.
@@ -24,8 +26,8 @@ pub(super) const LARGEST_BODY: usize = 23 * 1024 * 1024;
 #[serde(deny_unknown_fields)]
 pub(super) struct NewMail {
     /// Addresses, with or without a name. Each gets a delivery of its own.
-    #[schema(examples(json!(["Ada <ada@example.com>"])))]
-    recipients: Vec<String>,
+    #[schema(value_type = Vec<String>, examples(json!(["Ada <ada@example.com>"])))]
+    recipients: AtMost<100, Vec<String>>,
     #[schema(examples("Your invoice"))]
     subject: Option<String>,
     #[schema(examples("Thank you for your order."))]
@@ -40,7 +42,8 @@ pub(super) struct NewMail {
     /// A finished MIME message in base64. It goes to `recipients`, whatever its header says.
     mime: Option<String>,
     /// Beside a subject or a template.
-    attachments: Option<Vec<Attachment>>,
+    #[schema(value_type = Option<Vec<Attachment>>)]
+    attachments: Option<AtMost<100, Vec<Attachment>>>,
     /// The operator must allow its domain. Default: the server's sender.
     sender: Option<String>,
     reply_to: Option<String>,
@@ -66,11 +69,13 @@ pub(super) struct NewMail {
 
 /// The values for a template, by name.
 #[derive(Deserialize, ToSchema)]
-struct TemplateFields(BTreeMap<String, Value>);
+#[schema(value_type = BTreeMap<String, serde_json::Value>)]
+struct TemplateFields(Fields);
 
 /// Further headers by name, such as `X-Tenant`.
 #[derive(Deserialize, ToSchema)]
-struct MailHeaders(BTreeMap<String, String>);
+#[schema(value_type = BTreeMap<String, String>)]
+struct MailHeaders(AtMost<30, BTreeMap<String, String>>);
 
 /// A file in a mail.
 #[derive(Deserialize, ToSchema)]
@@ -93,12 +98,26 @@ pub(super) struct RecordedMail {
     is_sealed: bool,
 }
 
+impl TemplateFields {
+    /// The database would build the tree of the fields before it judges their size.
+    fn check_size(&self, is_sealed: bool) -> Result<(), Refusal> {
+        // In clear, the space that PostgreSQL writes after these signs counts too.
+        let written = |token: &str| token.len() + usize::from(!is_sealed && matches!(token.as_bytes(), b"," | b":"));
+        match self.0.tokens().map(written).sum() {
+            0..=LARGEST_CONTENT => Ok(()),
+            bytes => Err(Refusal::invalid(format!(
+                "the fields have {bytes} bytes; use at most {LARGEST_CONTENT}, and send a link to the rest"
+            ))),
+        }
+    }
+}
+
 impl NewMail {
     fn content(&mut self) -> Result<Mail<'static>, Refusal> {
         let has_text = self.subject.is_some() || self.text.is_some();
         match (self.template.take(), self.mime.take()) {
             (Some(name), None) if !has_text => {
-                Ok(Mail::template(name, self.fields.take().into_iter().flat_map(|fields| fields.0).collect()))
+                Ok(Mail::of_fields(name, self.fields.take().map(|fields| fields.0).unwrap_or_default()))
             }
             (None, Some(mime)) if !has_text && self.fields.is_none() => Ok(Mail::mime(decoded("mime", &mime)?)),
             (None, None) if self.subject.is_some() && self.fields.is_none() => {
@@ -113,7 +132,7 @@ impl NewMail {
 
     fn into_mail(mut self) -> Result<Mail<'static>, Refusal> {
         let mut mail = self.content()?;
-        mail = self.recipients.into_iter().fold(mail, Mail::to);
+        mail = self.recipients.0.into_iter().fold(mail, Mail::to);
         mail = self.html.into_iter().fold(mail, Mail::with_html);
         mail = self.language.into_iter().fold(mail, Mail::in_language);
         mail = self.sender.into_iter().fold(mail, Mail::with_sender);
@@ -121,13 +140,13 @@ impl NewMail {
         mail = self
             .headers
             .into_iter()
-            .flat_map(|headers| headers.0)
+            .flat_map(|headers| headers.0.0)
             .fold(mail, |mail, (name, value)| mail.with_header(name, value));
         mail = self.account.into_iter().fold(mail, Mail::about);
         mail = self.reference.into_iter().fold(mail, Mail::with_reference);
         mail = self.max_age_seconds.map(seconds).into_iter().fold(mail, Mail::with_max_age);
         mail = self.delay_seconds.map(seconds).into_iter().fold(mail, Mail::after);
-        for file in self.attachments.into_iter().flatten() {
+        for file in self.attachments.into_iter().flat_map(|files| files.0) {
             mail = mail.with_attachment(file.read()?);
         }
         if self.bulk == Some(true) {
@@ -158,17 +177,21 @@ fn decoded(field: &str, base64: &str) -> Result<Vec<u8>, Refusal> {
 }
 
 pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMail>) -> Accepted<RecordedMail> {
+    let key = call.api.seal_key.as_ref().filter(|_| new.seal != Some(false));
+    let lacks_key = new.seal == Some(true) && key.is_none();
+    // Megabytes take a while, so no transaction is open yet. A repeat gets its earlier answer, whatever this replica finds.
+    let fits = new.fields.iter().try_for_each(|fields| fields.check_size(key.is_some()));
+    let mail = fits.and_then(|()| new.into_mail());
     let mut recording = Recording::begin(&call).await?;
     if let Some(answer) = recording.earlier().await? {
         return Ok(answer);
     }
-    let key = call.api.seal_key.as_ref().filter(|_| new.seal != Some(false));
-    if new.seal == Some(true) && key.is_none() {
+    if lacks_key {
         return Err(Refusal::conflict(
             "this replica has no key to seal the mail with; give every replica a --seal-key",
         ));
     }
-    let mut mail = new.into_mail()?.within(traceparent(&headers));
+    let mut mail = mail?.within(traceparent(&headers));
     if let Some(key) = key {
         mail = mail.sealed(key);
     }

@@ -1,6 +1,7 @@
 //! Records events and mail for callers without access to the database. The SQL functions do the work, in a transaction of the
 //! API's own.
 
+mod bounded;
 mod event;
 mod mail;
 

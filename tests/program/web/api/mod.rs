@@ -3,6 +3,7 @@
 mod clients;
 mod customers;
 mod document;
+mod expansion;
 mod inputs;
 mod limits;
 mod locks;

@@ -37,7 +37,7 @@ pub(super) struct Added {
 #[derive(Clone)]
 pub(super) struct Language {
     pub(super) registries: Registries,
-    /// A copy of the templates that shows a missing field as nothing.
+    /// A copy of the templates for the result of [`Needs::select`]. It shows a missing field as nothing.
     pub(super) lenient: Registries,
     /// Its e-mails. The value is true if the operator has written one of the two templates.
     pub(super) mails: BTreeMap<String, bool>,

@@ -1,0 +1,71 @@
+//! Lets templates go through a list one item at a time.
+//!
+//! The template engine works on a tree, and copies it for each part that a template includes. So a list stands in that tree as
+//! a list of one text, with a line of JSON for each item. An empty list stays empty, so conditions work as usual.
+
+use std::io;
+
+use handlebars::{
+    BlockContext, Context, Handlebars, Helper, HelperDef, HelperResult, Output, RenderContext, RenderErrorReason,
+    Renderable,
+};
+use serde_json::Value;
+
+/// The most bytes that one list may render to: twice the limit of a mail's content, which leaves room for markup.
+const MOST_BYTES: usize = 32 << 20;
+
+/// A list that is being packed.
+#[derive(Default)]
+pub(super) struct Packed(String);
+
+impl Packed {
+    pub(super) fn push(&mut self, item: &Value) {
+        self.0.extend([item.to_string().as_str(), "\n"]);
+    }
+
+    pub(super) fn finish(self) -> Value {
+        Value::Array(if self.0.is_empty() { Vec::new() } else { vec![self.0.into()] })
+    }
+}
+
+/// The helper `each` for packed lists. It has only the features that the check of templates allows.
+pub(super) struct Each;
+
+impl HelperDef for Each {
+    fn call<'reg: 'rc, 'rc>(
+        &self,
+        helper: &Helper<'rc>,
+        registry: &'reg Handlebars<'reg>,
+        context: &'rc Context,
+        state: &mut RenderContext<'reg, 'rc>,
+        out: &mut dyn Output,
+    ) -> HelperResult {
+        let Some(template) = helper.template() else { return Ok(()) };
+        let Some(lines) = helper.param(0).and_then(|list| list.value()[0].as_str()) else {
+            return helper.inverse().map_or(Ok(()), |otherwise| otherwise.render(registry, context, state, out));
+        };
+        let (mut out, mut lines) = (Limited { out, room: MOST_BYTES }, lines.lines().enumerate().peekable());
+        while let Some((index, line)) = lines.next() {
+            let mut item = BlockContext::new();
+            item.set_base_value(serde_json::from_str(line).map_err(RenderErrorReason::SerdeError)?);
+            item.set_local_var("first", (index == 0).into());
+            item.set_local_var("last", lines.peek().is_none().into());
+            state.push_block(item);
+            template.render(registry, context, state, &mut out)?;
+            state.pop_block();
+        }
+        Ok(())
+    }
+}
+
+struct Limited<'a> {
+    out: &'a mut dyn Output,
+    room: usize,
+}
+
+impl Output for Limited<'_> {
+    fn write(&mut self, text: &str) -> io::Result<()> {
+        self.room = self.room.checked_sub(text.len()).ok_or(io::ErrorKind::FileTooLarge)?;
+        self.out.write(text)
+    }
+}
