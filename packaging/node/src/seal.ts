@@ -2,7 +2,7 @@
 
 import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject, randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { shown } from "./shown.js";
+import { shown, switches } from "./shown.js";
 
 const VERSION = 1;
 const NONCE_BYTES = 12;
@@ -98,17 +98,26 @@ export function keyInEnvironment(): SealKey | undefined {
   if (first === undefined) {
     return undefined;
   }
-  // Base64 counts only with its padding. Otherwise the path of a missing file could pass for a key that anyone can guess.
-  const isKey = /^[0-9a-f]+$|=$/i.test(first) && !existsSync(first);
+  const isKey = (/^[0-9a-f]+$|=$/i.test(first) || isRandom(first)) && !existsSync(first);
   try {
     return isKey ? new SealKey(first) : SealKey.fromFile(first);
   } catch (error) {
     const message = (error as Error).message.replace(
       TEXT,
-      "A key in the variable is in hex, or in base64 that ends in =.",
+      "If it is a key in base64, add = at its end.",
     );
     throw new SealError(`Cannot use the variable POSTRIDER_SEAL_KEY. ${message}`);
   }
+}
+
+/** Tells base64 without padding from the path of a missing file, which must not pass for a key that anyone can guess. */
+function isRandom(text: string): boolean {
+  const folder = text.match(/^\/*[^/]+\//)?.[0];
+  if (!/^[\w+/-]{43,}$/.test(text) || (folder && existsSync(folder))) {
+    return false;
+  }
+  const cases = [/[A-Z]/g, /[a-z]/g].map((letter) => text.match(letter)?.length ?? 0);
+  return 7 * Math.min(...cases, switches(text)) >= text.length;
 }
 
 /** A text that is valid as both hex and base64 counts as hex, as it does for `serve`. */

@@ -21,6 +21,10 @@ export function shown(path: string): string {
 
 /** A key has long words, or switches often between lower case, upper case and digits. */
 function readsLikeAName(text: string): boolean {
-  const switches = text.match(/[a-z](?=[A-Z])|[A-Za-z](?=\d)|\d(?=[A-Za-z])/g) ?? [];
-  return /^[\p{L}\p{N}/\\._ ~$-]*$/u.test(text) && !/[A-Za-z\d]{25}/.test(text) && switches.length <= 4;
+  return /^[\p{L}\p{N}/\\._ ~$-]*$/u.test(text) && !/[A-Za-z\d]{25}/.test(text) && switches(text) <= 4;
+}
+
+/** Counts the steps from lower to upper case, and between letters and digits. */
+export function switches(text: string): number {
+  return text.match(/[a-z](?=[A-Z])|[A-Za-z](?=\d)|\d(?=[A-Za-z])/g)?.length ?? 0;
 }

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from ._shown import shown
+from ._shown import shown, switches
 
 _VERSION = b"\x01"
 _NONCE_BYTES = 12
@@ -87,13 +87,20 @@ def key_in_environment() -> SealKey | None:
     first = next(filter(None, map(str.strip, re.split("[,\n]", value))), None)
     if first is None:
         return None
-    # Base64 counts only with its padding. Otherwise the path of a missing file could pass for a guessable key.
-    is_key = re.fullmatch("[0-9A-Fa-f]+|.*=", first) and not os.path.exists(first)
+    is_key = (re.fullmatch("[0-9A-Fa-f]+|.*=", first) or _is_random(first)) and not os.path.exists(first)
     try:
         return SealKey(first) if is_key else SealKey.from_file(first)
     except SealError as error:
-        message = str(error).replace(_TEXT, "A key in the variable is in hex, or in base64 that ends in =.")
+        message = str(error).replace(_TEXT, "If it is a key in base64, add = at its end.")
     raise SealError(f"Cannot use the variable POSTRIDER_SEAL_KEY. {message}")
+
+
+def _is_random(text: str) -> bool:
+    """Tells base64 without padding from the path of a missing file, which must not pass for a guessable key."""
+    folder = re.match("/*[^/]+/", text)
+    if not re.fullmatch("[0-9A-Za-z+/_-]{43,}", text) or (folder and os.path.exists(folder[0])):
+        return False
+    return 7 * min(sum(map(str.isupper, text)), sum(map(str.islower, text)), switches(text)) >= len(text)
 
 
 def _decode(line: str) -> bytes | None:

@@ -19,5 +19,10 @@ def shown(path: str | os.PathLike[str]) -> str:
 
 def _reads_like_a_name(text: str) -> bool:
     """A key has long words, or switches often between lower case, upper case and digits."""
-    switches = re.findall("[a-z](?=[A-Z])|[A-Za-z](?=[0-9])|[0-9](?=[A-Za-z])", text)
-    return bool(re.fullmatch(r"[\w/\\. ~$-]*", text)) and not re.search("[A-Za-z0-9]{25}", text) and len(switches) <= 4
+    is_plain = re.fullmatch(r"[\w/\\. ~$-]*", text) and not re.search("[A-Za-z0-9]{25}", text)
+    return bool(is_plain) and switches(text) <= 4
+
+
+def switches(text: str) -> int:
+    """Counts the steps from lower to upper case, and between letters and digits."""
+    return len(re.findall("[a-z](?=[A-Z])|[A-Za-z](?=[0-9])|[0-9](?=[A-Za-z])", text))

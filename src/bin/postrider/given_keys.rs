@@ -10,7 +10,7 @@ use std::sync::{PoisonError, RwLock};
 
 use postrider::channels::mail::links::{LinkKey, LinkKeyError, LinkKeyProblem};
 use postrider::keys::signing::{KeyFile, KeyProblem, SigningKey, SigningKeyError, SigningKeys, SigningKeysError};
-use postrider::keys::text_file::shown;
+use postrider::keys::text_file::{is_random_base64, shown};
 
 use crate::secrecy;
 
@@ -26,10 +26,9 @@ pub(crate) fn keep(variable: &str, value: &str) -> Vec<PathBuf> {
         let file = Path::new(part.split('#').next().unwrap_or_default());
         let (name, text) = match (Path::new(part).exists(), is_key(part)) {
             (false, true) => (name, Some((*part).to_owned())),
-            (false, false) if shown(file) != file => (
-                format!("{name} (taken as a path: it is neither hex digits nor padded base64 nor PEM nor a JWK)"),
-                None,
-            ),
+            (false, false) if shown(file) != file => {
+                (format!("{name} (taken as a path; if it is a key in base64, add = at its end)"), None)
+            }
             _ => return PathBuf::from(part),
         };
         TEXTS.write().unwrap_or_else(PoisonError::into_inner).insert(name.clone().into(), text);
@@ -48,12 +47,12 @@ fn parts(value: &str) -> Vec<&str> {
     value.split(separates).map(str::trim).filter(|part| !part.is_empty()).collect()
 }
 
-/// Base64 counts only with its padding. Otherwise the path of a missing file could pass for a key that anyone can guess.
 /// The packages for Python and Node.js have the same rule.
 fn is_key(text: &str) -> bool {
     text.contains("-----BEGIN")
         || text.starts_with('{')
         || text.ends_with('=')
+        || is_random_base64(text)
         || text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
@@ -128,6 +127,18 @@ mod tests {
         assert!(LinkKey::from_text(path).is_ok());
         assert!(secrets(&keep("TEST_PATH", path)).is_err());
         assert!(secrets(&keep("TEST_PADDED", "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=")).is_ok());
+    }
+
+    #[test]
+    fn base64_without_padding_is_a_key_unless_it_reads_like_a_path() -> Result<(), Box<dyn std::error::Error>> {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/unpadded_keys.json");
+        let cases: BTreeMap<String, Vec<String>> = serde_json::from_slice(&std::fs::read(file)?)?;
+        for key in &cases["keys"] {
+            let padded = LinkKey::from_text(&format!("{key}="))?;
+            assert_eq!(secrets(&keep("TEST_UNPADDED", key))?[0].to_text(), padded.to_text());
+        }
+        assert_eq!(cases["paths"].iter().find(|path| is_key(path)), None);
+        Ok(())
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-pub use shown::shown;
+pub use shown::{is_random_base64, shown};
 
 /// The largest file that [`read`] takes by default: 64 KiB.
 pub const SMALL: u64 = 64 * 1024;

@@ -9,6 +9,8 @@ const HIDDEN: &str = "[hidden: give the path of a file, not the secret itself]";
 const LONGEST_WORD: usize = 24;
 /// A random text of 43 characters has about 18 switches, and `ed25519_pkcs8.pem` has 2.
 const MOST_SWITCHES: usize = 4;
+/// 32 bytes in base64.
+const SHORTEST_KEY: usize = 43;
 
 /// Returns the path as an error or a log line may show it.
 ///
@@ -25,13 +27,30 @@ pub fn shown(path: &Path) -> PathBuf {
     existing.join(HIDDEN)
 }
 
+/// Tells a key in base64 without padding from the path of a missing file, which must not pass for a key that anyone can guess.
+/// Blocks while it looks for the first folder. `tests/data/unpadded_keys.json` has the cases.
+#[doc(hidden)]
+pub fn is_random_base64(text: &str) -> bool {
+    let folder = text.trim_start_matches('/').split_once('/').and_then(|(_, rest)| text.strip_suffix(rest));
+    // In random text, each is about two fifths of the length.
+    let counts = [text.matches(char::is_uppercase).count(), text.matches(char::is_lowercase).count(), switches(text)];
+    text.len() >= SHORTEST_KEY
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "+/_-".contains(c))
+        && counts.iter().all(|count| 7 * count >= text.len())
+        && !folder.is_some_and(|folder| Path::new(folder).exists())
+}
+
 fn reads_like_a_name(text: &str) -> bool {
+    text.chars().all(|c| c.is_alphanumeric() || "/\\._- ~$".contains(c))
+        && text.split(|c: char| !c.is_ascii_alphanumeric()).all(|word| word.len() <= LONGEST_WORD)
+        && switches(text) <= MOST_SWITCHES
+}
+
+fn switches(text: &str) -> usize {
     let is_switch = |(one, next): &(char, char)| {
         one.is_ascii_lowercase() && next.is_ascii_uppercase()
             || one.is_ascii_alphabetic() && next.is_ascii_digit()
             || one.is_ascii_digit() && next.is_ascii_alphabetic()
     };
-    text.chars().all(|c| c.is_alphanumeric() || "/\\._- ~$".contains(c))
-        && text.split(|c: char| !c.is_ascii_alphanumeric()).all(|word| word.len() <= LONGEST_WORD)
-        && text.chars().zip(text.chars().skip(1)).filter(is_switch).count() <= MOST_SWITCHES
+    text.chars().zip(text.chars().skip(1)).filter(is_switch).count()
 }

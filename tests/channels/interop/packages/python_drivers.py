@@ -207,6 +207,15 @@ class Seal(SimpleTestCase):
                 SealKey.from_env()
             self.assertRegex(str(refused.exception), "^(?!.*5eca).*POSTRIDER_SEAL_KEY")
 
+    def test_base64_without_padding_is_a_key_unless_it_reads_like_a_path(self) -> None:
+        cases = json.loads(SHOWN_PATHS.with_name("unpadded_keys.json").read_text())
+        for key in cases["keys"]:
+            with mock.patch.dict(os.environ, POSTRIDER_SEAL_KEY=key):
+                self.assertEqual(SealKey.from_env().id, SealKey(f"{key}=").id)
+        for path in cases["paths"]:
+            with mock.patch.dict(os.environ, POSTRIDER_SEAL_KEY=path):
+                self.assertRaisesRegex(SealError, "Cannot read", SealKey.from_env)
+
     def test_a_key_in_place_of_its_path_is_in_no_error_and_a_mistyped_path_is(self) -> None:
         cases, hidden = json.loads(SHOWN_PATHS.read_text()), "[hidden: give the path of a file, not the secret itself]"
         names = {path: path for path in cases["shown"]} | dict.fromkeys(cases["hidden"], hidden)

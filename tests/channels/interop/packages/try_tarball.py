@@ -124,7 +124,8 @@ def application(*arguments: str) -> Iterator[str]:
 class Drivers(unittest.TestCase):
     def test_the_recorder_and_the_seal_pass_their_tests(self) -> None:
         postrider.add_receivers()
-        run("node", "recorder.test.js", TEST_VECTORS=str(VECTORS), TEST_SHOWN_PATHS=str(SHOWN_PATHS))
+        cases = {"TEST_SHOWN_PATHS": str(SHOWN_PATHS), "TEST_UNPADDED": str(ROOT / "tests/data/unpadded_keys.json")}
+        run("node", "recorder.test.js", TEST_VECTORS=str(VECTORS), **cases)
 
 
 class Libraries(unittest.TestCase):

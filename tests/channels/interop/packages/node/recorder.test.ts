@@ -273,6 +273,19 @@ test("a key is read however it was saved, and a damaged one is refused", () => {
   assert.throws(() => SealKey.fromFile("missing.key"), /missing.key/);
 });
 
+test("base64 without padding is a key unless it reads like a path", (context) => {
+  const { keys, paths } = JSON.parse(readFileSync(process.env.TEST_UNPADDED as string, "utf8"));
+  context.after(() => delete process.env.POSTRIDER_SEAL_KEY);
+  for (const key of keys) {
+    process.env.POSTRIDER_SEAL_KEY = key;
+    assert.equal(SealKey.fromEnv().id, new SealKey(`${key}=`).id);
+  }
+  for (const path of paths) {
+    process.env.POSTRIDER_SEAL_KEY = path;
+    assert.throws(() => SealKey.fromEnv(), /Cannot read/);
+  }
+});
+
 test("a key in place of its path is in no error, and a mistyped path is", () => {
   const { shown, hidden } = JSON.parse(readFileSync(process.env.TEST_SHOWN_PATHS as string, "utf8"));
   const failsWith = (path: string, name: string): void => {
