@@ -2,7 +2,8 @@
 
 import inspect
 import sys
-from contextlib import nullcontext
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from typing import Any, Protocol, TypeVar
 
@@ -48,6 +49,26 @@ def run(call: Call[T], connection: Any) -> T:
     if _is(connection, *_ASYNC_SESSIONS, _ASYNC_SQLALCHEMY, "asyncpg.Connection"):
         raise _unusable(connection, _ASYNCHRONOUS)
     _check_for_cursors(connection)
+    with given_back(connection) if _is(connection, *_DJANGO) else nullcontext():
+        return _on_cursor(connection, call)
+
+
+@contextmanager
+def given_back(connection: Any) -> Iterator[None]:
+    """Closes Django's connection, or returns it to its pool, if the block has opened it.
+
+    Django does that only at the end of a request, so any other thread would keep the connection for ever.
+    """
+    was_closed = connection.connection is None
+    try:
+        yield
+    finally:
+        # Without autocommit, the block has begun a transaction that the host will end.
+        if was_closed and connection.connection is not None and connection.autocommit:
+            connection.close()
+
+
+def _on_cursor(connection: Any, call: Call[T]) -> T:
     cursor = connection.cursor()
     if hasattr(cursor, "__aenter__") and not hasattr(cursor, "__enter__"):
         raise _unusable(connection, _ASYNCHRONOUS)

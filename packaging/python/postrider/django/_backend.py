@@ -8,9 +8,10 @@ from uuid import UUID
 
 from django.core.mail import EmailMessage
 from django.core.mail.backends.base import BaseEmailBackend
-from django.db import Error, transaction
+from django.db import Error, connections, transaction
 
 from .. import SealError
+from .._drivers import given_back
 from ._addresses import mime_of, recipients_of, sender_of
 from ._settings import database, recorder
 
@@ -33,10 +34,16 @@ class EmailBackend(BaseEmailBackend):
 
     def send_messages(self, email_messages: Sequence[EmailMessage]) -> int:
         messages = [message for message in email_messages if message.recipients()]
+        if not messages:
+            return 0
+        with given_back(connections[database()]):
+            return self._send(messages)
+
+    def _send(self, messages: Sequence[EmailMessage]) -> int:
         # A call that raises has recorded nothing, so the caller can repeat it. A silent one keeps what it can.
         groups = [[message] for message in messages] if self.fail_silently else [messages]
         recorded = 0
-        for group in filter(None, groups):
+        for group in groups:
             try:
                 _record_all(group, self.bulk)
                 recorded += len(group)

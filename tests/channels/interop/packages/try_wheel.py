@@ -61,9 +61,10 @@ def passes_with(libraries: str) -> bool:
     Path(".postrider").symlink_to("../.postrider")
     make_project(python, has_mailers=libraries == "newest")
     print(f"With the {libraries} libraries:", file=sys.stderr, flush=True)
+    in_django = ("example", "python_drivers", "python_django", "python_threads", "python_verdicts")
     suites = (
         ("-m", "unittest", "python_guides", "python_contract", "python_content"),
-        ("manage.py", "test", "--no-input", "example", "python_drivers", "python_django", "python_verdicts"),
+        ("manage.py", "test", "--no-input", *in_django),
     )
     ended = [subprocess.run((python, *suite), env=os.environ | {"TEST_LIBRARIES": libraries}) for suite in suites]
     os.chdir("..")
