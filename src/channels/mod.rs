@@ -3,6 +3,8 @@
 mod about;
 mod advice;
 mod again;
+#[cfg(feature = "http")]
+pub(crate) mod body_limit;
 pub mod logout;
 pub mod mail;
 mod old_url;

@@ -25,6 +25,7 @@ use std::time::Duration;
 use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::map_response_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
@@ -38,6 +39,7 @@ use uuid::Uuid;
 use super::answer::refusal;
 use super::management::{AccessTokens, Refusal, admit_poll};
 use super::payload::StoredSet;
+use crate::channels::body_limit::name_limit;
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::signals::StreamStatus;
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
@@ -101,7 +103,10 @@ impl std::fmt::Debug for Poll {
 /// Routes `/{stream}` below the path at which the host mounts it. Give each receiver the URL of its stream as its
 /// endpoint.
 pub fn router(poll: Poll) -> Router {
-    Router::new().route("/{stream}", post(answer)).layer(DefaultBodyLimit::max(LARGEST_BODY)).with_state(poll)
+    Router::new()
+        .route("/{stream}", post(answer))
+        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, name_limit)))
+        .with_state(poll)
 }
 
 /// The request (RFC 8936 2.2). Unknown members are ignored.

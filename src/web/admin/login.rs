@@ -10,7 +10,7 @@ use axum::Router;
 use axum::extract::{DefaultBodyLimit, NestedPath, RawForm, Request, State};
 use axum::http::header::SET_COOKIE;
 use axum::http::{HeaderMap, StatusCode};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_response_with_state};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use base64::Engine;
@@ -23,6 +23,7 @@ use super::guesses::{Guess, Guesses, Refusal, Standing, Verify};
 use super::view::render;
 use super::visit::{cookie, is_from_here};
 use super::{Admin, LARGEST_BODY, Visitor, guard};
+use crate::channels::body_limit::name_limit;
 
 const COOKIE: &str = "postrider_admin_session";
 /// From signing in.
@@ -59,8 +60,10 @@ struct Door {
 pub(super) fn before(pages: Router, admin: Admin, login: Arc<Login>) -> Router {
     let door = Door { admin, login };
     let forms = Router::new().route("/login", get(form).post(log_in)).route("/logout", post(log_out));
-    let forms =
-        forms.layer(from_fn(guard::headers)).layer(DefaultBodyLimit::max(LARGEST_BODY)).with_state(door.clone());
+    let forms = forms
+        .layer(from_fn(guard::headers))
+        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, name_limit)))
+        .with_state(door.clone());
     pages.layer(from_fn_with_state(door, only_known)).merge(forms)
 }
 

@@ -57,7 +57,7 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::request::Parts;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::{from_fn, from_fn_with_state, map_response_with_state};
 use axum::routing::{get, post};
 use handlebars::Handlebars;
 use postrider_actors::ChannelPolicy;
@@ -66,11 +66,12 @@ use sqlx::postgres::PgConnectOptions;
 
 use self::login::{Login, PasswordHashes};
 use self::operations::Operations;
+use crate::channels::body_limit::name_limit;
 use crate::channels::webhook::WebhookKey;
 use crate::host::subsystem::Subsystem;
 use crate::outbound::AddressPolicy;
 use crate::primary::Primary;
-use crate::queue::{Operator, pool};
+use crate::queue::{Operator, requests_pool};
 
 /// The time limit for one statement of the page, so that the page cannot burden the queue.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -155,7 +156,7 @@ impl Admin {
         who: impl Fn(&Parts) -> Option<Visitor> + Send + Sync + 'static,
     ) -> Result<Self, BrokenTemplate> {
         Ok(Self(Arc::new(Inner {
-            pool: pool(primary, STATEMENT_TIMEOUT, CONNECTIONS),
+            pool: requests_pool(primary, STATEMENT_TIMEOUT, CONNECTIONS),
             who: Box::new(who),
             subsystem: None,
             policy: AddressPolicy::default(),
@@ -276,6 +277,6 @@ fn pages(admin: Admin) -> Router {
         .fallback(problem::no_such_page)
         .layer(from_fn_with_state(admin.clone(), guard::in_time))
         .layer(from_fn(guard::headers))
-        .layer(DefaultBodyLimit::max(LARGEST_BODY))
+        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, name_limit)))
         .with_state(admin)
 }

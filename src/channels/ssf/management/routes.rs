@@ -6,7 +6,7 @@ use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::header::CACHE_CONTROL;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
-use axum::middleware::map_response;
+use axum::middleware::{map_response, map_response_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
@@ -18,6 +18,7 @@ use super::acts::Act;
 use super::configuration::{Members, POLL, PUSH, status};
 use super::refusal::Refusal;
 use super::{Management, rows, split_issuer};
+use crate::channels::body_limit::name_limit;
 use crate::channels::ssf::{Poll, poll};
 use crate::receivers::third_party::{self, LockRetries};
 
@@ -39,7 +40,7 @@ pub fn router(management: Management) -> Router {
         .route(STATUS, get(read).post(change))
         .route(VERIFY, post(change))
         .route_layer(map_response(not_stored))
-        .route_layer(DefaultBodyLimit::max(LARGEST_BODY))
+        .route_layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, name_limit)))
         .route(WELL_KNOWN, get(metadata))
         .route(&format!("{WELL_KNOWN}/{{*path}}"), get(metadata))
         .route(KEYS, get(keys))
