@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 7;
+pub(crate) const REVISION: i32 = 8;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type Function = (&'static str, &'static str);
@@ -18,6 +18,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
     "queue": [
         "cancel_replaced",
         "catch_up_key",
+        "check_expansion",
         "check_size",
         "draw_ordinals",
         "end_hold",
@@ -70,6 +71,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "account_id",
         "built_in_max_age",
         "mail_owner",
+        "make_delivery",
         "new_id",
     ]
 };

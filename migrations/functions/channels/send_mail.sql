@@ -180,12 +180,12 @@ begin
             -- A digest, because lists show the key.
             own_key := dedup_key || ' ' || left(encode(sha256(convert_to(mailbox, 'UTF8')), 'hex'), 32);
         end if;
-        wanted := wanted || row(
-            next_id, channel, owner, coalesce(account, owner), null, own_key, 'account ' || owner,
-            jsonb_build_object('account', owner, 'message', message || jsonb_strip_nulls(jsonb_build_object(
+        wanted := wanted || postrider.make_delivery(
+            id => next_id, channel => channel, owner => owner, destination => 'account ' || owner,
+            payload => jsonb_build_object('account', owner, 'message', message || jsonb_strip_nulls(jsonb_build_object(
                 'kind', 'mail', 'address', mailbox, 'sender', sender, 'body', case when body is not null then event_id end))),
-            delay, max_age, metadata, traceparent, replace
-        )::postrider.new_delivery;
+            subject => coalesce(account, owner), dedup_key => own_key, delay => delay, max_age => max_age, metadata => metadata,
+            traceparent => traceparent, replaces => replace);
     end loop;
     ids := postrider.record_deliveries(event_id, wanted);
     if body is not null then

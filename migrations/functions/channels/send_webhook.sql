@@ -60,9 +60,10 @@ begin
                 wanted := null;
             end if;
         end if;
-        wanted := wanted || row(
-            next_id, 'webhook', endpoint.id, owner, case when endpoint.is_ordered then endpoint.id end, null, endpoint.url,
-            message, delay, null, labels, traceparent, false)::postrider.new_delivery;
+        wanted := wanted || postrider.make_delivery(
+            id => next_id, channel => 'webhook', owner => endpoint.id::text, destination => endpoint.url, payload => message,
+            subject => owner, ordering_key => case when endpoint.is_ordered then endpoint.id::text end, delay => delay,
+            metadata => labels, traceparent => traceparent);
     end loop;
     ids := ids || postrider.record_deliveries(event_id, coalesce(wanted, '{}'));
     -- `perform` would run a whole query.

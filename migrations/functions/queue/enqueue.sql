@@ -34,6 +34,7 @@ begin
         end if;
     end if;
     return postrider.record_delivery(
-        channel, owner, destination, payload, subject, ordering_key, dedup_key, delay, max_age, metadata, traceparent, null);
+        channel, owner, destination, payload, subject => subject, ordering_key => ordering_key, dedup_key => dedup_key,
+        delay => delay, max_age => max_age, metadata => metadata, traceparent => traceparent);
 end
 $$;

@@ -1,5 +1,5 @@
 -- Checks one delivery and records it, for the functions that hosts call. NewDelivery has the same checks in Rust, and
--- tests/queue/same_rules.rs compares the two. The caller needs the privileges on the tables.
+-- tests/database/queue/same_rules.rs compares the two. The caller needs the privileges on the tables.
 create or replace function postrider.record_delivery(
     channel       text,
     owner         text,
@@ -66,10 +66,11 @@ begin
         raise exception 'postrider: a delivery has an ordering key or a dedup key, not both'
             using errcode = 'invalid_parameter_value';
     end if;
-    return (postrider.record_deliveries(coalesce(event_id, new_id), array[row(
-        new_id, channel, owner, subject, ordering_key, dedup_key, destination, payload,
-        postrider.schedule(channel, delay, max_age) - statement_timestamp(),
-        case when max_age is not null then least(max_age, interval '876000 hours') end,
-        metadata, postrider.read_traceparent(traceparent), false)::postrider.new_delivery]))[1];
+    return (postrider.record_deliveries(coalesce(event_id, new_id), array[postrider.make_delivery(
+        id => new_id, channel => channel, owner => owner, destination => destination, payload => payload, subject => subject,
+        ordering_key => ordering_key, dedup_key => dedup_key,
+        delay => postrider.schedule(channel, delay, max_age) - statement_timestamp(),
+        max_age => case when max_age is not null then least(max_age, interval '876000 hours') end,
+        metadata => metadata, traceparent => postrider.read_traceparent(traceparent))]))[1];
 end
 $$;

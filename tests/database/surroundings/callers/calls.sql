@@ -12,6 +12,7 @@ select postrider.check_mail_headers('{"X-Tenant": "Acme"}') is null
 select postrider.check_mail_offered('ida@ID.example'::label, 'hello'::label, '{"name": "Ida"}') is null
 select postrider.built_in_fields('alert'::label), postrider.built_in_fields('ALERT'::label) as other
 select * from postrider.unfit_field('{"kind": "object", "within": {"a": {"kind": "list", "within": {"": {"kind": "value"}}}}}', '{"a": [1, {}]}')
+select postrider.check_expansion('payload'::label, '[1e30, 0.5]', 40) is null
 select postrider.check_size('payload'::label, '{"a": "b c"}', 11) is null
 select postrider.sender_of_mime(pg_catalog.convert_to(E'From: Zoë <zoe@id.example>\r\n\r\nC:\\', 'UTF8'))
 select postrider.checked_notice('address_added'::label, '{"handle": "ida", "page": "https://id.example", "at": "03/04/2026 05:06"}')
@@ -25,7 +26,7 @@ select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'Once'::lab
 select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'once'::label)
 select * from postrider.find_duplicate('letters', 'ONCE'::label)
 select postrider.record_delivery('letters', 'ida', 'home', '1', ordering_key => 'Key'::label)
-select postrider.record_deliveries(postrider.new_id(), array(select row(postrider.new_id(), 'letters', 'ida', null, k.o, k.d, 'home', '1', '100 days', '200 days', null, null, false)::postrider.new_delivery from (values ('Key'::label, null::label), ('key', null), (null, 'Once'), (null, 'ONCE'), (null, null)) k (o, d)))
+select postrider.record_deliveries(postrider.new_id(), array(select postrider.make_delivery(postrider.new_id(), 'letters', 'ida', 'home', '1', ordering_key => k.o, dedup_key => k.d, delay => '100 days', max_age => '200 days') from (values ('Key'::label, null::label), ('key', null), (null, 'Once'), (null, 'ONCE'), (null, null)) k (o, d)))
 select postrider.last_unfinished_ordinal('letters', 'key'::label)
 select * from postrider.draw_ordinals('letters', 'key'::label, 1)
 select postrider.key_of_subject('00000000-0000-0000-0000-000000000001', 'Ida'::label, 'ida'::label)
