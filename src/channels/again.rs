@@ -34,7 +34,7 @@ pub async fn send_again(
     }
     let copy: Option<Uuid> = sqlx::query_scalar(
         "select postrider.enqueue(
-                    'webhook', d.owner, e.url, d.payload, subject => d.subject,
+                    channel => 'webhook', owner => d.owner, destination => e.url, payload => d.payload, subject => d.subject,
                     metadata => pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_build_object(
                         'copy_of', coalesce(d.metadata ->> 'copy_of', d.id::text), 'reference', d.metadata -> 'reference')))
            from postrider.deliveries d

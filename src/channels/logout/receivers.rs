@@ -140,7 +140,8 @@ async fn write(
 /// [`RowNotFound`](sqlx::Error::RowNotFound) if there is no such client with a logout URI, or the database failed.
 pub async fn send_test(connection: &mut PgConnection, client: &str) -> Result<DeliveryId, sqlx::Error> {
     let id: Uuid = sqlx::query_scalar(
-        "select case when postrider.log_out($1, case when c.backchannel_logout_session_required then $1 end, c.id) = 1
+        "select case when postrider.log_out(subject => $1, client => c.id,
+                                            session => case when c.backchannel_logout_session_required then $1 end) = 1
                      then (postrider.last_delivery_ids())[1] end
            from postrider_identity.oidc_clients c
           where c.id = $2 and c.backchannel_logout_uri is not null",

@@ -23,7 +23,7 @@ pub(crate) async fn owners_of_person(
         "with named (address) as (select postrider.mail_address($1))
          select pg_catalog.unnest($2::text[])
           union
-         select postrider.mail_owner(case when n.address is null then $1 end, n.address)::text
+         select postrider.mail_owner(account => case when n.address is null then $1 end, address => n.address)::text
            from named n
           where n.address is not null or $2 = '{}'
           union
@@ -44,7 +44,7 @@ pub(crate) async fn owners_of_person(
     .await?;
     if may_read_addresses(connection).await? {
         let of_addresses: Vec<String> = sqlx::query_scalar(
-            "select pg_catalog.unnest(array[e.account_id, postrider.mail_owner(null, e.address)])::text
+            "select pg_catalog.unnest(array[e.account_id, postrider.mail_owner(account => null, address => e.address)])::text
                from postrider_identity.email_addresses e
               where e.verified_at is not null and e.removed_at is null
                 and (pg_catalog.lower(e.address) = pg_catalog.lower(postrider.mail_address($1))

@@ -56,12 +56,14 @@ pub async fn send_test(connection: &mut PgConnection, address: &str, page: &str)
         "text": "Postrider sent this to test the way of its e-mails. You need not do anything.",
         "page": page,
     });
-    let id: Uuid = sqlx::query_scalar("select postrider.send_email($1, 'alert', $2, account => $3)")
-        .bind(address)
-        .bind(fields)
-        .bind(SUBJECT)
-        .fetch_one(connection)
-        .await?;
+    let id: Uuid = sqlx::query_scalar(
+        "select postrider.send_email(address => $1, template => 'alert', fields => $2, account => $3)",
+    )
+    .bind(address)
+    .bind(fields)
+    .bind(SUBJECT)
+    .fetch_one(connection)
+    .await?;
     Ok(DeliveryId::from_uuid(id))
 }
 
@@ -82,12 +84,14 @@ pub async fn send_test_announcement(
     let notification = NotificationId(Uuid::now_v7());
     let message = EmailMessage::Notification { notification, address: address.to_owned(), notice };
     let payload = EmailPayload { account, message };
-    let id: Uuid = sqlx::query_scalar("select postrider.enqueue('email', $1, $2, $3, subject => $4)")
-        .bind(account.to_string())
-        .bind(format!("account {account}"))
-        .bind(Json(payload))
-        .bind(SUBJECT)
-        .fetch_one(connection)
-        .await?;
+    let id: Uuid = sqlx::query_scalar(
+        "select postrider.enqueue(channel => 'email', owner => $1, destination => $2, payload => $3, subject => $4)",
+    )
+    .bind(account.to_string())
+    .bind(format!("account {account}"))
+    .bind(Json(payload))
+    .bind(SUBJECT)
+    .fetch_one(connection)
+    .await?;
     Ok(DeliveryId::from_uuid(id))
 }

@@ -40,7 +40,7 @@ pub(crate) async fn in_order(
         return told.iter().map(StreamMessage::delivery).collect();
     };
     let keys: Vec<String> = statement::query_scalar(
-        "select postrider.key_of_subject(t.stream, $1, t.sub)
+        "select postrider.key_of_subject(stream => t.stream, account => $1, sub => t.sub)
            from unnest($2::text[], $3::text[]) with ordinality as t (stream, sub, nth)
           order by t.nth",
     )

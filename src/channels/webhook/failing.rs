@@ -140,7 +140,7 @@ async fn hold_failing(connection: &mut PgConnection, id: EndpointId) -> Result<(
     }
     tracing::warn!(endpoint = %id, "the endpoint is gone or keeps failing, and is held; `postrider webhooks release {id}` sends again");
     sqlx::query(
-        "select postrider.send_webhook($2, 'endpoint.held', pg_catalog.jsonb_build_object(
+        "select postrider.send_webhook(owner => $2, type => 'endpoint.held', data => pg_catalog.jsonb_build_object(
                     'endpoint', e.id, 'owner', e.owner, 'url', pg_catalog.split_part(e.url, '?', 1),
                     'failing_since', e.failing_since))
            from postrider.webhook_endpoints e where e.id = $1",

@@ -198,7 +198,7 @@ pub async fn replay_accepted(
                 -- An unfinished copy needs no replacement if its original is copied again.
                 case when m.is_replaced and m.metadata ->> 'copy_of' in (select c.id::text from copied c) then false
                      else postrider.enqueue(
-                              'webhook', $1, (select e.url from endpoint e), m.payload,
+                              channel => 'webhook', owner => $1, destination => (select e.url from endpoint e), payload => m.payload,
                               subject => m.subject, ordering_key => m.ordering_key, metadata => m.metadata,
                               delay => greatest(m.delay, interval '0')) is not null end
            from messages m

@@ -67,15 +67,18 @@ impl<'a> WebhookEvent<'a> {
     /// # Errors
     /// Those of [`send`].
     pub async fn send(self, connection: &mut PgConnection) -> Result<u64, sqlx::Error> {
-        let recorded: i64 = statement::query_scalar("select postrider.send_webhook($1, $2, $3, $4, $5, $6)")
-            .bind(self.owner)
-            .bind(self.event_type)
-            .bind(self.data)
-            .bind(interval(self.delay))
-            .bind(self.traceparent.map(|parent| parent.to_string()))
-            .bind(self.reference)
-            .fetch_one(connection)
-            .await?;
+        let recorded: i64 = statement::query_scalar(
+            "select postrider.send_webhook(
+                 owner => $1, type => $2, data => $3, delay => $4, traceparent => $5, reference => $6)",
+        )
+        .bind(self.owner)
+        .bind(self.event_type)
+        .bind(self.data)
+        .bind(interval(self.delay))
+        .bind(self.traceparent.map(|parent| parent.to_string()))
+        .bind(self.reference)
+        .fetch_one(connection)
+        .await?;
         Ok(u64::try_from(recorded).unwrap_or_default())
     }
 }
@@ -87,13 +90,15 @@ impl<'a> WebhookEvent<'a> {
 pub async fn send_test(connection: &mut PgConnection, endpoint: &Endpoint) -> Result<DeliveryId, sqlx::Error> {
     let at = now(connection).await?.to_rfc3339_opts(SecondsFormat::Millis, true);
     let message = json!({ "type": TEST, "timestamp": at, "data": {} });
-    let id: Uuid = sqlx::query_scalar("select postrider.enqueue($1, $2, $3, $4, subject => $5)")
-        .bind(names::WEBHOOK)
-        .bind(endpoint.id.to_string())
-        .bind(&endpoint.url)
-        .bind(message)
-        .bind(&endpoint.owner)
-        .fetch_one(connection)
-        .await?;
+    let id: Uuid = sqlx::query_scalar(
+        "select postrider.enqueue(channel => $1, owner => $2, destination => $3, payload => $4, subject => $5)",
+    )
+    .bind(names::WEBHOOK)
+    .bind(endpoint.id.to_string())
+    .bind(&endpoint.url)
+    .bind(message)
+    .bind(&endpoint.owner)
+    .fetch_one(connection)
+    .await?;
     Ok(DeliveryId::from_uuid(id))
 }

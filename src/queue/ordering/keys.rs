@@ -35,22 +35,25 @@ pub async fn key_state(
     channel: &ChannelName,
     ordering_key: &str,
 ) -> Result<Option<KeyState>, sqlx::Error> {
-    sqlx::query_as(
-        concat!("select o.last_ordinal + lag.ordinals as last_ordinal, ", unfinished!(), " + lag.ordinals as unfinished,
+    sqlx::query_as(concat!(
+        "select o.last_ordinal + lag.ordinals as last_ordinal, ",
+        unfinished!(),
+        " + lag.ordinals as unfinished,
                 head.id as head, head.status as head_status, head.last_error as head_error,
                 head.created_at as head_created_at
            from postrider.delivery_orderings o
           -- The row lags if this transaction has recorded to the key very often (migration 20).
           cross join greatest(0, case when o.draws >= 16
-                                      then postrider.last_unfinished_ordinal($1, $2) - o.last_ordinal end) as lag (ordinals)
+                                      then postrider.last_unfinished_ordinal(of_channel => $1, of_key => $2)
+                                           - o.last_ordinal end) as lag (ordinals)
            left join lateral (
                 select d.id, d.status, d.last_error, d.created_at
                   from postrider.deliveries d
                  where d.channel = o.channel and d.ordering_key = o.ordering_key and d.status in ('pending', 'failed')
                  order by d.ordinal
                  limit 1) head on true
-          where o.channel = $1 and o.ordering_key = $2"),
-    )
+          where o.channel = $1 and o.ordering_key = $2"
+    ))
     .bind(channel.as_str())
     .bind(ordering_key)
     .fetch_optional(connection)

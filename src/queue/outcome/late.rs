@@ -35,7 +35,9 @@ async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended
     let mut held = queue.kept(channel, over, Plans::EachTime).await?;
     let written = sqlx::query(
         "update postrider.deliveries d
-            set history = postrider.with_attempt(d.history, o.attempt, o.took, o.outcome, $7, o.error, o.code),
+            set history = postrider.with_attempt(
+                    history => d.history, attempt => o.attempt, took => o.took, outcome => o.outcome, replica => $7,
+                    error => o.error, code => o.code),
                 success_code = case when o.error is null then o.code end
            from unnest($1::uuid[], $2::integer[], $3::integer[], $4::text[], $5::text[], $6::smallint[])
                 as o (id, attempt, took, outcome, error, code)

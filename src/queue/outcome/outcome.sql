@@ -21,7 +21,9 @@ with written as (
            success_code = case when o.status = 'succeeded' then o.code end,
            -- A first attempt that succeeds needs no entry, because its row says everything.
            history = case when o.status <> 'succeeded' or d.history is not null
-                          then postrider.with_attempt(d.history, d.attempt, o.took, o.outcome, $8, o.error, o.code) end
+                          then postrider.with_attempt(
+                              history => d.history, attempt => d.attempt, took => o.took, outcome => o.outcome, replica => $8,
+                              error => o.error, code => o.code) end
       from (select e.id, e.token, e.outcome, e.error, e.took, e.code, statement_timestamp() + e.wait as next_at,
                    case when e.outcome in ('retried', 'deferred') then 'pending' else e.outcome end as status
               from unnest($1::uuid[], $2::uuid[], $3::text[], $4::interval[], $5::text[], $6::integer[], $7::smallint[])

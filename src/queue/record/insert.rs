@@ -71,7 +71,7 @@ pub(crate) async fn insert(
         let ids: Vec<Uuid> = statement::query_scalar(
             "with event as (
                  insert into postrider.events (id, kind, payload) select $1, $2, $3::jsonb where $2 is not null)
-             select postrider.record_deliveries($1, array(
+             select postrider.record_deliveries(event => $1, wanted => array(
                  select n from pg_catalog.json_populate_recordset(null::postrider.new_delivery, $4::json) n))",
         )
         .bind(event)

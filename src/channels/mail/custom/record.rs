@@ -185,8 +185,11 @@ impl<'a> Mail<'a> {
             None => (self.parts, self.mime, None),
         };
         let ids: Vec<Uuid> = statement::query_scalar(
-            "select postrider.send_mail($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17,
-                                        $18, $19, $20, $21)",
+            "select postrider.send_mail(
+                 recipients => $1, subject => $2, text => $3, html => $4, sender => $5, reply_to => $6, headers => $7,
+                 template => $8, fields => $9, language => $10, mime => $11, sealed => $12, max_age => $13,
+                 dedup_key => $14, account => $15, delay => $16, traceparent => $17, attachments => $18, bulk => $19,
+                 replace => $20, reference => $21)",
         )
         .bind(self.recipients)
         .bind(parts.subject)

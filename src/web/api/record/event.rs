@@ -45,15 +45,18 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(event): Json<New
         return Ok(answer);
     }
     // `WebhookEvent` takes a parsed value, which would round large numbers.
-    sqlx::query("select postrider.send_webhook($1, $2, $3::jsonb, $4, $5, reference => $6)")
-        .bind(event.customer)
-        .bind(event.event_type)
-        .bind(event.data.get())
-        .bind(interval(seconds(event.delay_seconds.unwrap_or_default())))
-        .bind(traceparent(&headers).map(|parent| parent.to_string()))
-        .bind(event.reference)
-        .execute(&mut *recording.transaction)
-        .await?;
+    sqlx::query(
+        "select postrider.send_webhook(
+             owner => $1, type => $2, data => $3::jsonb, delay => $4, traceparent => $5, reference => $6)",
+    )
+    .bind(event.customer)
+    .bind(event.event_type)
+    .bind(event.data.get())
+    .bind(interval(seconds(event.delay_seconds.unwrap_or_default())))
+    .bind(traceparent(&headers).map(|parent| parent.to_string()))
+    .bind(event.reference)
+    .execute(&mut *recording.transaction)
+    .await?;
     let ids = sqlx::query_scalar("select postrider.last_delivery_ids()");
     let deliveries = ids.fetch_one(&mut *recording.transaction).await?;
     recording.commit(RecordedEvent { deliveries }).await
