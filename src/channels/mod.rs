@@ -34,19 +34,6 @@ use crate::model::service::SharedSetting;
 
 /// The names and maximum ages of all of them.
 pub fn built_in() -> Vec<ChannelPolicy> {
-    let webhook = ChannelPolicy { name: Webhook::channel_name(), max_age: Webhook::MAX_AGE };
-    let mut policies = first_six().to_vec();
-    policies.push(webhook);
-    policies
-}
-
-/// The names and maximum ages of the first six.
-#[deprecated(note = "use `built_in`, which has all channels")]
-pub fn policies() -> [ChannelPolicy; 6] {
-    first_six()
-}
-
-fn first_six() -> [ChannelPolicy; 6] {
     [
         (BackchannelLogout::channel_name(), BackchannelLogout::MAX_AGE),
         (Email::channel_name(), Email::MAX_AGE),
@@ -54,8 +41,17 @@ fn first_six() -> [ChannelPolicy; 6] {
         (SsfPush::channel_name(), SsfPush::MAX_AGE),
         (SsfPoll::channel_name(), SsfPoll::MAX_AGE),
         (Scim::channel_name(), Scim::MAX_AGE),
+        (Webhook::channel_name(), Webhook::MAX_AGE),
     ]
     .map(|(name, max_age)| ChannelPolicy { name, max_age })
+    .into()
+}
+
+/// The names and maximum ages of the first six.
+#[deprecated(note = "use `built_in`, which has all channels")]
+pub fn policies() -> [ChannelPolicy; 6] {
+    let all = built_in();
+    std::array::from_fn(|nth| all[nth].clone())
 }
 
 /// The settings that all processes must share if they sign tokens for one issuer.

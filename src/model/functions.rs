@@ -69,6 +69,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
     ]
     "expressions": [
         "account_id",
+        "built_in_channels",
         "built_in_max_age",
         "mail_owner",
         "make_delivery",

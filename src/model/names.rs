@@ -16,15 +16,3 @@ pub(crate) const WEBHOOK: &str = "webhook";
 pub(crate) fn named(constant: &'static str) -> ChannelName {
     constant.parse().expect("a well-formed name")
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_is_a_name() {
-        for constant in [ANNOUNCEMENT, BACKCHANNEL_LOGOUT, EMAIL, SCIM, SSF_POLL, SSF_PUSH, WEBHOOK] {
-            assert_eq!(named(constant).as_str(), constant);
-        }
-    }
-}

@@ -28,7 +28,7 @@ begin
         raise exception 'postrider: erase needs an account, an address or both'
             using errcode = 'invalid_parameter_value', hint = 'Pass the address without a name, as ada@example.com.';
     end if;
-    if exists (select from unnest(channels) as c (name) where postrider.built_in_max_age(c.name) is not null) then
+    if channels && postrider.built_in_channels() then
         raise exception 'postrider: the channels of erase cannot include a built-in one'
             using errcode = 'invalid_parameter_value', hint = 'Name only channels of your own whose subjects are accounts.';
     end if;
@@ -72,7 +72,8 @@ begin
                         when d.channel in ('ssf_poll', 'ssf_push') then
                             d.subject = any (names) or lower(d.payload #>> '{subject,user,email}') = any (mailboxes)
                         else d.subject = any (names) end) as m (is_theirs)
-     where d.channel = any ('{announcement,backchannel_logout,email,scim,ssf_poll,ssf_push}' || channels)
+     -- The subject of a webhook is a customer, not a person.
+     where d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)
        -- Another person's sealed mail keeps all recipients until it is sent, because the seal opens only with them.
        and (m.is_theirs
             or case when d.channel in ('announcement', 'email') and jsonb_typeof(d.payload #> '{message,recipients}') = 'array' then

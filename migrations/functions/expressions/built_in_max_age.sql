@@ -4,4 +4,4 @@ create or replace function postrider.built_in_max_age(of_channel text) returns i
     language sql immutable parallel safe
 return case when of_channel = 'backchannel_logout' then interval '1 hour'
             when of_channel = 'announcement' then interval '72 hours'
-            when of_channel = any ('{email,scim,ssf_poll,ssf_push,webhook}') then interval '24 hours' end;
+            when of_channel = any (postrider.built_in_channels()) then interval '24 hours' end;

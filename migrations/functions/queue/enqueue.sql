@@ -24,7 +24,7 @@ begin
     end if;
     -- Built-in channels sign the payload and send receivers' secrets to the destination. So only a role that could write the
     -- row anyway may choose them. current_user is the function's owner here.
-    if postrider.built_in_max_age(channel) is not null then
+    if channel = any (postrider.built_in_channels()) then
         caller := coalesce(nullif(current_setting('role'), 'none'), session_user);
         if not has_table_privilege(caller, 'postrider.deliveries', 'insert') then
             raise exception 'postrider: % may not choose the destination and payload in the built-in channel %', caller, channel

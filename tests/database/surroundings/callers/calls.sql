@@ -3,7 +3,7 @@
 select postrider.account_id('Ida'::label), postrider.account_id('0000000A-0000-0000-0000-000000000000'::label) as own
 select postrider.group_id('Ida'::label), postrider.name_digest('Ida'::label), postrider.computed_md5('Ida')
 select postrider.mail_owner(null, 'Ida@rcpt.example'::label), postrider.mail_address('Ida <Ida@rcpt.example>'::label)
-select postrider.built_in_max_age('email'::label), postrider.built_in_max_age('EMAIL'::label) as other
+select postrider.built_in_max_age('email'::label), postrider.built_in_max_age('EMAIL'::label) as other, postrider.built_in_channels()
 select postrider.read_traceparent('00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'::label)
 select postrider.try_call('select to_jsonb($1[1] = $1[2])', array['Ida'::label::text, 'ida'])
 select pg_catalog.cardinality(postrider.with_attempt(null, 1, 5, 'retried'::label, 'ab12cd34', '503', 503::smallint))

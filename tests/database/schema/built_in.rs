@@ -1,0 +1,23 @@
+//! `channels::built_in` is the list of Postrider's channels. Whatever needs an entry for each must agree with it.
+
+use std::collections::BTreeSet;
+
+use postrider::channels::{built_in, how_to_serve, receivers_of};
+
+#[tokio::test]
+async fn sql_has_the_channels_and_maximum_ages_of_rust() {
+    let database = support::database().await;
+    let listed = "select name, extract(epoch from postrider.built_in_max_age(name))::bigint
+                    from unnest(postrider.built_in_channels()) as name";
+    let in_sql: Vec<(String, i64)> = sqlx::query_as(listed).fetch_all(database.pool()).await.unwrap();
+    let in_rust = built_in().into_iter().map(|one| (one.name.to_string(), one.max_age.as_secs().cast_signed()));
+    assert_eq!(BTreeSet::from_iter(in_sql), in_rust.collect());
+}
+
+#[test]
+fn each_built_in_channel_has_receivers_and_names_the_flags_that_serve_it() {
+    for channel in built_in() {
+        let name = channel.name.as_str();
+        assert!(receivers_of(name).is_some() && how_to_serve(name).contains("--"), "{name}");
+    }
+}
