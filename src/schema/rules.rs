@@ -21,7 +21,7 @@ const BEFORE: &str = "
       from pg_class c
      where c.relkind in ('r', 'c') and c.relnamespace::regnamespace::text like 'postrider%'";
 
-/// `compatibility` has one row, which no login uses. No login locks the rows of holds, lanes or destinations.
+/// `compatibility` has one row, which no login uses. No login locks the rows of holds, lanes, postponed ends or destinations.
 const BROKEN_RULES: &str = "
     with locks as (
         select b.name, b.is_type, b.is_locked, l.mode
@@ -41,7 +41,7 @@ const BROKEN_RULES: &str = "
      union
     select 'locks rows of ' || name from locks
      where mode in ('RowShareLock', 'RowExclusiveLock')
-       and name not in ('compatibility', 'delivery_holds', 'delivery_lanes') and name not like '%destinations'
+       and name not in ('compatibility', 'delivery_holds', 'delivery_lanes', 'delivery_releases') and name not like '%destinations'
      union
     select 'sets lock_timeout' from before where lock_timeout <> current_setting('lock_timeout')
      order by 1";

@@ -1,5 +1,5 @@
 -- The channel that sends bulk mail over connections of its own. That is `announcement`, unless the running replicas could
--- send a mail only in `email`: those of 0.2.0, and hosts in Rust that did not give both channels the same mailer.
+-- send a mail only in `email`: hosts in Rust that did not give both channels the same mailer.
 create or replace function postrider.channel_of_bulk_mail() returns text
     language plpgsql stable set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off

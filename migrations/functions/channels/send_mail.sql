@@ -139,7 +139,7 @@ begin
         if fields is not null then
             message := jsonb_set(parts, '{fields}', fields);
         end if;
-        -- Replicas of 0.2.0 send only what is in the payload, so whatever fitted there stays.
+        -- Texts stay in the payload as long as they fit, because a body costs a second row.
         if attachments is not null or bytes > 260000 then
             body := 'J'::bytea || convert_to(case when fields is null then written else message::text end, 'UTF8');
             message := jsonb_strip_nulls(jsonb_build_object('template', template));

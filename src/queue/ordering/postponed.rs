@@ -3,9 +3,6 @@
 //! Each such end is a row in `delivery_releases`, and counts as unfinished until the key's row is free. Hosts whose
 //! transactions overlap never leave it free. So claims let such a key advance without its lock, and cleanup queues for
 //! the lock now and then.
-//!
-//! A row with a finite `due_at` is a guard. Only replicas of release 0.2.0 write them: they hand deliveries over in runs,
-//! which no claim can find. Deleting a guard that is due makes the run's delivery claimable, by the trigger `end_run`.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,7 +43,7 @@ impl PostponedUnblocks {
     }
 }
 
-/// The keys with postponed ends or a due guard. It steps from key to key, however many rows each has.
+/// The keys with postponed ends. It steps from key to key, however many rows each has.
 async fn postponed_keys(connection: &mut PgConnection) -> Result<Vec<Key>, sqlx::Error> {
     sqlx::query_as(
         "with recursive step (channel, ordering_key) as (
@@ -60,12 +57,7 @@ async fn postponed_keys(connection: &mut PgConnection) -> Result<Vec<Key>, sqlx:
                      where r.due_at = '-infinity' and (r.channel, r.ordering_key) > (step.channel, step.ordering_key)
                      order by r.channel, r.ordering_key
                      limit 1) next)
-         (select step.channel, step.ordering_key from step offset 1)
-          union
-         (select r.channel, r.ordering_key
-            from postrider.delivery_releases r
-           where r.due_at > '-infinity' and r.due_at <= statement_timestamp()
-           order by r.due_at)",
+         select step.channel, step.ordering_key from step offset 1",
     )
     .fetch_all(connection)
     .await

@@ -33,7 +33,7 @@ pub async fn repair_keys(connection: &mut PgConnection, by: &Operator) -> Result
           where (o.unfinished, o.last_ordinal) <> (",
         truth!(),
         ")
-             or (select d.status = 'pending' and not (d.claimable or d.parked) and d.claim_token is null
+             or (select d.status = 'pending' and not (d.claimable or d.parked)
                         and not exists (select from postrider.delivery_releases r
                                          where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity')
                    from postrider.deliveries d

@@ -130,14 +130,13 @@ pub(super) async fn make_heads_claimable(
         key_times!(),
         " t
               cross join lateral (
-                    select head.id, head.claimable, head.claim_token, head.due_at
+                    select head.id, head.claimable
                       from postrider.deliveries head
                      where head.channel = k.channel and head.ordering_key = k.ordering_key
                        and head.status in ('pending', 'failed')
                      order by head.ordinal
                      limit 1) head
-              -- The lease of a run of release 0.2.0 may have ended while hosts keep its guard from being deleted.
-              where not head.claimable and (head.claim_token is null or head.due_at <= pg_catalog.statement_timestamp())),
+              where not head.claimable),
          free as materialized (
              select d.id
                from postrider.deliveries d

@@ -76,9 +76,9 @@ pub(crate) async fn hold_as(
 ) -> Result<bool, sqlx::Error> {
     let mut transaction = connection.begin().await?;
     let done = sqlx::query(
-        "insert into postrider.delivery_holds as h (channel, owner, kind, held_by, is_soft) values ($1, $2, $3, $4, $3 <> 'operator')
+        "insert into postrider.delivery_holds as h (channel, owner, kind, held_by) values ($1, $2, $3, $4)
              on conflict (channel, owner) do update
-            set kind = excluded.kind, held_by = excluded.held_by, is_soft = excluded.is_soft, is_probed = false,
+            set kind = excluded.kind, held_by = excluded.held_by, is_probed = false,
                 held_since = pg_catalog.statement_timestamp(), tests = null
           where h.is_probed or (excluded.kind = 'operator' and h.kind <> 'operator')",
     );

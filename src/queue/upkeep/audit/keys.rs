@@ -34,10 +34,6 @@ pub(super) async fn heads(
                                            where o.channel = k.channel and o.ordering_key = k.ordering_key)
                          then 'key_missing'
                          when head.claimable or head.parked or head.status = 'failed' then null
-                         when head.claimed and exists (select from postrider.delivery_releases r
-                                                        where r.channel = k.channel and r.ordering_key = k.ordering_key
-                                                          and r.due_at > '-infinity')
-                         then null
                          when not exists (select from postrider.delivery_releases r
                                            where r.channel = k.channel and r.ordering_key = k.ordering_key
                                              and r.due_at = '-infinity')
@@ -45,7 +41,7 @@ pub(super) async fn heads(
                from (select step.channel, step.ordering_key from step
                       where step.ordering_key is not null limit $2) k
               cross join lateral (
-                    select d.id, d.status, d.claimable, d.parked, d.claim_token is not null as claimed
+                    select d.id, d.status, d.claimable, d.parked
                       from postrider.deliveries d
                      where d.channel = k.channel and d.ordering_key = k.ordering_key
                        and d.status in ('pending', 'failed')
@@ -110,12 +106,11 @@ pub(super) async fn releases(connection: &mut PgConnection, policy: &AuditPolicy
                 coalesce((pg_catalog.array_agg(r.waiting) filter (where r.waiting is not null))[1:$3], '{}') as examples
            from (select r.channel, head.id as waiting,
                         case when r.postponed_at < pg_catalog.now() - $1 and head.is_blocked then 'release_postponed' end as kind
-                   from (select r.due_at, r.channel, r.ordering_key, greatest(r.postponed_at, r.due_at) as postponed_at
+                   from (select r.channel, r.ordering_key, r.postponed_at
                            from postrider.delivery_releases r
-                          where r.due_at <= pg_catalog.now() order by r.due_at, r.id limit $2) r
+                          order by r.due_at, r.id limit $2) r
                    left join lateral (
-                        select d.id, not (d.claimable or d.parked)
-                                     and (d.claim_token is null or r.due_at > '-infinity') as is_blocked
+                        select d.id, not (d.claimable or d.parked) as is_blocked
                           from postrider.deliveries d
                          where d.channel = r.channel and d.ordering_key = r.ordering_key
                            and d.status in ('pending', 'failed')

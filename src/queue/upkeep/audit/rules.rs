@@ -17,7 +17,7 @@ const CONSTRAINTS: [&str; 8] = [
     "deliveries_error_is_a_kind",
     "delivery_orderings_pkey",
 ];
-const INDEXES: [&str; 17] = [
+const INDEXES: [&str; 16] = [
     "deliveries_pkey",
     "deliveries_due",
     "deliveries_log",
@@ -34,7 +34,6 @@ const INDEXES: [&str; 17] = [
     "deliveries_pending_by_reference",
     "deliveries_pending_by_recipient",
     "delivery_orderings_pkey",
-    "delivery_releases_guards",
 ];
 
 pub(super) async fn missing(connection: &mut PgConnection) -> Result<Option<Finding>, sqlx::Error> {

@@ -66,8 +66,6 @@ select postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'long'::
 set constraints all immediate
 insert into postrider.delivery_holds (channel, owner) values ('letters', 'Ida'::label)
 delete from postrider.delivery_holds
-insert into postrider.delivery_releases (channel, ordering_key, due_at) values ('letters', '7', '2030-01-01Z')
-delete from postrider.delivery_releases where due_at > '-infinity'
 insert into postrider.deliveries (id, event_id, channel, owner, destination, payload) values ('00000000000000000000000000000006', postrider.new_id(), 'email', 'ida', 'there', '{"message": {"sealed": "AQ=="}}')
 update postrider.deliveries set status = 'failed' where ctid = host.row_of('00000000000000000000000000000006')
 update postrider.erasures set due_at = '2020-01-01Z'
