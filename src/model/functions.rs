@@ -16,6 +16,7 @@ macro_rules! functions {
 /// because PostgreSQL resolves their names when it creates them.
 pub(crate) const QUEUE: &[Function] = functions! {
     "queue": [
+        "cancel_deliveries",
         "cancel_replaced",
         "catch_up_key",
         "check_expansion",

@@ -1,33 +1,45 @@
 -- Cancels the pending deliveries with a dedup key, because a newer one replaces them. Returns the dedup_after for that one.
 --
--- A delivery under way is cancelled too: it may still arrive, but it is not tried again after the newer one. The order chooses
--- the index, as in last_unfinished_ordinal.
+-- A delivery under way is cancelled too: it may still arrive, but it is not tried again after the newer one. A login must not
+-- wait for a row that another session has locked, so that cancel is postponed: see src/queue/claim/postponed_cancels.rs. The
+-- order chooses the index, as in last_unfinished_ordinal.
 create or replace function postrider.cancel_replaced(of_channel text, of_key text) returns uuid
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
 as $$
 declare
-    older uuid;
+    older   record;
+    is_free boolean;
+    newest  uuid := '00000000-0000-0000-0000-000000000000';
+    taken   uuid[];
 begin
     if pg_collation_for(of_channel) <> '"default"' then
         return postrider.cancel_replaced(of_channel collate "default", of_key);
     end if;
     for older in
-        select d.id from postrider.deliveries d
+        select d.id, d.dedup_after from postrider.deliveries d
          where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
          order by d.dedup_after
     loop
+        newest := greatest(newest, older.id);
         begin
-            update postrider.deliveries d
-               set status = 'cancelled', status_since = statement_timestamp(), claim_token = null, last_error = 'superseded'
-             where d.id = older and (d.status = 'pending') is true;
+            perform from postrider.deliveries d where d.id = older.id for no key update skip locked;
+            is_free := found;
+            if is_free then
+                perform postrider.cancel_deliveries(array[older.id], 'superseded');
+            end if;
         exception when serialization_failure then
             -- A claim has changed it since the snapshot. That must not fail a login.
-            continue;
+            is_free := false;
         end;
+        if not is_free then
+            insert into postrider.postponed_cancels (delivery) values (older.id);
+            taken := taken || older.dedup_after;
+        end if;
     end loop;
-    -- With the same token, the second of two hosts waits for the first, and then cancels its delivery. A snapshot hides that one.
-    return case when current_setting('transaction_isolation') in ('repeatable read', 'serializable') then gen_random_uuid()
-                else '00000000-0000-0000-0000-000000000000' end;
+    -- Two hosts that see the same deliveries choose the same token. So the second waits for the first, and then cancels its
+    -- delivery, unless a snapshot hides that one. With the token of a locked row, the insert would wait for that lock.
+    return case when current_setting('transaction_isolation') in ('repeatable read', 'serializable') or newest = any (taken)
+                then gen_random_uuid() else newest end;
 end
 $$;

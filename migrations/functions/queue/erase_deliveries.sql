@@ -1,6 +1,6 @@
 -- Deletes deliveries that the caller has locked. An attempt under way may still arrive, and its outcome is discarded.
 --
--- Ordered ones are cancelled as in src/queue/ordering/cancel.rs. The next claim counts these ends and unblocks each key,
+-- Ordered ones are cancelled first. The next claim counts these ends and unblocks each key,
 -- and the key waits for the lease of an attempt under way. Cleanup forgets a key together with its latest delivery. So while
 -- a key is in use, its deliveries stay, without their content.
 create or replace function postrider.erase_deliveries(ids uuid[]) returns void
@@ -15,14 +15,11 @@ begin
       from postrider.deliveries d
      where d.id = any (ids) and o.channel = d.channel and o.ordering_key = d.ordering_key and o.draws >= 16;
     insert into postrider.delivery_releases (channel, ordering_key, held_until, restarts_ages)
-    select d.channel, d.ordering_key,
-           case when d.claim_token is not null and d.due_at > statement_timestamp() then d.due_at else '-infinity' end, true
-      from postrider.deliveries d
-     where d.id = any (ids) and d.ordering_key is not null and d.status in ('pending', 'failed');
+    select c.channel, c.ordering_key, coalesce(c.leased_until, '-infinity'), true
+      from postrider.cancel_deliveries(
+               array(select d.id from postrider.deliveries d where d.id = any (ids) and d.ordering_key is not null), null) c;
     update postrider.deliveries d
-       set status = case d.status when 'succeeded' then d.status else 'cancelled' end, claim_token = null,
-           status_since = case when d.status in ('pending', 'failed') then statement_timestamp() else d.status_since end,
-           destination = 'erased', payload = '{}', metadata = null
+       set destination = 'erased', payload = '{}', metadata = null
      where d.id = any (ids) and d.ordering_key is not null;
     -- A subquery could run again for each row, and lock other keys each time.
     with idle as materialized (

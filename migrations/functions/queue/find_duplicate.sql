@@ -16,7 +16,9 @@ begin
     end if;
     loop
         select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
-          from (select d.claim_token, d.dedup_after
+          -- A delivery whose cancel is postponed no longer waits. Its id serves as its token.
+          from (select coalesce(d.claim_token, (select c.delivery from postrider.postponed_cancels c
+                                                 where c.delivery = d.id limit 1)) as claim_token, d.dedup_after
                   from postrider.deliveries d
                  where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
                  order by d.dedup_after) p;
@@ -26,6 +28,7 @@ begin
             for seen in
                 select d.id from postrider.deliveries d
                  where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
+                   and array_position(tokens, d.id) is null
                  order by d.dedup_after
             loop
                 begin
@@ -42,6 +45,7 @@ begin
         select d.id into waiting
           from postrider.deliveries d
          where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
+           and array_position(tokens, d.id) is null
          order by d.dedup_after
          limit 1
            for share;

@@ -11,7 +11,8 @@ with channel as materialized (
            exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
                or exists (select from postrider.delivery_holds h where h.channel = $1)
                or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
-           exists (select from postrider.delivery_releases r where r.due_at <= statement_timestamp()) as releases),
+           exists (select from postrider.delivery_releases r where r.due_at <= statement_timestamp())
+               or exists (select from postrider.postponed_cancels) as releases),
 
 suspects as materialized (
     select not exists (select from postrider.deliveries last
@@ -106,6 +107,8 @@ claimed as (
                or due.ctid = (select one.ctid from due one
                                where one.is_suspect and one.ready_at = (select min(s.ready_at) from due s where s.is_suspect)
                                limit 1)))
+       -- A newer delivery has replaced it: see postponed_cancels.rs.
+       and (d.dedup_key is null or not exists (select from postrider.postponed_cancels c where c.delivery = d.id))
  returning d.claim_token, d.id, d.owner, d.subject, d.ordering_key, d.destination, d.payload::text as payload,
            d.traceparent, d.attempt, d.attempts_at_retry, d.ready_at, statement_timestamp() as claimed_at,
            d.lapsed_leases >= 2 as suspect,

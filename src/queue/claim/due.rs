@@ -44,7 +44,7 @@ pub(super) struct Claimed {
     pub(super) rows: Vec<ClaimedRow>,
     /// Some owners of the channel may have to wait, so claims must go by owner.
     pub(super) needs_turns: bool,
-    /// An ordering key is still to be unblocked.
+    /// An ordering key is still to be unblocked, or a replaced delivery to be cancelled.
     pub(super) releases: bool,
     /// More suspects were due. They were left out, but took up slots of other deliveries.
     pub(super) suspects_left: bool,

@@ -8,6 +8,7 @@ pub(super) mod cursors;
 mod due;
 pub(super) mod ends;
 pub(super) mod give_back;
+mod postponed_cancels;
 mod renew;
 pub(super) mod standby;
 pub(super) mod suspects;
@@ -126,7 +127,7 @@ impl Claiming<'_> {
         Ok(leases)
     }
 
-    /// Unblocks the ordering keys that could not be unblocked earlier, then claims.
+    /// Completes the ends and cancels that were postponed, then claims.
     async fn with_releases(
         self,
         connection: &mut PgConnection,
@@ -146,10 +147,11 @@ impl Claiming<'_> {
     }
 
     async fn release(self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-        match self.queue.releases.release(connection).await {
+        let released = self.queue.releases.release(&mut *connection).await;
+        match released.and(postponed_cancels::complete(connection).await) {
             // The server refused but is reachable. The next claim tries again, and due deliveries can be claimed now.
             Err(error @ sqlx::Error::Database(_)) => {
-                tracing::warn!(error = %error, "cannot unblock ordering keys yet; trying again with the next claim");
+                tracing::warn!(error = %error, "cannot unblock ordering keys or cancel replaced deliveries yet; trying again with the next claim");
                 Ok(())
             }
             done => done,

@@ -1,4 +1,4 @@
-//! Runs `cancel.sql`, the one statement that cancels deliveries, and unblocks their keys.
+//! Cancels deliveries through `postrider.cancel_deliveries`, and unblocks their keys.
 //!
 //! A cancel clears the claim, so an attempt under way cannot overwrite it. That attempt may still reach the receiver,
 //! so the next delivery of its key waits until the lease ends.
@@ -40,7 +40,8 @@ pub(super) async fn cancel_only(
     if ids.is_empty() {
         return Ok(Vec::new());
     }
-    let cancel = sqlx::query_as(include_str!("cancel.sql")).bind(ids).bind(reason.map(|reason| reason.to_string()));
+    let cancel = sqlx::query_as("select * from postrider.cancel_deliveries(ids => $1, reason => $2)");
+    let cancel = cancel.bind(ids).bind(reason.map(|reason| reason.to_string()));
     cancel.persistent(false).fetch_all(transaction).await
 }
 

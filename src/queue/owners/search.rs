@@ -56,7 +56,8 @@ pub(in crate::queue) async fn newest(
                     exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
                         or exists (select from postrider.delivery_holds h where h.channel = $1)
                         or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
-                    exists (select from postrider.delivery_releases r where r.due_at <= statement_timestamp()) as releases)
+                    exists (select from postrider.delivery_releases r where r.due_at <= statement_timestamp())
+                        or exists (select from postrider.postponed_cancels) as releases)
          select statement_timestamp(), channel.has_lanes, channel.releases, o.owner, o.first, o.seen,
                 channel.has_lanes and ",
         is_paced!("$1", "o.owner"),

@@ -31,6 +31,7 @@ pub mod plans;
 mod preparing;
 mod problems;
 mod relocation;
+mod replacing;
 mod same_rules;
 pub mod scripted;
 mod search;

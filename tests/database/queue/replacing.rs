@@ -1,0 +1,104 @@
+//! A login that replaces its code waits for no operator, and the stale code does not follow the new one.
+
+use std::time::Duration;
+
+use postrider::queue;
+use postrider_actors::{DeliveryId, Reason, Verdict};
+use sqlx::{Connection, PgConnection};
+
+use crate::queue::asked::name;
+use crate::queue::harness::{Postgres, operator, postgres};
+use support::eventually;
+
+async fn code(host: &mut PgConnection, replaces: bool) -> DeliveryId {
+    let send = "select (postrider.send_mail('{ida@rcpt.example}', 'Code', '1', dedup_key => 'code', replace => $1))[1]";
+    DeliveryId::from_uuid(sqlx::query_scalar(send).bind(replaces).fetch_one(host).await.unwrap())
+}
+
+/// A session in which a wait for a lock is an error.
+async fn impatient(postgres: &Postgres) -> PgConnection {
+    let mut host = postgres.connect().await;
+    sqlx::raw_sql("set lock_timeout = '1s'").execute(&mut host).await.unwrap();
+    host
+}
+
+async fn is_superseded(postgres: &Postgres, id: DeliveryId) -> bool {
+    postgres.stands(id).await == ("cancelled".to_owned(), Some("superseded".to_owned()))
+}
+
+async fn postponed(postgres: &Postgres) -> i64 {
+    let count = sqlx::query_scalar("select count(*) from postrider.postponed_cancels");
+    count.fetch_one(postgres.database.pool()).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_code_that_an_operator_has_locked_is_replaced_at_once_and_never_sent() {
+    let postgres = postgres().await;
+    let (host, mut session) = (&mut impatient(&postgres).await, postgres.connect().await);
+    for owners_take_turns in [false, true] {
+        if owners_take_turns {
+            queue::hold(host, &name("email"), "another", &operator()).await.unwrap();
+        }
+        for claims_meanwhile in [false, true] {
+            let stale = code(host, true).await;
+            let mut silent = session.begin().await.unwrap();
+            queue::cancel(&mut silent, stale, &operator()).await.unwrap();
+            let (second, newest) = (code(host, true).await, code(host, true).await);
+            let mut sent = if claims_meanwhile { postgres.claimed("email").await } else { Vec::new() };
+            silent.rollback().await.unwrap();
+            sent.extend(postgres.claimed("email").await);
+            assert_eq!(sent, [newest]);
+            assert_eq!(postgres.claimed("email").await, []);
+            assert!(is_superseded(&postgres, stale).await && is_superseded(&postgres, second).await);
+            assert_eq!(postponed(&postgres).await, 0);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_locked_code_stands_for_no_later_mail_and_leaves_nothing_behind_if_it_is_deleted() {
+    let postgres = postgres().await;
+    let host = &mut impatient(&postgres).await;
+    code(host, true).await;
+    let mut purge = postgres.database.pool().begin().await.unwrap();
+    sqlx::query("delete from postrider.deliveries").execute(&mut *purge).await.unwrap();
+    let newer = code(host, true).await;
+    assert_eq!(code(host, false).await, newer);
+    postgres.end_all("email", Verdict::Succeeded).await;
+    let later = code(host, false).await;
+    purge.commit().await.unwrap();
+    assert_eq!((postgres.claimed("email").await, postponed(&postgres).await), (vec![later], 0));
+}
+
+#[tokio::test]
+async fn a_code_that_was_tried_since_the_logins_snapshot_is_not_tried_again() {
+    let postgres = postgres().await;
+    let mut host = impatient(&postgres).await;
+    for begin in ["begin isolation level repeatable read; select 1", "begin isolation level serializable; select 1"] {
+        let stale = code(&mut host, true).await;
+        let mut login = host.begin_with(begin).await.unwrap();
+        let retry = Verdict::Retry { reason: Reason::Connection, wait: Duration::ZERO, owner_waits: None };
+        postgres.end_all("email", retry).await;
+        let newer = code(&mut login, true).await;
+        login.commit().await.unwrap();
+        assert_eq!(postgres.claimed("email").await, [newer], "{begin}");
+        assert!(is_superseded(&postgres, stale).await);
+    }
+}
+
+#[tokio::test]
+async fn of_two_logins_at_once_only_the_later_code_is_sent() {
+    let postgres = postgres().await;
+    let mut other = postgres.connect().await;
+    // In the second round, both replace the code of the first.
+    for _ in 0..2 {
+        let mut first = postgres.database.pool().begin().await.unwrap();
+        code(&mut first, true).await;
+        let commit = async {
+            eventually(Duration::from_secs(60), "the second waits", async || postgres.somebody_waits().await).await;
+            first.commit().await.unwrap();
+        };
+        let (later, ()) = tokio::join!(code(&mut other, true), commit);
+        assert_eq!(postgres.claimed("email").await, [later]);
+    }
+}
