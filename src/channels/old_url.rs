@@ -23,7 +23,7 @@ pub async fn old_url_note(connection: &mut PgConnection, id: DeliveryId) -> Resu
     let Some(endpoints) = receivers_of(&row.channel).filter(|_| row.channel == names::WEBHOOK) else { return Ok(None) };
     let url = receivers::get(endpoints, connection, &row.owner).await?.and_then(|endpoint| endpoint.url);
     Ok(url.is_some_and(|url| url != row.destination).then_some(
-        "It keeps its old URL, because the endpoint had another customer when it was recorded. If that is the same party, \
-         redirect the endpoint's waiting deliveries.",
+        "It keeps its old URL, because the endpoint had another customer when it was recorded, or because its caller chose \
+         that URL. If both URLs belong to the same party, redirect the endpoint's waiting deliveries.",
     ))
 }

@@ -59,6 +59,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "metadata_of_reference",
         "name_digest",
         "new_destination",
+        "note_former_url",
         "send_mail",
         "send_webhook",
         "sender_of_mime",

@@ -11,6 +11,7 @@ mod by_owner;
 mod deadlocks;
 mod effects;
 mod enqueue;
+mod former_urls;
 mod handover;
 pub mod harness;
 mod history;

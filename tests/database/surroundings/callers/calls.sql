@@ -67,6 +67,7 @@ select postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'long'::
 set constraints all immediate
 insert into postrider.delivery_holds (channel, owner) values ('letters', 'Ida'::label)
 delete from postrider.delivery_holds
+update postrider_identity.oidc_clients set backchannel_logout_uri = 'https://shop.example/3'::label
 insert into postrider.deliveries (id, event_id, channel, owner, destination, payload) values ('00000000000000000000000000000006', postrider.new_id(), 'email', 'ida', 'there', '{"message": {"sealed": "AQ=="}}')
 update postrider.deliveries set status = 'failed' where ctid = host.row_of('00000000000000000000000000000006')
 update postrider.erasures set due_at = '2020-01-01Z'
