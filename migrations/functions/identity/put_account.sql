@@ -31,8 +31,18 @@ begin
             using errcode = 'invalid_parameter_value', hint = 'If your accounts have no user name, pass the address as one.';
     end if;
     if typed is not null and mailbox is null then
-        raise exception 'postrider: the address of the account % is not an e-mail address', put_account.id
-            using errcode = 'invalid_parameter_value', hint = 'Pass postrider.mail_address(address) to leave out an invalid one.';
+        -- An account is a copy of the host's row, so its address needs only the form of one. Release 0.2.0 stored such
+        -- addresses, so these rules must never become stricter, even if those of mail_address do.
+        typed := btrim(typed, E' \t\r\n');
+        mailbox := coalesce(substring(typed from E'^(?:"(?:[^"\\\\]|\\\\.)*" *|[^@<>]*)<([^<>]*)>$'), typed);
+        if typed ~ '[[:cntrl:]]' or length(mailbox) > 254 or octet_length(mailbox) - octet_length(split_part(mailbox, '@', -1)) > 65
+           or mailbox !~ (E'^(?:"(?:[^"<>\\\\]|\\\\[^<>])+"|[.]*[^][ "(),.:;<>@\\\\][^][ "(),:;<>@\\\\]*)@'
+                          || E'(?:\\[[0-9A-Za-z:.]+\\]|[^ -/:-@[-`{-~]+(?:(?:[.]|-+)[^ -/:-@[-`{-~]+)*)$') then
+            raise exception 'postrider: the address of the account % is not an e-mail address', put_account.id
+                using errcode = 'invalid_parameter_value', hint = 'Pass postrider.mail_address(address) to leave out an invalid one.';
+        end if;
+        raise warning 'postrider: no mail can be sent to the address of the account %', put_account.id
+            using hint = 'It is stored as it is. Look for an invisible character, or for a domain that cannot exist.';
     end if;
     if tag !~ '^[A-Za-z]{2,8}(-[A-Za-z0-9]{1,8}){0,8}$' then
         raise exception 'postrider: the language of the account % is not a language tag', put_account.id

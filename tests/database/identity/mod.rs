@@ -14,6 +14,7 @@ mod many_recipients;
 mod messages_from_sql;
 mod migration;
 mod pages;
+mod pasted_addresses;
 mod printed_sql;
 mod purge;
 mod recoveries;
