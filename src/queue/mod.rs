@@ -64,8 +64,12 @@ pub use self::connection::reads::{Reading, Reads};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
 pub(crate) use self::connection::rights::check_privileges;
 pub use self::connection::rights::{MissingRights, check_function_privileges, check_rights};
-pub(crate) use self::connection::session::{actors_pool, now};
+#[doc(hidden)]
+pub use self::connection::session::connect_command;
+pub(crate) use self::connection::session::{actors_pool, now, requests_pool};
 pub use self::connection::session::{connect, connect_options, pool, pool_options};
+#[doc(hidden)]
+pub use self::connection::silence::{LONGEST_SILENCE, was_cut_off};
 use self::inspect::activity::add_activity;
 #[doc(hidden)]
 pub use self::inspect::activity::{Activity, activity};

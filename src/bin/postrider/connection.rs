@@ -1,9 +1,13 @@
 //! Connects to the database and does a command's work there, both within a bounded time.
 
+use std::error::Error;
+use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use postrider::queue::pooler::{PoolerError, SessionError, connect_to_session};
-use postrider::queue::{MissingRights, SchemaError, has_identity_schema};
+use postrider::queue::pooler::{PoolerError, SessionError};
+use postrider::queue::{
+    LONGEST_SILENCE, MissingRights, SchemaError, connect_command, has_identity_schema, was_cut_off,
+};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -11,8 +15,81 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::arguments::Global;
 use super::database::{Database, check_schema};
 use super::failure::{Exit, Failure, exit_of};
+use super::tell::tell;
 
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(200);
+/// The longest pause in a transaction that reads, or locks ordering keys. The actors have the same by default.
+const ORDINARY_SILENCE: Duration = Duration::from_secs(5);
+/// The server ends a statement this long after the command has given up, so that the command gives its own reason.
+const GRACE: Duration = Duration::from_secs(1);
+/// How often a transaction is repeated after the server has ended its session.
+const REPEATS: u32 = 4;
+
+/// The server's limits for a session.
+#[derive(Debug, Clone, Copy)]
+struct Limits {
+    /// For the whole command, and so for each statement.
+    work: Duration,
+    /// For the pause between two statements of a transaction.
+    silence: Duration,
+}
+
+/// A command's connection, which it can replace.
+pub(super) struct Session<'a> {
+    connection: PgConnection,
+    database: &'a Database,
+    global: &'a Global,
+    limits: Limits,
+}
+
+impl Session<'_> {
+    /// Does `act`, and repeats it on a new connection if the server rolled it back because this process or its network
+    /// stalled. So `act` must be one transaction, or safe to repeat.
+    pub(super) async fn transact<T, E: Error + 'static>(
+        &mut self,
+        mut act: impl AsyncFnMut(&mut PgConnection) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let mut repeats = 0;
+        loop {
+            let error = match act(&mut self.connection).await {
+                Err(error) if is_cut_off(&error) => error,
+                done => return done,
+            };
+            if repeats == REPEATS {
+                tell(format!(
+                    "the database ends a transaction that stalls for {:?}, because logins may wait for it; run the \
+                     command on a machine that is less busy or nearer to the database",
+                    self.limits.silence
+                ));
+                return Err(error);
+            }
+            let Ok(next) = open(self.database, self.global, Patience::Once, self.limits).await else {
+                return Err(error);
+            };
+            tell("the database ended the session and rolled back its last transaction; repeating that");
+            self.connection = next;
+            repeats += 1;
+        }
+    }
+}
+
+fn is_cut_off(error: &(dyn Error + 'static)) -> bool {
+    error.downcast_ref::<sqlx::Error>().is_some_and(was_cut_off) || error.source().is_some_and(is_cut_off)
+}
+
+impl Deref for Session<'_> {
+    type Target = PgConnection;
+
+    fn deref(&self) -> &PgConnection {
+        &self.connection
+    }
+}
+
+impl DerefMut for Session<'_> {
+    fn deref_mut(&mut self) -> &mut PgConnection {
+        &mut self.connection
+    }
+}
 
 /// Whether to try again if the database cannot be reached at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,11 +102,20 @@ pub(super) enum Patience {
 
 /// Connects within `--database-timeout`, which covers all attempts. Refuses a pooler that does not keep sessions.
 pub(super) async fn connect(database: &Database, global: &Global, patience: Patience) -> Result<PgConnection, Failure> {
+    open(database, global, patience, Limits { work: ANSWER_TIMEOUT, silence: ORDINARY_SILENCE }).await
+}
+
+async fn open(
+    database: &Database,
+    global: &Global,
+    patience: Patience,
+    limits: Limits,
+) -> Result<PgConnection, Failure> {
     let deadline = Instant::now() + global.database_timeout;
     // Do not log slow statements: users see that a command is slow, and its SQL does not help them.
     let options = || database.primary.options().disable_statement_logging();
     let again = patience == Patience::UntilTimeout || database.is_private();
-    attempt_until(options, deadline, again).await.map_err(|error| {
+    attempt_until(options, limits, deadline, again).await.map_err(|error| {
         if let Some(SessionError::Pooler(error)) = &error {
             return pooler_failure(database, error);
         }
@@ -76,16 +162,38 @@ pub(super) async fn ask_for<T>(
     hint: &str,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
+    let limits = Limits { work: patience, silence: ORDINARY_SILENCE };
+    in_session(limits, global, hint, async move |session| work(&mut session.connection).await).await
+}
+
+/// Like [`ask_for`], for work that locks deliveries or receivers, which a login may need. The server ends its transactions
+/// after [`LONGEST_SILENCE`], so each belongs in [`Session::transact`].
+pub(super) async fn change_for<T>(
+    patience: Duration,
+    global: &Global,
+    hint: &str,
+    work: impl AsyncFnOnce(&mut Session<'_>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    in_session(Limits { work: patience, silence: LONGEST_SILENCE }, global, hint, work).await
+}
+
+async fn in_session<T>(
+    limits: Limits,
+    global: &Global,
+    hint: &str,
+    work: impl AsyncFnOnce(&mut Session<'_>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let database = Database::existing(global).await?;
-    let done = match connect(&database, global, Patience::Once).await {
-        Ok(mut connection) => {
+    let done = match open(&database, global, Patience::Once, limits).await {
+        Ok(connection) => {
+            let mut session = Session { connection, database: &database, global, limits };
             let work = async {
-                let fits = check_schema(&mut connection).await;
+                let fits = check_schema(&mut session.connection).await;
                 fits.map_err(|error| schema_failure(&database, &error))?;
-                match work(&mut connection).await {
+                match work(&mut session).await {
                     Err(failure)
                         if needs_identity(&failure)
-                            && matches!(has_identity_schema(&mut connection).await, Ok(false)) =>
+                            && matches!(has_identity_schema(&mut session.connection).await, Ok(false)) =>
                     {
                         Err(no_identity_schema(&database, "this command"))
                     }
@@ -94,12 +202,12 @@ pub(super) async fn ask_for<T>(
             };
             let no_answer = || {
                 Failure::new(Exit::Unreachable, format!("the {} did not answer", database.shown()))
-                    .because(&NoAnswer(patience))
+                    .because(&NoAnswer(limits.work))
                     .advise(hint)
             };
-            let done = tokio::time::timeout(patience, work).await.unwrap_or_else(|_| Err(no_answer()));
+            let done = tokio::time::timeout(limits.work, work).await.unwrap_or_else(|_| Err(no_answer()));
             // The work is done, so an error while closing does not matter.
-            let _ = tokio::time::timeout(Duration::from_secs(1), connection.close()).await;
+            let _ = tokio::time::timeout(Duration::from_secs(1), session.connection.close()).await;
             done
         }
         Err(failure) => Err(failure),
@@ -132,12 +240,13 @@ pub(super) fn failed(doing: &'static str) -> impl Fn(sqlx::Error) -> Failure {
 /// or `None` if there was no answer at all.
 async fn attempt_until(
     options: impl Fn() -> PgConnectOptions,
+    limits: Limits,
     deadline: Instant,
     again: bool,
 ) -> Result<PgConnection, Option<SessionError>> {
     let mut last = None;
     loop {
-        match timeout_at(deadline, connect_to_session(&options())).await {
+        match timeout_at(deadline, connect_command(&options(), limits.work + GRACE, limits.silence)).await {
             Err(_) => return Err(last),
             Ok(Ok(connection)) => return Ok(connection),
             Ok(Err(error)) => {

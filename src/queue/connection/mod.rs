@@ -1,4 +1,4 @@
-//! The actors' connections to the database, and the handling of calls that fail.
+//! Postrider's connections to the database, and the handling of calls that fail.
 
 pub(super) mod acquire;
 pub(super) mod backend;
@@ -10,3 +10,4 @@ pub(super) mod reads;
 pub(super) mod retry_on_deadlock;
 pub(super) mod rights;
 pub(super) mod session;
+pub(super) mod silence;

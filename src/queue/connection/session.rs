@@ -1,4 +1,4 @@
-//! Sets up the sessions of the actors' pool, and reads the database's clock.
+//! Sets up the sessions of the actors, of pages and of commands, and reads the database's clock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -9,11 +9,15 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row};
 
 use crate::primary::{LONGEST_RELEASE, Primary, answers};
+use crate::queue::connection::silence::LONGEST_SILENCE;
 use crate::queue::pooler;
 use crate::queue::pooler::{Lasting, SessionError, WRITES, call_only_functions_of_postgres, in_time};
 
 /// These are checked after a session is set up. If a pooler lost them, it lost all settings.
 const SHOWN: [(&str, &str); 2] = [("plan_cache_mode", "force_custom_plan"), ("enable_seqscan", "off")];
+
+/// How long the server tries to send an answer to a command, whose statements may take an hour.
+const COMMAND_TCP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The server is in recovery: it answers queries, but takes no writes.
 #[derive(Debug, thiserror::Error)]
@@ -52,18 +56,24 @@ pub fn pool_options(queue_timeout: Duration) -> PgPoolOptions {
 /// Creates a pool of `size` connections that follows `primary`, with the sessions of [`pool_options`]. It connects at its
 /// first use, and replaces connections that have gone silent.
 pub fn pool(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPool {
-    primary.adopt(following(primary, queue_timeout, size), connect_options, LONGEST_RELEASE)
+    primary.adopt(following(primary, Settings::new(queue_timeout), size), connect_options, LONGEST_RELEASE)
 }
 
 /// Like [`pool`]. The actors' commits wait for no standby, so the server ends each of their calls within `queue_timeout`.
 pub(crate) fn actors_pool(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPool {
-    primary.adopt(following(primary, queue_timeout, size), connect_options, queue_timeout)
+    primary.adopt(following(primary, Settings::new(queue_timeout), size), connect_options, queue_timeout)
 }
 
-fn following(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPoolOptions {
-    let (settings, server) = (Settings::new(queue_timeout), primary.server().clone());
+/// Like [`pool`], for the admin page and the API. Their transactions may be silent for [`LONGEST_SILENCE`].
+pub(crate) fn requests_pool(primary: &Primary, timeout: Duration, size: u32) -> PgPool {
+    let settings = Settings { silence: LONGEST_SILENCE, ..Settings::new(timeout) };
+    primary.adopt(following(primary, settings, size), connect_options, LONGEST_RELEASE)
+}
+
+fn following(primary: &Primary, settings: Settings, size: u32) -> PgPoolOptions {
+    let server = primary.server().clone();
     // Each call that waits for a failover would log a warning about its slow connection.
-    let options = PgPoolOptions::new().acquire_timeout(queue_timeout).acquire_slow_threshold(Duration::MAX);
+    let options = PgPoolOptions::new().acquire_timeout(settings.timeout).acquire_slow_threshold(Duration::MAX);
     options.max_connections(size).after_connect(move |connection, _| {
         let (settings, server) = (settings.clone(), server.clone());
         Box::pin(async move {
@@ -90,6 +100,22 @@ pub async fn connect(options: &PgConnectOptions, queue_timeout: Duration) -> Res
     Ok(lasting.connection)
 }
 
+/// Opens the session of a command. The server ends a statement after `timeout`, and the session if a transaction waits
+/// for its next statement for longer than `silence`. Outside a transaction, it waits for as long as a prompt takes.
+///
+/// # Errors
+/// See [`pooler::connect_to_session`].
+pub async fn connect_command(
+    options: &PgConnectOptions,
+    timeout: Duration,
+    silence: Duration,
+) -> Result<PgConnection, SessionError> {
+    let mut connection = Lasting::connect(options).await?.connection;
+    let settings = Settings { silence, is_command: true, ..Settings::new(timeout) };
+    in_time(settings.set_up(&mut connection)).await?;
+    Ok(connection)
+}
+
 /// Reads the database's clock, which decides about ages and about what is selected.
 pub(crate) async fn now(connection: &mut PgConnection) -> Result<DateTime<Utc>, sqlx::Error> {
     sqlx::query_scalar("select pg_catalog.statement_timestamp()").fetch_one(connection).await
@@ -98,7 +124,12 @@ pub(crate) async fn now(connection: &mut PgConnection) -> Result<DateTime<Utc>, 
 /// Settings that statements make. In the start-up message, poolers refuse or silently ignore them.
 #[derive(Debug, Clone)]
 struct Settings {
-    timeout: u128,
+    /// The limit for a statement.
+    timeout: Duration,
+    /// The limit for the pause between two statements of a transaction.
+    silence: Duration,
+    /// A command may read whole tables, also on a standby, and its commits wait for standbys if the database says so.
+    is_command: bool,
     /// A bit for each of [`Settings::improving`] that the server refused. New connections leave these out, because the
     /// server logs each refusal.
     refused: Arc<AtomicU8>,
@@ -106,7 +137,7 @@ struct Settings {
 
 impl Settings {
     fn new(queue_timeout: Duration) -> Self {
-        Self { timeout: queue_timeout.as_millis(), refused: Arc::default() }
+        Self { timeout: queue_timeout, silence: queue_timeout, is_command: false, refused: Arc::default() }
     }
 
     async fn set_up(&self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
@@ -117,11 +148,11 @@ impl Settings {
         required.push_str("; show in_hot_standby; show search_path; show synchronous_commit");
         let shown = sqlx::raw_sql(AssertSqlSafe(required)).fetch_all(&mut *connection).await?;
         let [is_replica, path, commit] = shown.as_slice() else { return Err(sqlx::Error::RowNotFound) };
-        if is_replica.try_get::<&str, _>(0)? == "on" {
+        if !self.is_command && is_replica.try_get::<&str, _>(0)? == "on" {
             return Err(std::io::Error::other(Replica).into());
         }
         call_only_functions_of_postgres(connection, path.try_get(0)?).await?;
-        if !matches!(commit.try_get(0)?, "off" | "local") {
+        if !self.is_command && !matches!(commit.try_get(0)?, "off" | "local") {
             sqlx::raw_sql("set synchronous_commit = local").execute(&mut *connection).await?;
         }
         self.improve(connection).await
@@ -129,26 +160,30 @@ impl Settings {
 
     /// A guarantee or the speed of a claim depends on these. They take one round trip.
     fn required(&self) -> String {
-        let timeout = self.timeout;
+        let timeout = self.timeout.as_millis();
+        let silence = self.silence.as_millis();
+        let of_pools = match self.is_command {
+            true => "",
+            false => "set lock_timeout = 0; set plan_cache_mode = force_custom_plan; set enable_seqscan = off;",
+        };
         format!(
             "set statement_timeout = {timeout};
-             set lock_timeout = 0;
-             set idle_in_transaction_session_timeout = {timeout};
+             set idle_in_transaction_session_timeout = {silence};
              set idle_session_timeout = 0;
              set default_transaction_isolation = 'read committed';
              set standard_conforming_strings = on;
-             set plan_cache_mode = force_custom_plan;
-             set enable_seqscan = off;
+             {of_pools}
              {WRITES}"
         )
     }
 
     /// Some servers refuse one or another of these, because they are managed or do not run on Linux.
     fn improving(&self) -> [String; 3] {
-        let timeout = self.timeout;
+        let timeout = if self.is_command { COMMAND_TCP_TIMEOUT } else { self.timeout }.as_millis();
+        let silence = self.silence.as_millis();
         [
             format!("set tcp_user_timeout = {timeout}"),
-            format!("set client_connection_check_interval = {timeout}"),
+            format!("set client_connection_check_interval = {silence}"),
             "set jit = off".to_owned(),
         ]
     }

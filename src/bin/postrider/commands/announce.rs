@@ -75,19 +75,22 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
         .await;
     }
     ask_for(COMMAND_TIMEOUT, global, "nothing was announced; run the command again", async |connection| {
-        let mut transaction = connection.begin().await.map_err(failed("announcing"))?;
-        let announcement = draft_announcement(&mut transaction, &draft).await.map_err(refused)?;
-        let reach = preview_announcement(&mut transaction, announcement).await.map_err(refused)?;
+        // The draft is rolled back, so that no transaction is open while the operator reads the question.
+        let mut preview = connection.begin().await.map_err(failed("announcing"))?;
+        let announcement = draft_announcement(&mut preview, &draft).await.map_err(refused)?;
+        let reach = preview_announcement(&mut preview, announcement).await.map_err(refused)?;
+        preview.rollback().await.map_err(failed("rolling back"))?;
         if reach.recipients == 0 {
-            tell(why_nobody(&mut transaction).await.map_err(failed("reading the accounts"))?);
+            tell(why_nobody(connection).await.map_err(failed("reading the accounts"))?);
         }
         if *dry_run {
-            transaction.rollback().await.map_err(failed("rolling back"))?;
             return Ok(format!("would reach {}\n", words(&reach)));
         }
         if io::stdin().is_terminal() && io::stderr().is_terminal() {
             confirm(&format!("Announce to {}?", words(&reach)), arguments.yes).await?;
         }
+        let mut transaction = connection.begin().await.map_err(failed("announcing"))?;
+        let announcement = draft_announcement(&mut transaction, &draft).await.map_err(refused)?;
         let mut progress = Progress::new("writing to the inboxes", "e-mails recorded", reach.mailed());
         let sent = send(&mut transaction, announcement, &mut progress).await;
         progress.end();

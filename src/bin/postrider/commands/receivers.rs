@@ -12,7 +12,7 @@ use super::deliveries::table::{Column, Table};
 use super::test::first_attempt;
 use crate::arguments::Global;
 use crate::arguments::networks::NetworkArguments;
-use crate::connection::{ask, ask_for, failed};
+use crate::connection::{ANSWER_TIMEOUT, Session, change_for, failed};
 use crate::dev_mark;
 use crate::failure::{Exit, Failure, exit_of};
 use crate::json::to_json;
@@ -139,14 +139,14 @@ pub(crate) struct Act {
 }
 
 pub(crate) async fn run<F: Flags>(global: &Global, verb: &Verb<F>) -> Result<String, Failure> {
-    let work = async |connection: &mut PgConnection| perform(connection, verb).await;
-    match verb {
-        Verb::Set { redirect_waiting: true, .. } | Verb::Remove(_) => ask_for(BULK_TIMEOUT, global, HINT, work).await,
-        _ => ask(global, HINT, work).await,
-    }
+    let patience = match verb {
+        Verb::Set { redirect_waiting: true, .. } | Verb::Remove(_) => BULK_TIMEOUT,
+        _ => ANSWER_TIMEOUT,
+    };
+    change_for(patience, global, HINT, async |connection| perform(connection, verb).await).await
 }
 
-pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb<F>) -> Result<String, Failure> {
+pub(super) async fn perform<F: Flags>(connection: &mut Session<'_>, verb: &Verb<F>) -> Result<String, Failure> {
     let (kind, noun, command) = (&F::Kind::default(), F::Kind::NOUN, F::COMMAND);
     match verb {
         Verb::List { name, json } => {
@@ -159,7 +159,11 @@ pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb
             let (mut settings, policy, by) = (given.flags.settings(Some(only)), networks.policy(), given.by.or_user()?);
             networks.check(given.url.as_deref(), F::LOGIN)?;
             given.flags.read_files(&mut settings, false)?;
-            let id = receivers::add(kind, connection, given.url.as_deref(), &settings, &policy, &by).await?;
+            let id = connection
+                .transact(async |connection| {
+                    receivers::add(kind, connection, given.url.as_deref(), &settings, &policy, &by).await
+                })
+                .await?;
             tell(format!("the {noun} gets events from now on; {}", given.flags.after_add(&id)));
             networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
             return Ok(format!("{id}\n"));
@@ -167,21 +171,27 @@ pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb
         Verb::Set { id, given, redirect_waiting } => set(connection, id, given, *redirect_waiting).await?,
         Verb::Test { id } => {
             let receiver = known::<F>(connection, id).await?;
-            let delivery = receivers::test(kind, connection, &receiver).await?;
+            let delivery =
+                connection.transact(async |connection| receivers::test(kind, connection, &receiver).await).await?;
             if receiver.url.is_some() {
                 return first_attempt(connection, delivery, &format!("the {noun}")).await;
             }
             return Ok(format!("{delivery} waits until the receiver fetches it\n"));
         }
         Verb::Hold(Act { id, by }) => {
-            let receiver = known::<F>(connection, id).await?;
-            let held = receivers::hold(connection, &receiver, &by.or_user()?).await.map_err(failed("holding"))?;
+            let (receiver, by) = (known::<F>(connection, id).await?, by.or_user()?);
+            let held = connection
+                .transact(async |connection| receivers::hold(connection, &receiver, &by).await)
+                .await
+                .map_err(failed("holding"))?;
             let is = if held { "is now" } else { "was already" };
             tell(format!("{noun} {id} {is} held; `postrider {command} release {}` sends again", quoted(id)));
         }
         Verb::Release(Act { id, by }) => {
-            let receiver = known::<F>(connection, id).await?;
-            let released = receivers::release(kind, connection, &receiver, &by.or_user()?).await;
+            let (receiver, by) = (known::<F>(connection, id).await?, by.or_user()?);
+            let released = connection
+                .transact(async |connection| receivers::release(kind, connection, &receiver, &by).await)
+                .await;
             let retry = format!(
                 "`postrider deliveries retry --channel {} --owner {} --status failed`",
                 receiver.channel,
@@ -194,8 +204,9 @@ pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb
             tell_of_old_url::<F>(connection, id).await?;
         }
         Verb::Remove(Act { id, by }) => {
-            let receiver = known::<F>(connection, id).await?;
-            let cancelled = receivers::remove(kind, connection, &receiver, &by.or_user()?).await;
+            let (receiver, by) = (known::<F>(connection, id).await?, by.or_user()?);
+            let cancelled =
+                connection.transact(async |connection| receivers::remove(kind, connection, &receiver, &by).await).await;
             tell(format!("removed {noun} {id}; deliveries cancelled: {}", cancelled.map_err(failed("removing"))?));
         }
     }
@@ -203,7 +214,7 @@ pub(super) async fn perform<F: Flags>(connection: &mut PgConnection, verb: &Verb
 }
 
 async fn set<F: Flags>(
-    connection: &mut PgConnection,
+    connection: &mut Session<'_>,
     id: &str,
     given: &Given<F>,
     redirect: bool,
@@ -218,8 +229,11 @@ async fn set<F: Flags>(
         return Err(Failure::new(Exit::Usage, "there is nothing to change").advise(help));
     }
     let (receiver, policy, by) = (known::<F>(connection, id).await?, networks.policy(), given.by.or_user()?);
-    let Changed { redirected, .. } =
-        receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await?;
+    let Changed { redirected, .. } = connection
+        .transact(async |connection| {
+            receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await
+        })
+        .await?;
     tell(format!("changed {} {id}", F::Kind::NOUN));
     networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
     if redirect {

@@ -14,7 +14,7 @@ use sqlx::PgConnection;
 use super::receivers::{HINT, Verb, perform};
 use super::webhooks::EndpointFlags;
 use crate::arguments::Global;
-use crate::connection::{ask, failed};
+use crate::connection::{ANSWER_TIMEOUT, change_for, failed};
 use crate::dev_mark::{ServedBy, served_by};
 use crate::failure::{Exit, Failure};
 
@@ -46,16 +46,20 @@ pub(crate) enum TestCommand {
 }
 
 pub(crate) async fn run(global: &Global, command: &TestCommand) -> Result<String, Failure> {
-    ask(global, HINT, async |connection| {
+    change_for(ANSWER_TIMEOUT, global, HINT, async |connection| {
         let (sent, receiver) = match command {
-            TestCommand::Email { to, page } => (mail::send_test(connection, to, page).await, "the relay"),
+            TestCommand::Email { to, page } => {
+                (connection.transact(async |connection| mail::send_test(connection, to, page).await).await, "the relay")
+            }
             TestCommand::Logout { client } => {
                 let known = receivers::get(&logout::Clients, connection, client).await;
                 // Unlike `clients test`, this command exits with 2 for an unknown client, as it always has.
-                let sent = match known.map_err(failed("reading the client"))? {
-                    Some(known) => receivers::test(&logout::Clients, connection, &known).await?,
-                    None => receivers::Receivers::record_test(&logout::Clients, connection, client).await?,
-                };
+                let known = known.map_err(failed("reading the client"))?;
+                let recording = connection.transact(async |connection| match &known {
+                    Some(known) => receivers::test(&logout::Clients, connection, known).await,
+                    None => receivers::Receivers::record_test(&logout::Clients, connection, client).await,
+                });
+                let sent = recording.await?;
                 return first_attempt(connection, sent, "the client").await;
             }
             TestCommand::Webhook { id } => {

@@ -11,7 +11,7 @@ use sqlx::PgConnection;
 use super::which::FilterArguments;
 use super::{failed, known, operate};
 use crate::arguments::Global;
-use crate::connection::ask_for;
+use crate::connection::{Session, change_for};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
 use crate::progress::Progress;
@@ -68,7 +68,7 @@ pub(super) async fn run(
         let what = format!("--status {status}: {status} deliveries cannot be {}", act.done());
         return Err(Failure::new(Exit::Usage, what));
     }
-    ask_for(COMMAND_TIMEOUT, global, "run the command again to continue", async |connection| {
+    change_for(COMMAND_TIMEOUT, global, "run the command again to continue", async |connection| {
         let selecting = async {
             match arguments.ids.as_slice() {
                 [] => by_filter(connection, act, &arguments.filter).await,
@@ -155,7 +155,7 @@ pub(crate) async fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
 }
 
 async fn in_batches(
-    connection: &mut PgConnection,
+    connection: &mut Session<'_>,
     act: BulkAction,
     selected: &Selected,
     by: &Operator,
@@ -166,7 +166,8 @@ async fn in_batches(
     let (mut seen, mut done, mut under_way, mut stop) = (0, 0, 0, false);
     let so_far = |done: usize| format!("{} {done} of {}", act.done(), counted(total, false));
     for batch in selected.ids.chunks(BulkAction::BATCH) {
-        let mut performing = std::pin::pin!(act.perform(&mut *connection, batch, selected.at, by));
+        let perform = async |connection: &mut PgConnection| act.perform(connection, batch, selected.at, by).await;
+        let mut performing = std::pin::pin!(connection.transact(perform));
         let operated = loop {
             tokio::select! {
                 biased;

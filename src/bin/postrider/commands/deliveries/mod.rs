@@ -24,7 +24,7 @@ use self::hold::Whose;
 use self::relocate::MoveArguments;
 use self::which::FilterArguments;
 use crate::arguments::Global;
-use crate::connection::{ask, failed};
+use crate::connection::{ANSWER_TIMEOUT, Session, ask, change_for, failed};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
 use crate::signals::Signals;
@@ -165,8 +165,8 @@ pub(crate) async fn run(
         DeliveriesCommand::MakeDue { channel, owner, error, by } => {
             let (by, owner) = (by.operator()?, owner.as_deref());
             let work =
-                async |connection: &mut PgConnection| owners::make_due(connection, channel, owner, *error, &by).await;
-            ask_briefly(global, signals, work).await
+                async |connection: &mut Session<'_>| owners::make_due(connection, channel, owner, *error, &by).await;
+            change_briefly(global, signals, work).await
         }
         DeliveriesCommand::Owners { channel, after, limit, json } => {
             let page = (after.as_deref(), *limit);
@@ -213,6 +213,15 @@ async fn ask_briefly(
     unless_interrupted(signals, ask(global, HINT, work)).await
 }
 
+/// Like [`ask_briefly`], for work that locks deliveries.
+async fn change_briefly(
+    global: &Global,
+    signals: &mut Signals,
+    work: impl AsyncFnOnce(&mut Session<'_>) -> Result<String, Failure>,
+) -> Result<String, Failure> {
+    unless_interrupted(signals, change_for(ANSWER_TIMEOUT, global, HINT, work)).await
+}
+
 async fn one_or_many(
     global: &Global,
     act: BulkAction,
@@ -221,9 +230,9 @@ async fn one_or_many(
 ) -> Result<String, Failure> {
     let Some(id) = arguments.only_id() else { return bulk::run(global, act, arguments, signals).await };
     let by = arguments.by.operator()?;
-    let work = async |connection: &mut PgConnection| match act {
+    let work = async |connection: &mut Session<'_>| match act {
         BulkAction::Retry => operate::retry(connection, id, &by).await,
         BulkAction::Cancel => operate::cancel(connection, id, &by).await,
     };
-    ask_briefly(global, signals, work).await
+    change_briefly(global, signals, work).await
 }

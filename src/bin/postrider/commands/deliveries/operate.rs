@@ -3,22 +3,28 @@
 use postrider::channels::old_url_note;
 use postrider::queue::{self, OperateError, Operator};
 use postrider_actors::DeliveryId;
-use sqlx::PgConnection;
 
 use super::failed;
+use crate::connection::Session;
 use crate::failure::{Exit, Failure, exit_of};
 use crate::tell::tell;
 
-pub(super) async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<String, Failure> {
-    queue::retry(connection, id, by).await.map_err(|error| failure(&error))?;
+pub(super) async fn retry(connection: &mut Session<'_>, id: DeliveryId, by: &Operator) -> Result<String, Failure> {
+    connection
+        .transact(async |connection| queue::retry(connection, id, by).await)
+        .await
+        .map_err(|error| failure(&error))?;
     tell(format!("delivery {id} is due now, by {}; the receiver may get it twice, with the same id", by.name()));
     old_url_note(connection, id).await.map_err(failed("reading the receiver"))?.into_iter().for_each(tell);
     Ok(String::new())
 }
 
-pub(super) async fn cancel(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<String, Failure> {
+pub(super) async fn cancel(connection: &mut Session<'_>, id: DeliveryId, by: &Operator) -> Result<String, Failure> {
     let before = queue::get(connection, id).await.map_err(failed("reading the delivery"))?;
-    queue::cancel(connection, id, by).await.map_err(|error| failure(&error))?;
+    connection
+        .transact(async |connection| queue::cancel(connection, id, by).await)
+        .await
+        .map_err(|error| failure(&error))?;
     tell(format!("cancelled delivery {id}, by {}", by.name()));
     if before.is_some_and(|row| row.leased_until.is_some()) {
         tell("it was being sent and may still reach the receiver");

@@ -7,6 +7,7 @@ use sqlx::PgConnection;
 
 use super::table::{Column, Table};
 use super::{failed, known};
+use crate::connection::Session;
 use crate::failure::Failure;
 use crate::json::to_json;
 use crate::shell::quoted;
@@ -87,7 +88,7 @@ fn told<'a>(owners: &'a [String], counts: &[OwnerCount]) -> Vec<ToldOwner<'a>> {
 
 /// Works in batches. If it is interrupted, the deliveries of finished batches stay due.
 pub(super) async fn make_due(
-    connection: &mut PgConnection,
+    connection: &mut Session<'_>,
     channel: &ChannelName,
     owner: Option<&str>,
     error: Option<Reason>,
@@ -97,7 +98,14 @@ pub(super) async fn make_due(
     let owner = known::one_owner(connection, Some(channel), owner).await?;
     let owner = owner.as_deref();
     let waiting = if owner.is_some() && error.is_none() { Waiting::All } else { Waiting::Retries(error) };
-    let made_due = queue::make_all_due(connection, channel, owner, waiting, by).await;
-    let made_due = made_due.map_err(failed("making deliveries due"))?;
+    let mut runs = 0;
+    let making = connection.transact(async |connection| {
+        runs += 1;
+        queue::make_all_due(connection, channel, owner, waiting, by).await
+    });
+    let made_due = making.await.map_err(failed("making deliveries due"))?;
+    if runs > 1 {
+        tell("the count leaves out deliveries that were made due before the session ended");
+    }
     Ok(format!("{made_due} due now\n"))
 }

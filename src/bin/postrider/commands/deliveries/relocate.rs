@@ -5,12 +5,11 @@ use std::time::Duration;
 use clap::Args;
 use postrider::queue::{self, Filter, Operator, Relocation};
 use postrider_actors::{ChannelName, Status};
-use sqlx::PgConnection;
 
 use super::bulk::{confirm, counted};
 use super::{failed, known};
 use crate::arguments::Global;
-use crate::connection::ask_for;
+use crate::connection::{Session, change_for};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
 use crate::signals::Signals;
@@ -45,7 +44,7 @@ pub(super) async fn run(global: &Global, arguments: &MoveArguments, signals: &mu
     if from == to {
         return Err(Failure::new(Exit::Usage, format!("FROM and TO are the same channel, {from}: use two channels")));
     }
-    ask_for(COMMAND_TIMEOUT, global, "run the command again to continue", async |connection| {
+    change_for(COMMAND_TIMEOUT, global, "run the command again to continue", async |connection| {
         let counting = async {
             known::refuse_unknown(connection, "FROM", from).await?;
             if !known::is_known(connection, to).await? {
@@ -72,7 +71,7 @@ pub(super) async fn run(global: &Global, arguments: &MoveArguments, signals: &mu
 }
 
 async fn in_steps(
-    connection: &mut PgConnection,
+    connection: &mut Session<'_>,
     (from, to): (&ChannelName, &ChannelName),
     by: &Operator,
     signals: &mut Signals,
@@ -84,7 +83,9 @@ async fn in_steps(
             failure.advise(format!("{moved} were moved before that; run the command again to continue"))
         };
         let step = async {
-            let step = queue::relocate(connection, (from, to), so_far.clone(), by).await;
+            let step = connection
+                .transact(async |connection| queue::relocate(connection, (from, to), so_far.clone(), by).await)
+                .await;
             step.map_err(failed("moving deliveries"))
         };
         // Each step is one transaction, so an interrupted step changes nothing.

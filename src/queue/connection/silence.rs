@@ -1,0 +1,22 @@
+//! The limit for a transaction whose client has gone silent.
+//!
+//! The server cannot tell a lost network from a busy machine, and ends the session in both cases. So a client that still
+//! runs repeats its transaction on a new connection.
+
+use std::io;
+use std::time::Duration;
+
+/// How long the server waits for the next statement of a transaction that may lock what a login needs. The rest of the
+/// login's second is for the statements themselves.
+pub const LONGEST_SILENCE: Duration = Duration::from_millis(700);
+
+/// Whether the server had ended the session before a statement reached it. The open transaction was then rolled back,
+/// also if that statement was its commit. Other ways to lose a connection leave this in doubt.
+pub fn was_cut_off(error: &sqlx::Error) -> bool {
+    match error {
+        sqlx::Error::Database(ended) => ended.code().is_some_and(|code| code == "25P03"),
+        // On a Unix socket the write fails, so the server's last message is never read.
+        sqlx::Error::Io(error) => error.kind() == io::ErrorKind::BrokenPipe,
+        _ => false,
+    }
+}
