@@ -10,21 +10,26 @@ use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
+use crate::queue::was_cut_off;
+
 /// Begins a third party's transaction. A removal can wait for up to six locks while it holds an ordering key. Together they
 /// must take less than a second: PostgreSQL then looks for a deadlock, and could end the host's transaction.
 ///
 /// The commit waits for standbys if the database says so, because a failover must not lose a confirmed change.
-pub(crate) const BEGIN: &str = "begin; set local lock_timeout = '150ms'; set local synchronous_commit to default";
+///
+/// The pool may be the host's, so the transaction brings its own limits, with [`LONGEST_SILENCE`](crate::queue::LONGEST_SILENCE).
+pub(crate) const BEGIN: &str = "begin; set local lock_timeout = '150ms'; set local synchronous_commit to default;
+     set local statement_timeout = '5s'; set local idle_in_transaction_session_timeout = '700ms'";
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 const RETRY_FOR: Duration = Duration::from_secs(5);
 
-/// Whether a statement gave up its wait for a lock.
+/// Whether the transaction was rolled back for the host's sake: it waited too long for a lock, or stalled with its own.
 pub(crate) fn is_lock_timeout(error: &sqlx::Error) -> bool {
-    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "55P03")
+    was_cut_off(error) || error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "55P03")
 }
 
-/// The retries of one request after lock timeouts.
+/// The retries of one request that gave way.
 #[derive(Default)]
 pub(crate) struct LockRetries {
     until: Option<Instant>,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::chart::{Range, chart_with_times};
 use super::fields::query;
 use super::overview::tiles;
-use super::problem::Problem;
+use super::problem::{Problem, despite_locks};
 use super::rows::rows;
 use super::visit::{Acting, Visit};
 use super::wrong_now::wrong_now;
@@ -100,7 +100,7 @@ fn done(word: &str) -> Option<&'static str> {
 
 /// Sends now what waits for a retry, sends a test message, or holds or releases the channel or the receiver.
 pub(super) async fn act(Path(name): Path<String>, acting: Acting) -> Response {
-    let next = perform(&acting, &name).await;
+    let next = despite_locks(|| perform(&acting, &name)).await;
     acting.visit.redirect(next)
 }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::fields::query;
 use super::json::indented;
-use super::problem::Problem;
+use super::problem::{Problem, despite_locks};
 use super::rows::rows;
 use super::view::{fact, time, timed_fact};
 use super::visit::{Acting, Visit};
@@ -167,7 +167,7 @@ fn attempt(attempt: &Attempt, meanings: &HashMap<String, String>, now: DateTime<
 
 /// Sends the delivery now or again, retries or cancels it, or holds or releases its owner.
 pub(super) async fn act(Path((id, act)): Path<(String, String)>, acting: Acting) -> Response {
-    let done = perform(&acting, &id, &act).await;
+    let done = despite_locks(|| perform(&acting, &id, &act)).await;
     acting.visit.redirect(done.map(|(id, done)| format!("/deliveries/{id}?done={done}")))
 }
 

@@ -5,7 +5,7 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::names::Names;
-use super::problem::Problem;
+use super::problem::{Problem, despite_locks};
 use super::view::{time, upcoming};
 use super::visit::{Acting, Visit};
 use crate::channels::{owners_meant, release_owner};
@@ -62,7 +62,7 @@ fn shown(visit: &Visit, hold: &Hold, names: &Names, now: DateTime<Utc>) -> Value
 }
 
 pub(super) async fn change(acting: Acting) -> Response {
-    let done = perform(&acting).await;
+    let done = despite_locks(|| perform(&acting)).await;
     acting.visit.redirect(done.map(|done| format!("/holds?done={done}")))
 }
 

@@ -3,12 +3,14 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use postrider_actors::DeliveryId;
 use sqlx::PgPool;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::problem::Problem;
-use crate::queue::{BulkAction, Operator, Selected};
+use crate::queue::{BulkAction, Operated, Operator, Selected};
+use crate::receivers::third_party::{LockRetries, is_lock_timeout};
 
 /// The most operations that run at the same time.
 const RUNNING: usize = 2;
@@ -64,6 +66,17 @@ impl Operation {
         self.ended.cancelled().await;
     }
 
+    async fn perform(&self, pool: &PgPool, batch: &[DeliveryId], selected: &Selected) -> Result<Operated, sqlx::Error> {
+        let mut retries = LockRetries::default();
+        loop {
+            let performed = self.act.perform(&mut *pool.acquire().await?, batch, selected.at, &self.by).await;
+            match performed {
+                Err(error) if is_lock_timeout(&error) && retries.wait().await => {}
+                done => return done,
+            }
+        }
+    }
+
     async fn run(&self, pool: &PgPool, selected: &Selected) {
         let mut end = End::Done;
         for batch in selected.ids.chunks(BulkAction::BATCH) {
@@ -71,11 +84,7 @@ impl Operation {
                 end = End::Stopped;
                 break;
             }
-            let performing = async {
-                let mut connection = pool.acquire().await?;
-                self.act.perform(&mut connection, batch, selected.at, &self.by).await
-            };
-            match performing.await {
+            match self.perform(pool, batch, selected).await {
                 Ok(operated) => {
                     let mut progress = self.locked();
                     progress.seen += batch.len();

@@ -11,7 +11,7 @@ use super::view::render;
 use super::visit::Visit;
 use crate::queue::OperateError;
 use crate::receivers::ReceiverError;
-use crate::receivers::third_party::is_lock_timeout;
+use crate::receivers::third_party::{LockRetries, is_lock_timeout};
 
 /// The reason that a request failed. The page says nothing about a database error except that there was one.
 #[derive(Debug)]
@@ -56,8 +56,24 @@ pub(super) enum Problem {
     OnlyLooks,
 }
 
+/// Repeats an act for some seconds while it meets a lock, or the server ends its stalled transaction.
+pub(super) async fn despite_locks<T, F: Future<Output = Result<T, Problem>>>(
+    act: impl Fn() -> F,
+) -> Result<T, Problem> {
+    let mut retries = LockRetries::default();
+    loop {
+        match act().await {
+            Err(Problem::Locked) if retries.wait().await => {}
+            done => return done,
+        }
+    }
+}
+
 impl From<sqlx::Error> for Problem {
     fn from(error: sqlx::Error) -> Self {
+        if is_lock_timeout(&error) {
+            return Self::Locked;
+        }
         let Some(refused) = error.as_database_error() else { return Self::Database(error) };
         match refused.code().as_deref().unwrap_or_default() {
             // `statement_timeout` ended the statement.
@@ -69,7 +85,6 @@ impl From<sqlx::Error> for Problem {
             code if matches!(code.get(..2), Some("22" | "23" | "54")) => {
                 Self::Refused(format!("the database refuses a value ({})", refused.message()))
             }
-            _ if is_lock_timeout(&error) => Self::Locked,
             _ => Self::Database(error),
         }
     }
@@ -146,7 +161,10 @@ impl Problem {
                 "The search took too long",
                 "Narrow it down: filter by channel and status, by receiver or by ordering key.",
             ),
-            Self::Locked => ("Another transaction has locked what the change needs", "Try again in a moment."),
+            Self::Locked => (
+                "Another transaction has locked what the change needs, or this process stalled",
+                "Try again in a moment.",
+            ),
             Self::ReadOnly => (
                 "The database is read-only now",
                 "Try again when it takes writes. `postrider doctor` says why it does not.",

@@ -16,11 +16,16 @@ use super::tokens::{Permission, Token};
 use crate::outbound::AddressPolicy;
 use crate::queue::Operator;
 
+/// Checking and sealing a larger body, and sending it to the server, can take longer than a transaction may usually pause.
+const LARGE_BODY: usize = 512 * 1024;
+const WAIT_FOR_LARGE_BODY: &str = "set local idle_in_transaction_session_timeout = '5s'";
+
 #[derive(Clone)]
 pub(super) struct Call {
     pub(super) api: Arc<Api>,
     pub(super) token: Token,
     pub(super) once: Once,
+    pub(super) body_bytes: usize,
 }
 
 impl<S: Sync> FromRequestParts<S> for Call {
@@ -44,7 +49,11 @@ impl Call {
 
     /// Like [`begin`](Self::begin), but any token waits only briefly for a lock, as a customer's does.
     pub(super) async fn begin_giving_way(&self) -> Result<Borrowed<Transaction<'static, Postgres>>, sqlx::Error> {
-        self.api.connections.begin(self.customer(), true).await
+        let mut transaction = self.api.connections.begin(self.customer(), true).await?;
+        if self.body_bytes > LARGE_BODY {
+            sqlx::raw_sql(WAIT_FOR_LARGE_BODY).execute(&mut *transaction).await?;
+        }
+        Ok(transaction)
     }
 
     /// The author that acts are recorded with.

@@ -55,7 +55,7 @@ async fn admit(api: &Arc<Api>, request: Request, next: Next) -> Result<Response,
     let _of_memory = api.limits.make_room(declared.unwrap_or(largest).min(largest)).await?;
     let body = read(body, largest).await?;
     let once = Once::of(&text, &head, &body)?;
-    head.extensions.insert(Call { api: Arc::clone(api), token, once });
+    head.extensions.insert(Call { api: Arc::clone(api), token, once, body_bytes: body.len() });
     let mut retries = LockRetries::default();
     loop {
         let response = next.clone().run(Request::from_parts(head.clone(), Body::from(body.clone()))).await;

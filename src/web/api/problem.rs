@@ -125,7 +125,8 @@ impl From<sqlx::Error> for Refusal {
             return ReceiverError::from(error).into();
         }
         if is_lock_timeout(&error) {
-            let refusal = Self::unavailable("another transaction has locked what the request needs");
+            let refusal =
+                Self::unavailable("another transaction has locked what the request needs, or this process stalled");
             return Self { lock_timeout: Some(LockTimeout), ..refusal };
         }
         let refused = error.as_database_error();

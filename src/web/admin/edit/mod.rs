@@ -22,7 +22,7 @@ use sqlx::{Connection, PgConnection};
 use self::form::{Input, Mistake, Typed};
 use super::Admin;
 use super::fields::Fields;
-use super::problem::{Problem, in_words};
+use super::problem::{Problem, despite_locks, in_words};
 use super::receiver::page_path;
 use super::test_message;
 use super::visit::{Acting, Visit};
@@ -278,15 +278,4 @@ async fn remove<K: Editable>(acting: Acting) -> Response {
         Ok("/receivers?done=removed".to_owned())
     };
     acting.visit.redirect(despite_locks(remove).await)
-}
-
-/// Repeats an act for some seconds while it meets a lock.
-async fn despite_locks<T, F: Future<Output = Result<T, Problem>>>(act: impl Fn() -> F) -> Result<T, Problem> {
-    let mut retries = LockRetries::default();
-    loop {
-        match act().await {
-            Err(Problem::Locked) if retries.wait().await => {}
-            done => return done,
-        }
-    }
 }
