@@ -85,7 +85,7 @@ impl Server {
             let Err(unfit) = self.watch().await;
             let (from, began) = (self.place(), Instant::now());
             let tell = |none: &NoPrimary| self.choice.send_modify(|choice| choice.search = Some(none.clone()));
-            let place = search(&self.url, tell).await;
+            let place = search(&self.url, Some(from), tell).await;
             if place == from {
                 self.choice.send_modify(|choice| choice.search = None);
                 continue;

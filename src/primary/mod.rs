@@ -61,7 +61,7 @@ impl Primary {
             return Ok(Self { server: Server::new(url, 0), following: None });
         }
         let mut none = NoPrimary::among(&url);
-        let searching = search::search(&url, |so_far| none = so_far.clone());
+        let searching = search::search(&url, None, |so_far| none = so_far.clone());
         let Ok(place) = tokio::time::timeout(timeout, searching).await else { return Err(none) };
         let (server, pools) = (Server::new(url, place), Pools::default());
         let task = AbortOnDropHandle::new(tokio::spawn(server.clone().follow(pools.clone())));

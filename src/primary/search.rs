@@ -1,4 +1,4 @@
-//! Judges the hosts of a URL, and chooses the first one that is a primary.
+//! Judges the hosts of a URL, and chooses a primary: the current server, or else the first one.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::database_url::{DatabaseUrl, address};
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before a host that is no primary is asked again.
 pub(super) const BETWEEN_PROBES: Duration = Duration::from_millis(500);
-/// A primary is chosen after this time, even if a host before it in the list has not answered yet.
+/// A primary is chosen after this time, even if a host that would be preferred has not answered yet.
 const HEAD_START: Duration = Duration::from_secs(2);
 
 /// Why a host is not the primary.
@@ -58,6 +58,11 @@ impl NoPrimary {
     pub(super) fn has_declined(&self, place: usize) -> bool {
         matches!(self.hosts.get(place), Some((_, Some(Unfit::Standby | Unfit::Fenced))))
     }
+
+    fn rules_out_all_before(&self, place: usize, current: Option<usize>) -> bool {
+        current.is_none_or(|current| self.has_declined(current))
+            && self.hosts[..place].iter().all(|(_, unfit)| unfit.is_some())
+    }
 }
 
 impl fmt::Display for NoPrimary {
@@ -70,7 +75,10 @@ impl fmt::Display for NoPrimary {
 impl std::error::Error for NoPrimary {}
 
 /// Asks all hosts at once and again, until one is a primary, and returns its place. `tell` gets each other answer.
-pub(super) async fn search(url: &DatabaseUrl, mut tell: impl FnMut(&NoPrimary)) -> usize {
+///
+/// The `current` server comes before all others, because an earlier primary may have restarted without a fence. A failed
+/// connection does not end its head start.
+pub(super) async fn search(url: &DatabaseUrl, current: Option<usize>, mut tell: impl FnMut(&NoPrimary)) -> usize {
     let (mut none, mut probes) = (NoPrimary::among(url), JoinSet::new());
     let ask = |probes: &mut JoinSet<_>, place: usize, pause: Duration| {
         let (options, needs_writable) = (url.hosts()[place].clone(), url.needs_writable());
@@ -84,13 +92,14 @@ pub(super) async fn search(url: &DatabaseUrl, mut tell: impl FnMut(&NoPrimary)) 
     loop {
         let answer = match best {
             None => probes.join_next().await,
-            Some(place) if none.hosts[..place].iter().all(|(_, unfit)| unfit.is_some()) => return place,
+            Some(place) if none.rules_out_all_before(place, current) => return place,
             Some(place) => match timeout_at(head_start, probes.join_next()).await {
                 Ok(answer) => answer,
                 Err(_) => return place,
             },
         };
         match answer {
+            Some(Ok((place, Ok(())))) if Some(place) == current => return place,
             Some(Ok((place, Ok(())))) => best = Some(best.map_or(place, |best| best.min(place))),
             Some(Ok((place, Err(unfit)))) => {
                 none.hosts[place].1 = Some(unfit);
