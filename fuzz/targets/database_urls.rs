@@ -1,4 +1,4 @@
-//! Fuzzes database URLs: a demand for TLS is obeyed for every host or refused, and no refusal repeats the password.
+//! Fuzzes database URLs: a demand for TLS is obeyed for every TCP host or refused, and no refusal repeats the password.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -12,9 +12,9 @@ fuzz_target!(|raw: &str| {
     if let Ok(hosts) = parse(raw) {
         assert!(!hosts.is_empty());
     }
-    let separator = if raw.contains('?') { '&' } else { '?' };
-    for host in parse(&format!("{raw}{separator}sslmode=verify-full")).unwrap_or_default() {
-        assert!(matches!(host.get_ssl_mode(), PgSslMode::VerifyFull));
+    // This ending is a parameter of its own, whether or not `raw` has begun the query.
+    for host in parse(&format!("{raw}?&sslmode=verify-full")).unwrap_or_default() {
+        assert!(host.get_socket().is_some() || matches!(host.get_ssl_mode(), PgSslMode::VerifyFull));
     }
     if let Err(error) = parse(&format!("postgresql://app:{PASSWORD}@{raw}")) {
         assert!(raw.contains(PASSWORD) || !format!("{error:?}").contains(PASSWORD));

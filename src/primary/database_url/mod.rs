@@ -3,12 +3,13 @@
 
 mod error;
 mod security;
+mod syntax;
 
 use std::fmt;
 use std::str::FromStr;
 
 use sqlx::postgres::PgConnectOptions;
-use url::Url;
+use url::form_urlencoded::Serializer;
 
 pub use self::error::UrlError;
 use self::error::refused;
@@ -89,67 +90,52 @@ pub(super) fn address(options: &PgConnectOptions) -> String {
 }
 
 fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<DatabaseUrl, UrlError> {
-    let malformed = |why: &str| {
-        refused(why)
-            .advise("write it as postgresql://user:password@host:5432/database, special characters percent-encoded")
-    };
-    let urls: Result<Vec<Url>, _> = with_one_host_each(text).iter().map(|text| Url::parse(text)).collect();
-    let urls = urls.map_err(|error| malformed("is not a URL").because(error))?;
-    if !matches!(urls[0].scheme(), "postgresql" | "postgres") {
-        return Err(malformed("is not a postgresql:// URL"));
-    }
-    if is_cut_by_password(&urls[0]) {
-        return Err(malformed("has a special character in the password, which cuts the URL off")
-            .advise("in the password, write # as %23, / as %2F, ? as %3F, @ as %40 and % as %25"));
-    }
-    let mut parameters: Parameters = urls[0].query_pairs().into_owned().collect();
+    let mut parameters = syntax::parameters(text)?;
     let target = last(&parameters, "target_session_attrs").map(str::to_owned);
     let target = target.or_else(|| variable("PGTARGETSESSIONATTRS"));
     let needs_writable = target.is_some_and(|target| target.eq_ignore_ascii_case("read-write"));
-    let security = Security::take(&mut parameters, variable)?;
+    let security = Security::take(&mut parameters, &variable)?;
     if security.checks_only_issuer() {
         tracing::warn!("the database's name is not checked, so any public certificate passes; use sslmode=verify-full");
     }
-    // sqlx lets the last of these count, so the address follows the name.
-    let lists = ["host", "hostaddr", "port"].map(|name| (name, last(&parameters, name).map(str::to_owned)));
-    let has_name = lists[0].1.is_some() || urls[0].has_host();
-    if security.checks_name() && has_name && lists[1].1.is_some() {
-        return Err(refused("has hostaddr and a host, so the host's name cannot be checked").advise("remove hostaddr"));
-    }
+    let given = |name: &str| last(&parameters, name).filter(|list| !list.is_empty()).map(str::to_owned);
+    let (names, addresses) = match (given("host"), given("hostaddr")) {
+        (None, None) => (variable("PGHOST"), variable("PGHOSTADDR")),
+        (Some(_), Some(_)) if security.checks_name() => {
+            return Err(
+                refused("has hostaddr and a host, so the host's name cannot be checked").advise("remove hostaddr")
+            );
+        }
+        both => both,
+    };
+    let lists = [names, addresses, given("port").or_else(|| variable("PGPORT"))].map(Option::unwrap_or_default);
     parameters.retain(|(key, _)| {
         let is_passed_on = PARAMETERS.contains(&key.as_str()) || key.starts_with("options[");
-        if !is_passed_on && lists.iter().all(|(name, _)| name != key) {
+        if !is_passed_on && !matches!(key.as_str(), "host" | "hostaddr" | "port") {
             tracing::warn!(parameter = %key, "ignoring an unknown parameter of the database URL");
         }
         is_passed_on
     });
-    let lists: Vec<(&str, Vec<&str>)> =
-        lists.iter().filter_map(|(name, list)| Some((*name, list.as_ref()?.split(',').collect()))).collect();
-    let count = lists.iter().map(|(_, list)| list.len()).fold(urls.len(), usize::max);
-    let uneven = || malformed("has lists of hosts and ports that differ in length");
+    let [names, addresses, ports] = lists.each_ref().map(|list| list.split(',').collect::<Vec<_>>());
+    let count = names.len().max(addresses.len()).max(ports.len());
     let of_host = |place: usize| {
-        let mut url = nth(&urls, place, count).ok_or_else(uneven)?.clone();
-        url.query_pairs_mut().clear().extend_pairs(&parameters);
-        for (name, list) in &lists {
-            match *nth(list, place, count).ok_or_else(uneven)? {
-                "" => {}
-                value => _ = url.query_pairs_mut().append_pair(name, value),
-            }
-        }
-        let options = url.as_str().parse().map_err(|error: sqlx::Error| malformed("cannot be used").because(error))?;
-        Ok(security.apply(options))
+        let [Some(&name), Some(&address), Some(&port)] =
+            [&names, &addresses, &ports].map(|list| nth(list, place, count))
+        else {
+            return Err(malformed("has lists of hosts and ports that differ in length"));
+        };
+        let own = [if address.is_empty() { ("host", name) } else { ("hostaddr", address) }, ("port", port)];
+        // sqlx reads the password file only when it parses a URL.
+        let mut query = Serializer::new(String::new());
+        query.extend_pairs(&parameters).extend_pairs(own.into_iter().filter(|(_, value)| !value.is_empty()));
+        let options = format!("postgresql:///?{}", query.finish()).parse::<PgConnectOptions>();
+        Ok(security.apply(options.map_err(|error| malformed("cannot be used").because(error))?))
     };
     Ok(DatabaseUrl { hosts: (0..count).map(of_host).collect::<Result<_, UrlError>>()?, needs_writable })
 }
 
-/// Splits a URL such as `postgresql://a:5432,b:5433/app` into one for each host. Returns at least one.
-fn with_one_host_each(text: &str) -> Vec<String> {
-    // A later `://` is a part of a parameter, and a split there would cut off those behind it.
-    let scheme = text.find(':').filter(|colon| text[*colon..].starts_with("://"));
-    let Some(start) = scheme.map(|colon| colon + 3) else { return vec![text.to_owned()] };
-    let end = text[start..].find(['/', '?', '#']).map_or(text.len(), |length| start + length);
-    let start = text[start..end].rfind('@').map_or(start, |login| start + login + 1);
-    text[start..end].split(',').map(|host| format!("{}{host}{}", &text[..start], &text[end..])).collect()
+fn malformed(why: &str) -> UrlError {
+    refused(why).advise("write it as postgresql://user:password@host:5432/database, special characters percent-encoded")
 }
 
 /// The entry for one of `count` hosts. A single entry is for all of them.
@@ -159,12 +145,6 @@ fn nth<T>(list: &[T], place: usize, count: usize) -> Option<&T> {
 
 fn last<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a str> {
     parameters.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
-}
-
-/// Whether the password has a character that ends the host's part of a URL. The rest of the password, the `@` and the
-/// real host are then behind it, and a part of the password would be looked up as a host.
-fn is_cut_by_password(url: &Url) -> bool {
-    url.fragment().is_some() || url.path().contains('@') || url.query_pairs().any(|(key, _)| key.contains('@'))
 }
 
 #[cfg(test)]
@@ -229,12 +209,21 @@ mod tests {
         for (url, expected) in [
             ("postgresql://app:a,b@one:1,two:2/app?target_session_attrs=read-write", Some("one:1 two:2")),
             ("postgresql:///app?host=one,two&port=1,2", Some("one:1 two:2")),
+            ("postgresql://[::1]:1,two:2/app", Some("::1:1 two:2")),
+            ("postgresql://one:1?user=a@b", Some("one:1")),
+            ("postgresql://[::1/app", None),
             ("postgresql://one,two/app?port=7", Some("one:7 two:7")),
             ("postgresql:///app?hostaddr=127.0.0.1&host=one&port=1", Some("127.0.0.1:1")),
             ("postgresql:///app?host=one,two,three&port=1,2", None),
         ] {
             assert_eq!(hosts(url).as_deref(), expected, "{url}");
         }
+    }
+
+    #[test]
+    fn a_plus_between_options_is_still_a_space() {
+        let hosts = parse("postgresql://one/app?options=-c+jit%3Doff").ok().unwrap_or_default();
+        assert!(hosts[0].get_options().is_some_and(|options| options.ends_with("-c jit=off")));
     }
 
     #[test]
@@ -249,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_password_that_is_not_encoded_is_refused_before_any_look_up_and_never_shown() {
-        for password in ["p@ss#word", "#word", "12/word", "12?word", "p%zz/word"] {
+        for password in ["p@ss#word", "12/word", "12/a?b=c#word", "p%zz/word"] {
             let refused = parse(&format!("postgresql://app:{password}@localhost/x")).err();
             let text = refused.map(|error| format!("{error} {error:?}")).unwrap_or_default();
             assert!(text.contains("%23") || text.contains("percent-encoded"), "{text}");

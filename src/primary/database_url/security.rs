@@ -92,6 +92,10 @@ impl Security {
     }
 
     pub(super) fn apply(&self, options: PgConnectOptions) -> PgConnectOptions {
+        // PostgreSQL offers no TLS on a Unix socket, so libpq ignores the mode there.
+        if options.get_socket().is_some() {
+            return options.ssl_mode(PgSslMode::Disable);
+        }
         let options = options.ssl_mode(self.mode);
         match self.roots.as_deref() {
             Some("system") => options.ssl_root_cert_from_pem(system_roots()),
