@@ -18,6 +18,12 @@ REFUSED: list[tuple[Json, str]] = [
     ({"settings": {"POSTRIDER_SECRET_OKTA": "hunter2"}}, "put other variables in `env`"),
     ({"settings": {"POSTRIDER_SMTP_URLS": ["smtps://ada:hunter2@relay.example"]}}, "has a password"),
     ({"settings": {"POSTRIDER_SERVICE_NAME": "a\nPOSTRIDER_SEND=off"}}, "has a line break"),
+    ({"settings": {"POSTRIDER_SEAL_KEY": "hunter2" * 6 + "A="}}, "names no file"),
+    ({"settings": {"POSTRIDER_LINK_KEYS": "/hunter2/Qx" * 4}}, "names no file"),
+    ({"settings": {"POSTRIDER_WEBHOOK_KEY": ["/etc/postrider/credentials/webhook.key", "0f" * 32]}}, "names no file"),
+    ({"settings": {"POSTRIDER_SIGNING_KEY": '{"kid": "a.b", "d": "hunter2"}'}}, "names no file"),
+    ({"settings": {"POSTRIDER_ADMIN_CREDENTIALS": "ada:hunter2"}}, "names no file"),
+    ({"databases": [EU | {"settings": {"POSTRIDER_DKIM_KEY": "hunter2"}}]}, "names no file"),
 ]
 
 
@@ -25,6 +31,21 @@ def wrong_values_are_refused(cluster: Cluster, chart: Path, example: Path) -> No
     for values, reason in REFUSED:
         done = cluster.helm("template", "postrider", chart, "--values", example, values=values)
         assert done.returncode != 0 and reason in done.stdout and "hunter2" not in done.stdout, (values, done.stdout)
+
+
+def the_migration_has_a_deadline_and_the_variables(cluster: Cluster, chart: Path, example: Path) -> None:
+    def job(migration: Json) -> str:
+        files = ["/etc/postrider/credentials/Key#a=", "/run/keys/next", "keys/Old.pem"]
+        env = [{"name": "PGSSLMODE", "value": "require"}]
+        values = {"env": env, "migration": migration, "settings": {"POSTRIDER_SIGNING_KEYS": files}}
+        only = "--show-only=templates/migration.yaml"
+        done = cluster.helm("template", "postrider", chart, only, "--values", example, values=values)
+        assert done.returncode == 0, done.stdout
+        return done.stdout
+
+    usual, own = job({}), job({"env": [], "activeDeadlineSeconds": 60})
+    assert "PGSSLMODE" in usual and "activeDeadlineSeconds: 7200" in usual, usual
+    assert "PGSSLMODE" not in own and "activeDeadlineSeconds: 60" in own, own
 
 
 def a_database_that_never_had_a_replica_is_absent(rules: Json, folder: Path) -> None:

@@ -110,6 +110,9 @@ class Scenario:
     def wrong_values_are_refused(self) -> None:
         rendering.wrong_values_are_refused(self.cluster, self.chart, self.values_of("Install"))
 
+    def the_migration_has_a_deadline_and_the_variables(self) -> None:
+        rendering.the_migration_has_a_deadline_and_the_variables(self.cluster, self.chart, self.values_of("Install"))
+
     def the_namespace_refuses_a_pod_that_is_not_restricted(self) -> None:
         self.cluster.start()
         self.cluster.add_kind("monitoring.coreos.com", "PodMonitor")
@@ -259,6 +262,7 @@ def main() -> None:
         steps = [
             scenario.the_chart_is_packaged_under_the_version_of_the_program,
             scenario.wrong_values_are_refused,
+            scenario.the_migration_has_a_deadline_and_the_variables,
             scenario.the_namespace_refuses_a_pod_that_is_not_restricted,
             scenario.an_installation_migrates_each_database_and_then_serves_it,
             scenario.each_database_delivers_with_its_settings_and_the_keys_of_the_secret,

@@ -44,6 +44,10 @@ resources:
 migration:
   # Runs `postrider migrate` before each installation and upgrade.
   enabled: true
+  # Kubernetes ends the Job after this time. The next one goes on where it stopped.
+  activeDeadlineSeconds: 7200
+  # Replaces `env` for the Job.
+  # env: []
 
 # /metrics and /health have no login, and share the port with the public paths.
 networkPolicy:
@@ -78,11 +82,11 @@ prometheus:
 
 # For the container of `serve`.
 args: []
-env: []
 volumeMounts: []
 volumes: []
 
 # For the pods of `serve` and of the migration.
+env: []
 serviceAccountName: ""
 podAnnotations: {}
 podLabels: {}

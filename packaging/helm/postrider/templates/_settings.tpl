@@ -27,6 +27,19 @@
   {{- if regexMatch "://[^/@,]*:[^/@,]*@" $text }}
     {{- fail (printf "%s has a password, which every reader of pods would see: put it in one of `secrets`, such as the key smtp-urls" $name) }}
   {{- end }}
+  {{- if and (regexMatch "_(KEYS?|CREDENTIALS)$" $name) (ne $name "POSTRIDER_SSF_TOKEN_KEYS") }}
+    {{- range splitList "," $text | compact }}
+      {{- /* Base64 has slashes too, but no dot, and is unlikely to begin with a mounted folder. */}}
+      {{- $path := trim . }}
+      {{- $isFile := regexMatch "^[\\w/.@ -]*[.][\\w/.@ -]+(#.*)?$" $path }}
+      {{- range append $.volumeMounts (dict "mountPath" "/etc/") }}
+        {{- $isFile = or $isFile (hasPrefix .mountPath $path) }}
+      {{- end }}
+      {{- if not (or $isFile (regexMatch "^(/[a-z0-9_-]+){2,}(#.*)?$" $path)) }}
+        {{- fail (printf "%s names no file, and every reader of pods would see a key here: put the key in one of `secrets`, and name its file in /etc/postrider/credentials" $name) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
   {{- $quote := ternary "\"" "'" (contains "'" $text) }}
   {{- if or (contains "\n" $text) (contains $quote $text) }}
     {{- fail (printf "%s has a line break or both kinds of quotes, which a settings file cannot hold: put it in `env`" $name) }}

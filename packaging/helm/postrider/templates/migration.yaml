@@ -11,6 +11,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation
 spec:
   backoffLimit: 3
+  {{- /* `helm upgrade --reuse-values` keeps the defaults of the earlier chart. */}}
+  activeDeadlineSeconds: {{ .migration.activeDeadlineSeconds | default 7200 | int }}
   # Helm never removes the Job of a database that has left the list. A day leaves time to read its log.
   ttlSecondsAfterFinished: 86400
   podFailurePolicy:
@@ -29,7 +31,11 @@ spec:
         - name: postrider
           {{- include "postrider.container" . | nindent 10 }}
           args: [migrate]
-          env: {{- include "postrider.env" (.ownerUrl | default .url) | nindent 12 }}
+          env:
+            {{- include "postrider.env" (.ownerUrl | default .url) | nindent 12 }}
+            {{- with ternary .migration.env .env (hasKey .migration "env") }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           volumeMounts: {{- include "postrider.volumeMounts" . | nindent 12 }}
       volumes: {{- include "postrider.volumes" . | nindent 8 }}
 {{- end }}
