@@ -146,7 +146,7 @@ upgrades: prerequisites
 # Replaces two replicas of an earlier release while hosts log in, and checks that every message arrives. It takes under a
 # minute, after building the commit FROM from git. OLD=FILE and NEW=FILE use programs that are already built.
 .PHONY: rolling-upgrade
-rolling-upgrade: FROM = 07036b7
+rolling-upgrade: FROM = bf0734d
 rolling-upgrade: prerequisites
 	$(if $(NEW),,$(BUILD_PROGRAM))
 	@old=$$($(if $(OLD),echo "$(OLD)",scripts/build-commit.sh "$(FROM)")) && \
@@ -197,6 +197,11 @@ endif
 .PHONY: openapi
 openapi: prerequisites
 	POSTRIDER_RENEW_OPENAPI=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test program api::document::
+
+# Renews the files in migrations/schema.
+.PHONY: schema
+schema: prerequisites
+	POSTRIDER_RENEW_SCHEMA=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test database schema::overview::
 
 lint: lint-source lint-builds
 

@@ -1,4 +1,4 @@
-"""Upgrades two replicas of an earlier release as docs/upgrading.md says, while hosts log in.
+"""Upgrades two replicas of an earlier release as docs/upgrading.md says, and goes back, while hosts log in.
 
 `make rolling-upgrade` runs this. It fails if a login fails or waits a second for a lock, if a committed message is
 missing, if an ordered one overtakes another, or if the new program's audit finds something.
@@ -31,8 +31,7 @@ LOOPBACK = ["--allow-network-for-tests-and-demos", "127.0.0.1/32"]
 LOGINS_IN_A_STEP = 120
 ENDPOINTS = [f"/{order}/{account}" for order in ("ordered", "unordered") for account in range(1, ACCOUNTS + 1)]
 INVOICE = "%PDF-1.7 for the invoice"
-# The old release can record neither of these.
-NEW_KINDS_OF_MAIL = f"""
+OTHER_KINDS_OF_MAIL = f"""
     select postrider.send_mail('{{ada@rcpt.example}}', subject => 'bulk', text => 'We have moved.', bulk => true);
     select postrider.send_mail('{{ada@rcpt.example}}', subject => 'invoice', text => 'It is attached.',
         attachments => jsonb_build_array(
@@ -100,7 +99,7 @@ class Site:
     def serve(self, program: Path) -> subprocess.Popen[bytes]:
         log = self.folder / f"replica {len(self.logs) + 1}"
         self.logs.append(log)
-        replica = start([program, "serve", *LOOPBACK], log, self.env)
+        replica = start([program, "serve", "--migrate", *LOOPBACK], log, self.env)
         self.ends.callback(kill, replica)
 
         def listens() -> bool:
@@ -176,11 +175,17 @@ def upgrade(site: Site, old: Path, new: Path) -> None:
     go_on("The old replicas still deliver, and one has restarted.")
     stop(replicas.pop(0))
     replicas.append(site.serve(new))
-    site.session.run(NEW_KINDS_OF_MAIL)
+    site.session.run(OTHER_KINDS_OF_MAIL)
     go_on("An old and a new replica run.")
     stop(replicas.pop(0))
     replicas.append(site.serve(new))
     go_on("Two new replicas run.")
+    site.migrate(old)
+    site.session.run(run([old, "migrate", "--print-sql"], site.env))
+    while replicas:
+        stop(replicas.pop())
+    replicas.append(site.serve(old))
+    go_on("The old release has migrated again, and runs alone.")
     hosts.stop()
     print(f"None of {len(hosts.seconds)} logins failed. The longest took {max(hosts.seconds):.3f} s.", flush=True)
 
@@ -213,7 +218,7 @@ def check_messages(site: Site) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("old", type=Path, help="the program of release 0.2.0 or later")
+    parser.add_argument("old", type=Path, help="the program of release 0.3.0 or later")
     parser.add_argument("new", type=Path, help="the program that replaces it")
     arguments = parser.parse_args()
     old, new = arguments.old.resolve(), arguments.new.resolve()

@@ -3,5 +3,11 @@
 mod arguments;
 mod built_in;
 mod functions;
+mod going_back;
 mod migrations;
+mod overview;
+mod owners;
+mod released;
+mod new_field;
 mod rules;
+mod site;

@@ -1,0 +1,91 @@
+//! SQL that hosts and operators wrote for a release works on an upgraded and on a new database.
+
+use support::releases::released;
+
+use crate::schema::site::{Site, Way};
+
+/// `doctor` prints a grant with the types of any function that a role may not call, so all but triggers are released.
+const FUNCTIONS: &str = "
+    select format('%s(%s) returns %s', oid::regproc, pg_get_function_arguments(oid), pg_get_function_result(oid)),
+           oid::regprocedure::text
+      from pg_proc
+     where pronamespace::regnamespace::text like 'postrider%' and prorettype <> 'trigger'::regtype";
+
+/// Release 0.3.0 gave these more arguments. The earlier forms cannot come back, as the last test shows. This list never grows.
+const LOST_IN_0_3: [&str; 2] = [
+    "postrider.send_mail(text[],text,text,text,text,text,jsonb,text,jsonb,text,bytea,bytea,interval,text,text,interval,text)",
+    "postrider.send_webhook(text,text,jsonb,interval,text)",
+];
+
+/// The part of a release's `.hosts.sql` under a heading.
+fn part<'a>(text: &'a str, heading: &str) -> &'a str {
+    text.split("\n-- # ").find_map(|part| part.strip_prefix(heading)).unwrap_or_default()
+}
+
+async fn functions(site: &mut Site) -> Vec<(String, String)> {
+    sqlx::query_as(FUNCTIONS).fetch_all(&mut site.connection).await.unwrap()
+}
+
+/// Compares the functions, and grants each as `doctor` prints it and as the manual does.
+async fn grant_each(site: &mut Site, release: &str, promised: &[(String, String)]) {
+    let now = functions(site).await;
+    let kept = promised.iter().filter(|(_, types)| !LOST_IN_0_3.contains(&types.as_str()));
+    let changed: Vec<_> = kept.clone().filter(|function| !now.contains(function)).collect();
+    assert!(changed.is_empty(), "functions of {release} have changed; give the new form a new name: {changed:#?}");
+    let names = promised.iter().map(|(_, types)| types.split('(').next().unwrap());
+    let grants = kept.map(|(_, types)| types.as_str()).chain(names);
+    site.run(
+        "none",
+        &grants.map(|one| format!("grant execute on function {one} to :app;")).collect::<Vec<_>>().concat(),
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn the_grants_calls_and_dependent_objects_of_each_release_work_on_an_upgraded_and_on_a_new_database() {
+    for (release, dump) in released(".sql") {
+        let text = std::fs::read_to_string(dump.with_extension("hosts.sql")).expect(&release);
+        let [grants, objects, calls] = ["Grants", "Objects", "Calls"].map(|heading| part(&text, heading));
+        let mut upgraded = Site::restored(&dump).await;
+        let promised = functions(&mut upgraded).await;
+        // A dump has no privileges, so close the functions as the release did.
+        let close = "select format('revoke execute on function %s from public;', oid::regprocedure) from pg_proc
+                      where prosecdef and pronamespace::regnamespace::text like 'postrider%'";
+        let close = upgraded.texts(close).await.concat();
+        upgraded.run(":owner", &close).await;
+        upgraded.run(":owner", objects).await;
+        upgraded.migrate(":owner", Way::Migrate).await.unwrap();
+
+        let mut new = Site::of(support::database().await).await;
+        new.run("none", objects).await;
+        let dumped = "select format('create or replace view %I as %s', viewname, definition) from pg_views where schemaname = 'public'
+                       union all select pg_get_functiondef(oid) || ';' from pg_proc where pronamespace = 'public'::regnamespace";
+        let dumped = upgraded.texts(dumped).await.concat();
+        for mut site in [upgraded, new] {
+            site.run("none", grants).await;
+            site.run("none", "grant all on all tables in schema public to :app; revoke execute on all functions in schema postrider from :app").await;
+            grant_each(&mut site, &release, &promised).await;
+            site.run(":app", calls).await;
+            site.run("none", &dumped).await;
+            site.run(":app", calls).await;
+            site.close().await;
+        }
+    }
+}
+
+/// A grant finds a function by its exact types, or by a name that no other function has.
+#[tokio::test]
+async fn no_overload_can_serve_the_grants_of_both_0_2_and_0_3() {
+    let mut site = Site::of(support::database().await).await;
+    let earlier = LOST_IN_0_3[1];
+    for (kind, result, statement, refusal) in [
+        ("function", "returns int", "grant execute on function postrider.send_webhook to :app", "is not unique"),
+        ("function", "returns int", "select postrider.send_webhook('a', 'b', '1', '0', null)", "is not unique"),
+        ("procedure", "", &format!("grant execute on function {earlier} to :app"), "is not a function"),
+    ] {
+        let both = format!("create {kind} {earlier} {result} language sql as 'select 1'; {statement}");
+        let refused = site.try_run("none", &both).await.unwrap_err();
+        assert!(refused.contains(refusal), "{refused}");
+    }
+    site.close().await;
+}
