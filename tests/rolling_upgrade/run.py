@@ -181,7 +181,8 @@ def upgrade(site: Site, old: Path, new: Path) -> None:
     replicas.append(site.serve(new))
     go_on("Two new replicas run.")
     site.migrate(old)
-    site.session.run(run([old, "migrate", "--print-sql"], site.env))
+    printed = run([old, "migrate", "--print-sql"], site.env)
+    site.session.run(f"begin;\n{printed}\ncommit")
     while replicas:
         stop(replicas.pop())
     replicas.append(site.serve(old))

@@ -1,6 +1,7 @@
 //! A release starts on the schema of the next one, in a rolling upgrade and after a rollback.
 
 use postrider::Subsystem;
+use postrider_actors::laws::channel;
 
 use crate::queue::harness::Wishing;
 use crate::schema::site::{Site, WAYS};
@@ -39,7 +40,7 @@ async fn a_host_starts_while_the_next_release_migrates() {
         .execute(&mut *next)
         .await
         .unwrap();
-    let starting = Subsystem::builder(database.pool()).channel(Wishing).start();
+    let starting = Subsystem::builder(database.pool()).channel(Wishing(channel().name)).start();
     let started = tokio::time::timeout(std::time::Duration::from_secs(60), starting).await.unwrap();
     started.unwrap().shutdown().await;
 }
