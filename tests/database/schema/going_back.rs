@@ -42,7 +42,7 @@ async fn a_host_starts_while_the_next_release_migrates() {
         .unwrap();
     let starting = Subsystem::builder(database.pool()).channel(Wishing(channel().name)).start();
     let started = tokio::time::timeout(std::time::Duration::from_secs(60), starting).await.unwrap();
-    started.unwrap().shutdown().await;
+    started.unwrap().shut_down().await;
 }
 
 /// `make rolling-upgrade` shows the same with the program of 0.3.0.
