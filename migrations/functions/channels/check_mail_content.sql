@@ -36,14 +36,14 @@ begin
                          'With the last two, reply_to, headers and attachments belong inside.';
     end if;
     if coalesce(sender, reply_to) is not null then
-        if (sender is not null and postrider.mail_address(sender) is null)
-           or (reply_to is not null and postrider.mail_address(reply_to) is null)
-           or greatest(octet_length(sender), octet_length(reply_to)) > 998 then
+        if greatest(octet_length(sender), octet_length(reply_to)) > 998
+           or (sender is not null and postrider.mail_address(sender) is null)
+           or (reply_to is not null and postrider.mail_address(reply_to) is null) then
             raise exception 'postrider: sender or reply_to is not an e-mail address'
                 using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';
         end if;
     end if;
-    if subject ~ E'[[:cntrl:]\\u2028\\u2029]' or octet_length(subject) > 998 then
+    if octet_length(subject) > 998 or subject ~ E'[[:cntrl:]\\u2028\\u2029]' then
         raise exception 'postrider: the subject has a line break, a control character or over 998 bytes'
             using errcode = 'invalid_parameter_value', hint = 'Pass one line of text.';
     end if;

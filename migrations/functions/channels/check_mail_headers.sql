@@ -10,7 +10,8 @@ begin
         raise exception 'postrider: the headers are not a JSON object'
             using errcode = 'invalid_parameter_value', hint = 'Pass names and texts, such as {"X-Tenant": "acme"}.';
     end if;
-    if (select count(*) > 30 or count(*) > count(distinct lower(k.name)) from jsonb_object_keys(headers) as k (name)) then
+    if (select count(*) > 30 or count(*) > count(distinct lower(k.name))
+          from (select jsonb_object_keys(headers) limit 31) as k (name)) then
         raise exception 'postrider: there are over 30 headers, or one name stands twice'
             using errcode = 'invalid_parameter_value', hint = 'Names that differ only in case are the same.';
     end if;

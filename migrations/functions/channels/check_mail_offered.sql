@@ -20,7 +20,7 @@ begin
     end if;
     if template is not null then
         fields := coalesce(fields, '{}');
-        if fields @? 'strict $.**{100}' or fields @? 'strict $.** ? (@.type() == "number" && @.abs() > 1e308)' then
+        if fields @? 'strict $.**{100}' or fields @? 'strict $.** ? (@ > 1e308 || @ < -1e308)' then
             raise exception 'postrider: the fields are nested 100 levels deep, or have a number above 1e308'
                 using errcode = 'invalid_parameter_value', hint = 'Pass only what the template shows, and long numbers as texts.';
         end if;
@@ -63,8 +63,7 @@ begin
     if template is null then
         return;
     end if;
-    -- While a template changes, the fields must fit one of its versions. Replicas of 0.2.0 offer only the names of the
-    -- fields. They count as a version of their own only if no replica offers a shape with the same names.
+    -- While a template changes, the fields must fit one of its versions.
     with offered as (
         select distinct o.offer -> ('template ' || template) as names, o.offer -> ('shape ' || template) ->> 0 as shape
           from unnest(offers) as o (offer)
@@ -72,7 +71,6 @@ begin
     select o.names, fields ?& array(select jsonb_array_elements_text(o.names)) as has_names, u.place, u.kind into version
       from offered o
      cross join lateral postrider.unfit_field(o.shape::jsonb, fields) u
-     where o.shape is not null or not exists (select from offered n where n.names = o.names and n.shape is not null)
      order by has_names desc, u.place nulls first
      limit 1;
     if not found then

@@ -38,9 +38,10 @@ declare
     plain     text := nullif(send_mail.text, '');
     channel   text := 'email';
     parts     jsonb;
+    given     jsonb;
     written   text;
     -- Null for short texts.
-    bytes     integer;
+    bytes     bigint;
     body      bytea;
     message   jsonb;
     metadata  jsonb;
@@ -99,20 +100,30 @@ begin
     end if;
 
     -- The size comes before the checks that read the content, so that a refusal is quick.
+    if coalesce(headers, fields, attachments) is not null then
+        foreach given in array array[headers, fields, attachments] loop
+            if pg_column_size(given #> '{}') > 2048 then
+                perform postrider.check_expansion('message', given, most_bytes);
+            end if;
+        end loop;
+    end if;
     if mime is not null or sealed is not null then
         bytes := coalesce(octet_length(mime), octet_length(sealed) - seal_bytes);
+    elsif greatest(octet_length(subject), octet_length(plain), octet_length(html)) > most_bytes then
+        bytes := greatest(octet_length(subject), octet_length(plain), octet_length(html));
     else
         parts := jsonb_strip_nulls(jsonb_build_object(
             'subject', subject, 'text', plain, 'html', html, 'reply_to', reply_to, 'template', template, 'language', language));
-        if coalesce(headers, fields, attachments) is not null then
-            parts := parts || (jsonb_build_object('headers', headers, 'fields', fields, 'attachments', attachments)
-                               - array[case when headers is null then 'headers' end, case when fields is null then 'fields' end,
+        -- The fields stay apart, because each operator would build their tree, which can take a hundred times their size.
+        if coalesce(headers, attachments) is not null then
+            parts := parts || (jsonb_build_object('headers', headers, 'attachments', attachments)
+                               - array[case when headers is null then 'headers' end,
                                        case when attachments is null then 'attachments' end]);
         end if;
         -- Writing it costs time, and short texts alone reach no limit.
         if coalesce(headers, fields, attachments) is not null or pg_column_size(parts) > 32768 then
             written := parts::text;
-            bytes := octet_length(written);
+            bytes := octet_length(written) + coalesce(octet_length(', "fields": ' || fields::text), 0);
         end if;
     end if;
     if bytes > most_bytes then
@@ -136,13 +147,13 @@ begin
             'template', template));
     else
         message := parts;
-        if fields is not null then
-            message := jsonb_set(parts, '{fields}', fields);
-        end if;
         -- Texts stay in the payload as long as they fit, because a body costs a second row.
         if attachments is not null or bytes > 260000 then
-            body := 'J'::bytea || convert_to(case when fields is null then written else message::text end, 'UTF8');
+            body := 'J'::bytea || convert_to(
+                case when fields is null then written else left(written, -1) || ', "fields": ' || fields::text || '}' end, 'UTF8');
             message := jsonb_strip_nulls(jsonb_build_object('template', template));
+        elsif fields is not null then
+            message := jsonb_set(parts, '{fields}', fields);
         end if;
     end if;
 

@@ -29,6 +29,9 @@ begin
         raise exception 'postrider: send_webhook needs an owner, data, and a type such as invoice.paid'
             using errcode = 'invalid_parameter_value', hint = 'A type has letters, digits, _ and -, in parts separated by dots.';
     end if;
+    if pg_column_size(data #> '{}') > 2048 then
+        perform postrider.check_expansion('message', data, 262144);
+    end if;
     message := jsonb_build_object(
         'type', type, 'data', data, 'timestamp', to_char(statement_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'));
     if octet_length(message::text) > 262144 then

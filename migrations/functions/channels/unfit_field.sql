@@ -4,6 +4,29 @@ create or replace function postrider.unfit_field(shape jsonb, fields jsonb, out 
     language plpgsql immutable parallel safe set search_path = pg_catalog, pg_temp set jit = off
 as $$
 begin
+    -- The search below makes a row of each value. For long lists, one path for each place in the shape is far quicker.
+    if pg_column_size(fields #> '{}') > 8192 then
+        if not exists (
+            with recursive places (path, needs, absent) as (
+                select 'strict $', shape, null
+                 union all
+                select p.path || case p.needs ->> 'kind' when 'list' then ' ? (@.type() == "array")[*]'
+                                     else format(' ? (exists(@.%1$s)).%1$s', to_json(w.name)) end,
+                       w.needs,
+                       case when p.needs ->> 'kind' = 'object' and w.needs -> 'is_required' = 'true'
+                            then format('%s ? (@ != null && (exists(@.%s)) is unknown)', p.path, to_json(w.name)) end
+                  from places p
+                 cross join lateral jsonb_each(p.needs -> 'within') as w (name, needs))
+            select from places p
+             where fields @? p.absent::jsonpath
+                or fields @? (p.path || case p.needs ->> 'kind'
+                                            when 'list' then ' ? (@ != null && @.type() != "array")'
+                                            when 'object' then ' ? (@ != null && @.type() != "object")'
+                                            when 'value' then ' ? (@.type() == "array" || @.type() == "object")' end)::jsonpath)
+        then
+            return;
+        end if;
+    end if;
     with recursive places (path, needs, value) as (
         select '', shape, fields
          union all

@@ -23,6 +23,9 @@ begin
         raise exception 'postrider: the recipient is not an e-mail address'
             using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';
     end if;
+    if pg_column_size(fields #> '{}') > 2048 then
+        perform postrider.check_expansion('payload', fields, 262144);
+    end if;
     notice := postrider.checked_notice(send_email.template, send_email.fields);
     if notice is null or send_email.template = 'announcement' then
         raise exception 'postrider: there is no template % for send_email', coalesce(send_email.template, 'null')

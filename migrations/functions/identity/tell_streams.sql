@@ -31,7 +31,7 @@ declare
         "credential": ["password", "pin", "x509", "fido2-platform", "fido2-roaming", "fido-u2f", "verifiable-credential",
                        "phone-voice", "phone-sms", "app"]
     }';
-    given    jsonb := jsonb_strip_nulls(tell_streams.details);
+    given    jsonb;
     sid      text := nullif(tell_streams.session, '');
     mailbox  text := nullif(tell_streams.email, '');
     wrong    text;
@@ -50,6 +50,10 @@ begin
                   hint = 'There are session-revoked, credential-change, account-disabled, account-enabled, account-purged, '
                          'account-credential-change-required, recovery-activated and recovery-information-changed.';
     end if;
+    if pg_column_size(details #> '{}') > 2048 then
+        perform postrider.check_expansion('payload', details, 262144);
+    end if;
+    given := jsonb_strip_nulls(tell_streams.details);
     if coalesce(tell_streams.subject, '') = '' or jsonb_typeof(given) is distinct from 'object' then
         raise exception 'postrider: tell_streams needs a subject, and an object of details'
             using errcode = 'invalid_parameter_value', hint = 'The subject is the sub of the ID tokens that your service issued.';

@@ -41,12 +41,18 @@ begin
         raise exception 'postrider: the destination has % bytes', octet_length(destination)
             using errcode = 'invalid_parameter_value', hint = 'Use 1 to 8192.';
     end if;
+    if pg_column_size(payload #> '{}') > 2048 then
+        perform postrider.check_expansion('payload', payload, 262144);
+    end if;
     if octet_length(payload::text) > 262144 then
         perform postrider.check_size('payload', payload, 262144);
     end if;
     if metadata is not null then
         -- Drivers often send a missing value as JSON's null.
         metadata := nullif(metadata, 'null');
+        if pg_column_size(metadata #> '{}') > 2048 then
+            perform postrider.check_expansion('metadata', metadata, 4096);
+        end if;
         if octet_length(metadata::text) > 4096 then
             perform postrider.check_size('metadata', metadata, 4096);
         end if;

@@ -17,7 +17,7 @@ use crate::queue::{Operator, interval, note_event};
 
 /// Lets scanners for leaked secrets recognize a token.
 const PREFIX: &str = "postrider_";
-/// Follows the prefix of a token that expires. A replica of 0.2.0 would ignore the expiry, and refuses a token of this length.
+/// Follows the prefix of a token that expires.
 const EXPIRES: &str = "x_";
 const RANDOM_BYTES: usize = 32;
 const LONGEST_NAME: usize = 100;

@@ -25,7 +25,6 @@ pub(super) struct Parts {
     pub(super) template: Option<String>,
     pub(super) fields: Option<Fields>,
     pub(super) language: Option<String>,
-    /// Replicas of 0.2.0 refuse the member, even if it is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) attachments: Option<Vec<Attachment>>,
 }

@@ -110,3 +110,18 @@ async fn sql_refuses_long_numbers_without_writing_their_digits() {
         }
     }
 }
+
+#[tokio::test]
+async fn long_fields_get_the_same_verdict_as_short_ones() {
+    let differences = r#"
+        with leaves (v) as (values ('null'::jsonb), ('1'), ('"a"'), ('[]'), ('{}')),
+             items (v) as (table leaves union select jsonb_build_object('n"', v) from leaves),
+             lists (v) as (table items union select jsonb_build_array(a.v, b.v) from items a, items b)
+        select count(*) filter (where postrider.unfit_field(shape::jsonb, fields) is distinct from
+                   postrider.unfit_field(shape::jsonb, fields || jsonb_build_object('pad', repeat('x', 9000))))
+          from lists, jsonb_build_object('rows', v) fields,
+               unnest('{value,list,object,NULL}'::text[]) kind, unnest('{true,false}'::boolean[]) required,
+               format('{"kind": "object", "within": {"rows": {"kind": "list", "within": {"": {"kind": "object",
+                        "within": {"n\"": %s}}}}}}', jsonb_build_object('kind', kind, 'is_required', required)) shape"#;
+    assert_eq!(Site::new().await.sql(differences).await, "0");
+}
