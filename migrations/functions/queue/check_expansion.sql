@@ -12,10 +12,9 @@ begin
         return;
     end if;
     if bytes <= most then
-        -- The comparisons find numbers with less memory than type() does.
         select sum(scale(n.number) + case when abs(n.number) < 1e20 then 0
                                           else split_part(to_char(n.number, '9EEEE'), 'e', 2)::integer end) into bytes
-          from (select jsonb_array_elements(jsonb_path_query_array(value, 'strict $.** ? (@ >= 0 || @ < 0)'))::numeric)
+          from (select jsonb_array_elements(jsonb_path_query_array(value, 'strict $.** ? (@.type() == "number")'))::numeric)
                as n (number);
     end if;
     if bytes > most then
