@@ -1,6 +1,6 @@
 /**
- * The mail hooks of better-auth. It calls them outside its transaction, after it has stored its own change. So a crash
- * in between loses the mail, and the user has to ask for another.
+ * The mail hooks of better-auth. It does not lend them its transaction, so the mail commits apart from its own change.
+ * A crash in between loses the mail, and the user has to ask for another.
  */
 
 import type { Mail, Recorder } from "./recorder.js";
@@ -43,6 +43,9 @@ const KINDS: Record<Kind, { maxAge: number; subject: string; lead: string }> = {
   magic_link: { maxAge: 300, subject: "Your sign-in link", lead: "Open this link to sign in:" },
 };
 
+/** How long a hook may keep a transaction of better-auth open, in milliseconds. */
+const LONGEST_WAIT = 250;
+
 /** Returns hooks that record sealed mail. Without options, it is a short text in English. */
 export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHooks {
   async function send(kind: Kind, to: string, fields: Fields, origin?: Origin, account?: string): Promise<void> {
@@ -57,7 +60,9 @@ export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHo
     // A new code makes better-auth forget the last one of its type. Links stay valid.
     const code = kind === "one_time_code" && { dedupKey: `better-auth ${fields.type}`, replace: true };
     const own = await options.customize?.({ kind, to, fields, headers });
-    await recorder.sendMail({ to, account, maxAge, ...code, ...content, ...own });
+    const recorded = recorder.sendMail({ to, account, maxAge, ...code, ...content, ...own });
+    const mayBeSignUp = kind === "verify_email" || fields.type === "email-verification";
+    await (mayBeSignUp && !commitsFirst() ? briefly(recorded) : recorded);
   }
   const link = (kind: Kind) => (data: LinkForUser, request?: Origin) =>
     send(kind, data.user.email, { url: data.url, name: data.user.name }, request, data.user.id);
@@ -67,6 +72,26 @@ export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHo
     sendVerificationOTP: ({ email, otp, type }, context) => send("one_time_code", email, { code: otp, type }, context),
     sendMagicLink: ({ email, url }, context) => send("magic_link", email, { url }, context),
   };
+}
+
+/** Whether better-auth commits a sign-up before it calls the hook. Its early releases do not tell their version. */
+function commitsFirst(): boolean {
+  const version = String(Reflect.get(globalThis, Symbol.for("better-auth:global"))?.version ?? "0");
+  return version.localeCompare("1.7.21", "en", { numeric: true }) >= 0;
+}
+
+/**
+ * Stops waiting for a mail, which is then recorded as soon as the pool has a connection. Sign-ups that each hold one
+ * connection and wait for a second would block the pool for ever.
+ */
+function briefly(recorded: Promise<unknown>): Promise<unknown> {
+  return new Promise((done, failed) => {
+    const timer = setTimeout(() => {
+      recorded.catch((error) => process.emitWarning(`Postrider has not recorded a verification mail: ${error}`));
+      done(undefined);
+    }, LONGEST_WAIT);
+    recorded.then(done, failed).finally(() => clearTimeout(timer));
+  });
 }
 
 /** The first tag of Accept-Language, which browsers sort by preference. Anything else there must not fail the mail. */

@@ -102,10 +102,7 @@ export function keyInEnvironment(): SealKey | undefined {
   try {
     return isKey ? new SealKey(first) : SealKey.fromFile(first);
   } catch (error) {
-    const message = (error as Error).message.replace(
-      TEXT,
-      "If it is a key in base64, add = at its end.",
-    );
+    const message = (error as Error).message.replace(TEXT, "If it is a key in base64, add = at its end.");
     throw new SealError(`Cannot use the variable POSTRIDER_SEAL_KEY. ${message}`);
   }
 }

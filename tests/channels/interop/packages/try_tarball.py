@@ -176,6 +176,9 @@ class Libraries(unittest.TestCase):
             self.assertEqual(claimed, [release("oldest-" + name.strip("@").replace("/", "-")), release(name)], name)
         claim = f"nodemailer {release('oldest-nodemailer')} to {release('newest-nodemailer')}."
         self.assertIn(claim, (ROOT / "docs/nodemailer.md").read_text())
+        for name, version in installed.items():
+            if name.endswith(("better-auth", "oidc-provider")) and not name.startswith("@types"):
+                self.assertIn(version.rpartition("@")[2], (ROOT / "docs/node.md").read_text())
 
 
 class BetterAuth(unittest.TestCase):
@@ -231,6 +234,12 @@ class BetterAuth(unittest.TestCase):
         self.assertIn("DATABASE_URL }", settings)
         Path("auth.mjs").write_text(settings.replace("DATABASE_URL }", "DATABASE_URL, max: 1 }"))
         self.complete_all_flows("./auth.mjs", {"dora@club.test": "en"})
+
+    def test_sign_ups_share_one_connection_with_their_mail_in_each_release(self) -> None:
+        self.addCleanup(drop_tables_of_better_auth)
+        for release in ("oldest-better-auth", "older-better-auth", "better-auth"):
+            drop_tables_of_better_auth()
+            run("node", "sign-ups.test.js", release)
 
     def test_own_templates_follow_the_language_of_the_browser(self) -> None:
         kinds = {"verify_email": "url", "reset_password": "url", "one_time_code": "code", "magic_link": "url"}
@@ -298,6 +307,9 @@ class OidcProvider(unittest.TestCase):
 
     def test_sign_outs_from_stored_clients_need_only_one_connection(self) -> None:
         run("node", "--no-warnings", "sign-outs.test.js")
+        oldest = Path("sign-outs.test.js").read_text().replace('"oidc-provider"', '"oldest-oidc-provider"')
+        Path("oldest-sign-outs.test.js").write_text(oldest)
+        run("node", "--no-warnings", "oldest-sign-outs.test.js")
 
     def test_pairwise_clients_are_logged_out_in_the_transaction_that_ends_the_session(self) -> None:
         run(PROGRAM, "keys", "generate", "signing.pem")
