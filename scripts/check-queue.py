@@ -4,7 +4,8 @@
 usage: check-queue.py [REPOSITORY]     (default: the current folder)
 
 The queue names no built-in channel and looks into no payload. No other code writes to the deliveries, except the
-testing kit's clock. Comments may give a channel as an example. The words for errors may name a protocol, such as SMTP.
+testing kit's clock and the test of harmful migrations. Comments may give a channel as an example.
+The words for errors may name a protocol, such as SMTP.
 """
 
 import re
@@ -19,13 +20,13 @@ if not channels:
     sys.exit("model/names.rs declares no channel; tell check-queue.py where the names are now")
 
 QUEUE: list[Path] = [root / "src/queue", root / "migrations/functions/queue"]
-CLOCK: Path = root / "src/host/testing/clock.rs"
+EXEMPT: list[Path] = [root / "src/host/testing/clock.rs", root / "src/schema/rules.rs"]
 MOVE: str = "move this into the channel's folder"
 # A hint may name a function that hosts call, such as send_webhook.
 IN_THE_QUEUE: dict[str, str] = {
     f"the queue names a channel; {MOVE}": rf"(?<![a-z])(?<!send_)({'|'.join(channels)})(?![a-z])|\bnames::",
     f"the queue looks into a payload; {MOVE}": (
-        r"payload(::jsonb?)?\)? *(->|#[>-]|@>|@\?|@@|\?[ |&])|jsonb?_\w+\((\w+\.)?payload"
+        r"payload(::jsonb?)?\)? *(->|#>(?! '\{\}')|#-|@>|@\?|@@|\?[ |&])|jsonb?_\w+\((\w+\.)?payload"
     ),
 }
 ELSEWHERE: dict[str, str] = {
@@ -48,6 +49,6 @@ sources: list[Path] = sorted(
     path
     for folder in ("src", "migrations/functions")
     for path in (root / folder).rglob("*")
-    if path.suffix in (".rs", ".sql") and path != CLOCK
+    if path.suffix in (".rs", ".sql") and path not in EXEMPT
 )
 sys.exit("\n".join(fault for path in sources for fault in faults(path)) or 0)
