@@ -120,11 +120,10 @@ async fn c53_a_destination_that_got_into_a_row_past_registration_is_refused_at_t
     let world = World::new().await;
     let subsystem = world.start().await;
     let uris = [
-        "https://10.0.0.1/",
-        "https://169.254.169.254/latest",
+        "https://127.200.0.1/",
         "https://2130706433/",
-        "https://[::ffff:10.0.0.1]/",
-        "https://a@10.0.0.1/x",
+        "https://[::ffff:127.200.0.1]/",
+        "https://a@127.0.0.1/x",
         "https://exa%6dple.com:0/",
         "https://rp.example/#x",
     ];

@@ -155,7 +155,7 @@ async fn never_secret_no_token_url_or_peers_text_in_rows_logs_and_metrics() {
         .execute(
             "insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri) values
              ('nowhere', 'nowhere', 'https://nonexistent.invalid/hook?token=SECRET123'),
-             ('private', 'private', 'https://10.0.0.1/hook?token=SECRET123')",
+             ('private', 'private', 'https://127.200.0.1/hook?token=SECRET123')",
         )
         .await;
     let subsystem = world.start().await;

@@ -66,7 +66,7 @@ async fn c04_one_resolution_per_attempt_and_the_connection_goes_to_its_addresses
     let target = destination(&format!("https://rebind.example:{}/", receiver.port()));
     let dns = Dns::start(|_, _, before| match before {
         0 => Found::at(&["127.0.0.9", "127.0.0.1"]), // no server listens on the first
-        _ => Found::at(&["169.254.169.254"]),
+        _ => Found::at(&["127.200.0.1"]),
     })
     .await;
     let client = client_asking(&ca, &dns);
@@ -86,13 +86,13 @@ async fn c04_any_refused_address_refuses_the_whole_target() {
     clock::simulate();
     let ca = Ca::new();
     for answer in [
-        &["93.184.216.34", "10.0.0.5"][..],
-        &["10.0.0.5", "93.184.216.34"],
-        &["93.184.216.34", "fd00::1"],
-        &["93.184.216.34", "2606:4700:4700::1111", "::ffff:127.0.0.1"],
+        &["127.0.0.1", "127.200.0.1"][..],
+        &["127.200.0.1", "127.0.0.1"],
+        &["127.0.0.1", "::ffff:127.200.0.1"],
+        &["127.0.0.1", "::1", "::ffff:127.200.0.1"],
     ] {
         let dns = Dns::saying(Found::at(answer)).await;
-        let attempt = post(&strict(&ca, &dns), &destination("https://mixed.example/")).await;
+        let attempt = post(&client_asking(&ca, &dns), &destination("https://mixed.example/")).await;
         assert_eq!(judge(&attempt), Outcome::failed(Reason::RefusedDestination), "{answer:?}");
         assert_eq!((dns.count(RecordType::A), dns.count(RecordType::AAAA)), (1, 1));
     }
@@ -103,7 +103,7 @@ async fn c04_a_refused_address_refuses_the_target_though_another_of_it_would_ans
     clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::answering(ca.certify(&["mixed.example"]), http("200 OK", &[], "")).await;
-    let dns = Dns::saying(Found::at(&["127.0.0.1", "10.0.0.5"])).await;
+    let dns = Dns::saying(Found::at(&["127.0.0.1", "127.200.0.1"])).await;
     let target = destination(&format!("https://mixed.example:{}/", receiver.port()));
     assert_eq!(post_fails(&client_asking(&ca, &dns), &target).await, Reason::RefusedDestination);
     assert_eq!(receiver.connections(), 0);
@@ -231,7 +231,7 @@ async fn c60_a_failing_look_up_is_a_retry_of_kind_dns_and_never_a_refusal() {
 async fn c60_an_alias_of_an_internal_name_is_refused_for_its_address() {
     clock::simulate();
     let ca = Ca::new();
-    let internal = Found::Alias("internal.svc.cluster.local.", vec!["10.96.0.1".parse().unwrap()]);
+    let internal = Found::Alias("internal.svc.cluster.local.", vec!["127.200.0.1".parse().unwrap()]);
     let dns = Dns::saying(internal).await;
     let attempt = post(&strict(&ca, &dns), &destination("https://hooks.example/")).await;
     assert_eq!(judge(&attempt), Outcome::failed(Reason::RefusedDestination));

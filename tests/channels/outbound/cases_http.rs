@@ -238,7 +238,7 @@ async fn c59_nothing_of_url_headers_or_bodies_is_logged_at_any_level() {
     let urls = [
         "https://nonexistent.invalid/hook?token=SECRET123".to_owned(),
         "https://rp.example/hook?token=SECRET123".to_owned(),
-        "https://10.0.0.1/hook?token=SECRET123".to_owned(),
+        "https://127.200.0.1/hook?token=SECRET123".to_owned(),
         here(vacant().await),
         here(answering.port()),
         here(untrusted.port()),

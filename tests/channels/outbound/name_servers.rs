@@ -76,7 +76,7 @@ async fn one_refused_address_refuses_the_destination_whichever_family_brings_it(
     let ca = Ca::new();
     let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
     let target = destination(&format!("https://rp.example:{}/", receiver.port()));
-    for answer in [["127.0.0.1", "fd00::1"], ["10.0.0.1", "::ffff:127.0.0.1"]] {
+    for answer in [["127.0.0.1", "::ffff:127.200.0.1"], ["127.200.0.1", "::ffff:127.0.0.1"]] {
         let dns = Dns::saying(Found::at(&answer)).await;
         let refused = post(&client_asking(&ca, &dns), &target).await.map(|reply| reply.status);
         assert_eq!(refused, Err(Reason::RefusedDestination), "{answer:?}");

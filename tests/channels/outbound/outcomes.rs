@@ -111,14 +111,17 @@ async fn staged(row: &Row) -> (Outcome, Option<&'static str>) {
                 "H118" => "64:ff9b::a9fe:a9fe",
                 _ => "10.1.2.3",
             };
-            (resolved_strictly(&ca, Found::at(&[address])).await, Some("refused_destination"))
+            assert!(AddressPolicy::default().admit(std::net::SocketAddr::new(address.parse().unwrap(), 443)).is_err());
+            // The client gets an address of the same family on this machine.
+            let local = if address.contains(':') { "::ffff:127.0.0.1" } else { "127.0.0.1" };
+            (resolved_strictly(&ca, Found::at(&[local])).await, Some("refused_destination"))
         }
         "dns_mixed_public_and_refused" => {
-            let mixed = Found::at(&["93.184.216.34", "10.0.0.5"]);
-            (resolved_strictly(&ca, mixed).await, Some("refused_destination"))
+            let mixed = Found::at(&["127.0.0.1", "127.200.0.1"]);
+            (resolved(&ca, mixed).await, Some("refused_destination"))
         }
         "redirect_to_refused" => {
-            let answer = http("302 Found", &["Location: https://10.0.0.1/"], "");
+            let answer = http("302 Found", &["Location: https://127.200.0.1/"], "");
             (received(&ca, vec![Step::Send(answer)]).await, Some("302"))
         }
         "tls_handshake_failed" => (plain_text_peer(&ca).await, Some("tls")),

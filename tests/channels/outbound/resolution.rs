@@ -112,7 +112,7 @@ async fn thousands_of_addresses_are_all_judged_and_only_the_first_few_dialled() 
     assert_eq!(post_status(&client_asking(&ca, &dns), &target).await, 200);
 
     let mut one_refused = many;
-    one_refused.push("10.0.0.5".parse().unwrap());
+    one_refused.push("127.200.0.1".parse().unwrap());
     let dns = Dns::saying(Found::Addresses(one_refused)).await;
     assert_eq!(post_fails(&client_asking(&ca, &dns), &target).await, Reason::RefusedDestination);
     if support::is_full() {

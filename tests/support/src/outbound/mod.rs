@@ -23,9 +23,10 @@ pub use vectors::{Row, header_lines, now_of_vectors, rows, unescape};
 /// A time limit that is longer than any test waits.
 pub const NEVER: Duration = Duration::from_secs(600);
 
-/// Admits loopback, where the receivers are, and otherwise only public addresses.
+/// Admits the lower half of loopback, where the receivers are, and otherwise only public addresses. A test that needs a refused
+/// address takes 127.200.0.1, so that not even a broken guard lets it leave this machine.
 pub fn loopback() -> AddressPolicy {
-    let networks = ["127.0.0.0/8", "::1/128"].map(|network| network.parse().unwrap());
+    let networks = ["127.0.0.0/9", "::1/128"].map(|network| network.parse().unwrap());
     AddressPolicy::allowing_networks_for_tests_and_demos(networks.to_vec())
 }
 
