@@ -38,15 +38,6 @@ async fn handed_over() -> (Postgres, Vec<DeliveryId>, Lease) {
     (postgres, ids, second)
 }
 
-/// A key in a run, as a replica of 0.2.0 leaves it. Only the guard leads to the run.
-async fn run() -> (Postgres, Vec<DeliveryId>, Lease) {
-    let (postgres, ids, second) = handed_over().await;
-    let in_run = "with run as (update postrider.deliveries set claimable = false where claim_token is not null returning due_at)
-                  insert into postrider.delivery_releases (channel, ordering_key, due_at) select 'laws', 'key', due_at from run";
-    sqlx::query(in_run).execute(postgres.database.pool()).await.unwrap();
-    (postgres, ids, second)
-}
-
 async fn count(postgres: &Postgres, rows: &str) -> i64 {
     let count = AssertSqlSafe(format!("select count(*) from postrider.{rows}"));
     sqlx::query_scalar(count).fetch_one(postgres.database.pool()).await.unwrap()
@@ -93,29 +84,17 @@ async fn a_key_is_delivered_with_one_claim_and_leaves_nothing_behind() {
 
 #[tokio::test]
 async fn the_lease_of_a_successor_is_claimed_again_when_it_has_ended_and_no_sooner() {
-    for (postgres, ids, _) in [handed_over().await, run().await] {
-        postgres.let_pass(LEASE / 2).await;
-        assert_eq!(postgres.claimed("laws").await, []);
-        nothing_is_found(&postgres, "during the lease").await;
-        postgres.let_pass(LEASE / 2).await;
-        let again = postgres.claim("laws").await.remove(0);
-        assert_eq!((again.delivery.id, again.attempt), (ids[1], 2));
-        hand_over(&postgres.queue, &again).await.unwrap();
-        postgres.let_pass(LEASE).await;
-        assert_eq!(postgres.claimed("laws").await, [ids[2]]);
-        nothing_is_found(&postgres, "after two lost leases").await;
-    }
-}
-
-#[tokio::test]
-async fn a_guard_stays_while_its_delivery_is_locked() {
-    let (postgres, ids, _) = run().await;
-    postgres.let_pass(LEASE).await;
-    let mut host = postgres.database.pool().begin().await.unwrap();
-    sqlx::query("select from postrider.deliveries for update").execute(&mut *host).await.unwrap();
+    let (postgres, ids, _) = handed_over().await;
+    postgres.let_pass(LEASE / 2).await;
     assert_eq!(postgres.claimed("laws").await, []);
-    host.rollback().await.unwrap();
-    assert_eq!(postgres.claimed("laws").await, [ids[1]]);
+    nothing_is_found(&postgres, "during the lease").await;
+    postgres.let_pass(LEASE / 2).await;
+    let again = postgres.claim("laws").await.remove(0);
+    assert_eq!((again.delivery.id, again.attempt), (ids[1], 2));
+    hand_over(&postgres.queue, &again).await.unwrap();
+    postgres.let_pass(LEASE).await;
+    assert_eq!(postgres.claimed("laws").await, [ids[2]]);
+    nothing_is_found(&postgres, "after two lost leases").await;
 }
 
 #[tokio::test]
@@ -137,8 +116,8 @@ async fn a_successor_comes_again_after_a_retry_a_return_or_an_operators_retry() 
 }
 
 #[tokio::test]
-async fn a_cancel_in_a_run_discards_the_outcome_and_the_key_waits_for_the_lease() {
-    let (postgres, ids, second) = run().await;
+async fn a_cancel_of_a_successor_discards_the_outcome_and_the_key_waits_for_the_lease() {
+    let (postgres, ids, second) = handed_over().await;
     assert!(postgres.cancel(ids[1]).await);
     assert_eq!(hand_over(&postgres.queue, &second).await, None);
     assert_eq!(postgres.claimed("laws").await, []);

@@ -14,20 +14,20 @@ use crate::queue::harness::{Postgres, operator, postgres};
 use crate::queue::lanes::limited;
 
 const DAY: Duration = Duration::from_secs(86_400);
-/// The values of `held_by` and `is_soft` that a replica of 0.2.0 writes.
-const OF_OPERATOR: &str = "'ada', false";
-const OF_CUSTOMER: &str = "'token acme', true";
-const OF_DEAD_ENDPOINT: &str = "'postrider', true";
+/// The values of `held_by`, `kind` and `is_probed`.
+const OF_OPERATOR: &str = "'ada', 'operator', false";
+const OF_CUSTOMER: &str = "'token acme', 'customer', false";
+const OF_DEAD_ENDPOINT: &str = "'postrider', 'automatic', false";
 const RELEASE: &str = "delete from postrider.delivery_holds";
 
 async fn execute(postgres: &Postgres, statement: &str) {
     sqlx::raw_sql(AssertSqlSafe(statement)).execute(postgres.database.pool()).await.unwrap();
 }
 
-async fn hold_as_before(postgres: &Postgres, values: &str) {
+async fn hold_with(postgres: &Postgres, values: &str) {
     let hold = format!(
-        "insert into postrider.delivery_holds (channel, owner, held_by, is_soft) values ('laws', 'owner', {values})
-             on conflict (channel, owner) do update set held_by = excluded.held_by, is_soft = excluded.is_soft"
+        "insert into postrider.delivery_holds (channel, owner, held_by, kind, is_probed) values ('laws', 'owner', {values})
+             on conflict (channel, owner) do update set held_by = excluded.held_by, kind = excluded.kind, is_probed = excluded.is_probed"
     );
     execute(postgres, &hold).await;
 }
@@ -37,7 +37,7 @@ async fn nothing_ages_during_a_hold_that_no_claim_has_seen() {
     let postgres = postgres().await;
     let (connection, name) = (&mut postgres.connect().await, channel().name);
     for (values, by_hand) in [(OF_OPERATOR, false), (OF_CUSTOMER, true), (OF_DEAD_ENDPOINT, false)] {
-        hold_as_before(&postgres, values).await;
+        hold_with(&postgres, values).await;
         postgres.ask("laws", vec![delivery("owner", "subject")]).await;
         postgres.let_pass(channel().max_age * 2).await;
         match by_hand {
@@ -51,19 +51,19 @@ async fn nothing_ages_during_a_hold_that_no_claim_has_seen() {
 }
 
 #[tokio::test]
-async fn each_kind_of_hold_is_told_apart_also_if_a_replica_of_the_last_release_writes_it() {
+async fn each_kind_of_hold_is_told_apart() {
     let postgres = postgres().await;
     let connection = &mut postgres.connect().await;
     let id = postgres.ask("laws", vec![delivery("owner", "subject")]).await[0];
     // Each one replaces the hold before it.
     for (values, kind, state, words, is_probed) in [
-        ("null, false", HoldKind::Automatic, ProblemState::HeldAutomatically, "held automatically", true),
+        ("null, 'automatic', true", HoldKind::Automatic, ProblemState::HeldAutomatically, "held automatically", true),
         (OF_DEAD_ENDPOINT, HoldKind::Automatic, ProblemState::HeldAutomatically, "held automatically", false),
         (OF_OPERATOR, HoldKind::Operator, ProblemState::Held, "held by ada", false),
         (OF_CUSTOMER, HoldKind::Customer, ProblemState::HeldByCustomer, "held by its customer (token acme)", false),
-        ("'postrider', false", HoldKind::Operator, ProblemState::Held, "held by postrider", false),
+        ("'postrider', 'operator', false", HoldKind::Operator, ProblemState::Held, "held by postrider", false),
     ] {
-        hold_as_before(&postgres, values).await;
+        hold_with(&postgres, values).await;
         let hold = queue::holds(connection, None, None, 10).await.unwrap().remove(0);
         assert_eq!((hold.hold_kind, hold.words().as_str()), (Some(kind), words));
         let problem = queue::problems(connection).await.unwrap().remove(0);
@@ -82,7 +82,7 @@ async fn only_the_end_of_an_operators_hold_puts_off_the_cleanup_of_a_customers_b
                     insert into postrider.owner_rates (channel, owner, per_second, only_lowers) values ('laws', 'owner', 1, true)";
         execute(&postgres, slow).await;
         let id = postgres.ask("laws", vec![delivery("owner", "subject")]).await[0];
-        hold_as_before(&postgres, values).await;
+        hold_with(&postgres, values).await;
         postgres.let_pass(29 * DAY).await;
         execute(&postgres, RELEASE).await;
         postgres.let_pass(2 * DAY).await;

@@ -54,6 +54,42 @@ async fn a_database_from_before_lanes_is_upgraded_with_what_waits_in_it() {
     upgraded_from((6, 3)).await;
 }
 
+/// No claim finds the delivery of a run. Only its guard, a row in `delivery_releases`, leads to it.
+#[tokio::test]
+async fn a_run_and_the_holds_of_release_0_2_0_are_carried_over() {
+    let database = support::empty_database().await;
+    let connection = &mut database.connect().await;
+    migrate_as_older_release(connection, (30, 12)).await.unwrap();
+    let guard =
+        "insert into postrider.delivery_releases (channel, ordering_key, due_at) values ('laws', 'key', '2100-01-01Z')";
+    let left = "
+        insert into postrider.delivery_orderings (channel, ordering_key, last_ordinal, unfinished) values ('laws', 'key', 1, 1);
+        insert into postrider.deliveries
+               (id, event_id, channel, owner, destination, payload, ordering_key, ordinal, claimable, claim_token, due_at)
+        select id, id, 'laws', 'owner', 'there', '{}', 'key', 1, false, id, '2100-01-01Z' from gen_random_uuid() as id;
+        insert into postrider.delivery_holds (channel, owner, held_by, is_soft)
+        values ('laws', 'a', 'ada', false), ('laws', 'b', 'token acme', true), ('laws', 'c', 'postrider', true), ('laws', 'd', null, false)";
+    for statements in [left, guard] {
+        sqlx::raw_sql(statements).execute(&mut *connection).await.unwrap();
+    }
+
+    let mut host = database.pool().begin().await.unwrap();
+    sqlx::query("select from postrider.deliveries for update").execute(&mut *host).await.unwrap();
+    let end_of_runs = sqlx::raw_sql(include_str!("../../../migrations/queue/0041_end_of_runs.sql"));
+    let refusal = end_of_runs.execute(&mut *connection).await.unwrap_err().to_string();
+    assert!(refusal.contains("has locked a delivery"), "a locked run must not be forgotten: {refusal}");
+    host.rollback().await.unwrap();
+
+    postrider::migrate(connection).await.unwrap();
+    let carried = "select d.claimable and d.claim_token = d.id and d.due_at = '2100-01-01Z', o.unfinished,
+                          (select count(*) from postrider.delivery_releases),
+                          (select string_agg(kind || ' ' || is_probed, ', ' order by owner) from postrider.delivery_holds)
+                     from postrider.deliveries d, postrider.delivery_orderings o";
+    let carried: (bool, i64, i64, String) = sqlx::query_as(carried).fetch_one(&mut *connection).await.unwrap();
+    assert_eq!(carried, (true, 1, 0, "operator false, customer false, automatic false, automatic true".to_owned()));
+    assert!(sqlx::query(guard).execute(connection).await.is_err(), "a replica that still runs begins no run");
+}
+
 /// If the newer release comes first, the older one finds a migration that it does not know, and stops.
 #[tokio::test]
 async fn an_older_release_may_migrate_at_the_same_moment() {
