@@ -8,7 +8,8 @@ create or replace function postrider.cancel_deliveries(ids uuid[], reason text)
 as $$
 begin
     if pg_collation_for(reason) <> '"default"' then
-        return query select * from postrider.cancel_deliveries(ids, reason collate "default");
+        return query select c.id, c.channel, c.ordering_key, c.leased_until
+                       from postrider.cancel_deliveries(ids, reason collate "default") c;
         return;
     end if;
     return query

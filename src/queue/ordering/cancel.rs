@@ -40,7 +40,9 @@ pub(super) async fn cancel_only(
     if ids.is_empty() {
         return Ok(Vec::new());
     }
-    let cancel = sqlx::query_as("select * from postrider.cancel_deliveries(ids => $1, reason => $2)");
+    let cancel = sqlx::query_as(
+        "select c.id, c.channel, c.ordering_key, c.leased_until from postrider.cancel_deliveries(ids => $1, reason => $2) c",
+    );
     let cancel = cancel.bind(ids).bind(reason.map(|reason| reason.to_string()));
     cancel.persistent(false).fetch_all(transaction).await
 }

@@ -1,4 +1,4 @@
-//! `channels::built_in` is the list of Postrider's channels. Whatever needs an entry for each must agree with it.
+//! `channels::built_in` is the list of Postrider's channels. Every table with an entry for each channel must agree with it.
 
 use std::collections::BTreeSet;
 
