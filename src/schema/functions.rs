@@ -1,7 +1,8 @@
 //! Installs the SQL functions, and keeps roles without a grant from calling those that run with their owner's privileges.
 //!
 //! Functions are replaced and never dropped, so grants and the host's objects that depend on them stay. For the same reason
-//! a released function keeps its arguments. The rules stand in `functions.sql`, because `migrate --print-sql` needs them too.
+//! a released function keeps its arguments and its language.
+//! The rules stand in `functions.sql`, because `migrate --print-sql` needs them too.
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
@@ -10,8 +11,9 @@ use super::script::quoted;
 use super::{IDENTITY, Part, QUEUE, ownership};
 use crate::model::functions::{Function, RESTRICTED, REVISION};
 
-/// Release 0.3.0 gave two functions for hosts more arguments, and renamed the earlier ones: see `more_arguments.sql`.
-pub(super) const RENAMED: [Function; 2] = [
+/// The earlier forms of the functions whose arguments or language changed in 0.3.0.
+pub(super) const RENAMED: [Function; 3] = [
+    ("new_id_in_plpgsql", include_str!("../../migrations/functions/renamed/new_id_in_plpgsql.sql")),
     ("send_mail_with_17_arguments", include_str!("../../migrations/functions/renamed/send_mail_with_17_arguments.sql")),
     (
         "send_webhook_with_5_arguments",

@@ -6,6 +6,13 @@ declare
     one       record;
     holder    record;
 begin
+    -- A running statement would read the new text of new_id as PL/pgSQL, and fail. So that function stays, under another name.
+    if is_older and to_regproc('postrider.new_id_in_plpgsql') is null and exists (
+        select from pg_proc p join pg_language l on l.oid = p.prolang
+         where p.oid = to_regproc('postrider.new_id') and l.lanname = 'plpgsql')
+    then
+        alter function postrider.new_id rename to new_id_in_plpgsql;
+    end if;
 {replacements}
 {hand_over}
     if is_older then

@@ -17,6 +17,12 @@ const LOST_IN_0_3: [&str; 2] = [
     "postrider.send_webhook(text,text,jsonb,interval,text)",
 ];
 
+/// A running statement reads a function's new text in its old language. The `group_id` of 0.2.0 is safe, because the planner
+/// puts its expression in the place of each call.
+const IN_ANOTHER_LANGUAGE: &str = "
+    select p.proname::text from pg_proc p join languages l using (oid)
+     where p.prolang <> l.prolang and not (p.proname = 'group_id' and l.prolang = (select oid from pg_language where lanname = 'sql'))";
+
 /// The part of a release's `.hosts.sql` under a heading.
 fn part<'a>(text: &'a str, heading: &str) -> &'a str {
     text.split("\n-- # ").find_map(|part| part.strip_prefix(heading)).unwrap_or_default()
@@ -54,7 +60,10 @@ async fn the_grants_calls_and_dependent_objects_of_each_release_work_on_an_upgra
         let close = upgraded.texts(close).await.concat();
         upgraded.run(":owner", &close).await;
         upgraded.run(":owner", objects).await;
+        let before = "create temporary table languages as select oid, prolang from pg_proc";
+        upgraded.run("none", before).await;
         upgraded.migrate(":owner", Way::Migrate).await.unwrap();
+        assert_eq!(upgraded.texts(IN_ANOTHER_LANGUAGE).await, [""; 0], "{release}: give the new form a new name");
 
         let mut new = Site::of(support::database().await).await;
         new.run("none", objects).await;
@@ -71,6 +80,22 @@ async fn the_grants_calls_and_dependent_objects_of_each_release_work_on_an_upgra
             site.close().await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_statement_that_began_before_the_upgrade_goes_on_calling_its_functions() {
+    let database = support::empty_database().await;
+    let (host, operator) = (&mut database.connect().await, &mut database.connect().await);
+    sqlx::raw_sql(include_str!("../../data/releases/07036b7.sql")).execute(&mut *operator).await.unwrap();
+    let begin = "begin;
+                 declare running cursor for
+                     select postrider.new_id(), postrider.group_id(n::text), postrider.account_id(n::text),
+                            postrider.send_webhook('nobody', 'a', '1')
+                       from generate_series(1, 2) n";
+    sqlx::raw_sql(begin).execute(&mut *host).await.unwrap();
+    postrider::migrate(operator).await.unwrap();
+    // The session learns of the new functions when it locks a table.
+    sqlx::raw_sql("select from postrider.channels; fetch all from running").execute(host).await.unwrap();
 }
 
 /// A grant finds a function by its exact types, or by a name that no other function has.

@@ -62,6 +62,10 @@ select postrider.put_account('Eve', 'Eve', 'eve@rcpt.example'), postrider.log_ou
 select * from postrider.erase('Eve'::label, 'EVE@rcpt.example'::label, array['letters'::label])
 select postrider.erase_deliveries(array[postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'erased')]) is null
 
+-- The names that objects of 0.2.0 call.
+select postrider.send_mail_with_17_arguments('{old@rcpt.example}', 'Hello'::label, 'Hello') is null, postrider.new_id_in_plpgsql() is null
+select postrider.send_webhook_with_5_arguments('Acme'::label, 'invoice.paid', '1')
+
 -- Triggers.
 select postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'long'::label) from pg_catalog.generate_series(1, 17)
 set constraints all immediate
