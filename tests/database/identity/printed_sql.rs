@@ -120,7 +120,6 @@ async fn the_printed_sql_takes_the_locks_of_migrate_and_refuses_what_migrate_ref
 
     for (change, words) in [
         ("update postrider.identity_migrations set checksum = '' where version = 3", "another text"),
-        ("insert into postrider.queue_migrations values (99999, 'newer', now(), true, '', 0)", "a newer release"),
         ("delete from postrider.queue_migrations", "lists no migration"),
     ] {
         sqlx::query(change).execute(&mut *connection).await.unwrap();

@@ -30,7 +30,7 @@ async fn ten_replicas_may_migrate_at_once() {
     postrider::check_schema(&mut connection).await.unwrap();
     for part in ["queue", "identity"] {
         let applied =
-            AssertSqlSafe(format!("select version, success from postrider.{part}_migrations order by version"));
+            AssertSqlSafe(format!("select abs(version), success from postrider.{part}_migrations order by 1"));
         let applied: Vec<(i64, bool)> = sqlx::query_as(applied).fetch_all(&mut connection).await.unwrap();
         let version = |path: &str| path.rsplit('/').next().unwrap()[..4].parse::<i64>().unwrap();
         let files = sources(&format!("migrations/{part}"));
@@ -50,18 +50,19 @@ async fn a_database_that_was_not_migrated_is_refused_with_what_to_run() {
 }
 
 #[tokio::test]
-async fn a_schema_newer_than_this_release_is_refused_and_left_alone() {
+async fn a_schema_newer_than_this_release_is_refused_once_it_has_removed_something() {
     let database = support::database().await;
     let mut connection = database.connect().await;
     let newer = "insert into postrider.queue_migrations (version, description, success, checksum, execution_time)
                  values (99999, 'of a newer release', true, '', 0)";
     sqlx::query(newer).execute(&mut connection).await.unwrap();
-    let refused = postrider::migrate(&mut connection).await.unwrap_err();
-    assert!(matches!(refused, MigrateError::Schema(SchemaError::Newer { found: 99999, .. })));
+    postrider::migrate(&mut connection).await.unwrap();
     // This release works with a schema that a newer one only added to, so its replicas may start during an upgrade.
     postrider::check_schema(&mut connection).await.unwrap();
     // It refuses the schema once a newer release has removed something.
     sqlx::query("update postrider.compatibility set oldest_migration = 99999").execute(&mut connection).await.unwrap();
+    let refused = postrider::migrate(&mut connection).await.unwrap_err();
+    assert!(matches!(refused, MigrateError::Schema(SchemaError::Newer { found: 99999, .. })));
     let refused = postrider::check_schema(&mut connection).await.unwrap_err();
     assert!(matches!(refused, SchemaError::Newer { found: 99999, .. }));
 }

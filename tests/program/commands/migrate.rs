@@ -38,8 +38,7 @@ async fn several_migrate_an_empty_database_at_once() {
 async fn a_schema_newer_than_the_program_is_refused_by_every_command() {
     let database = support::granted_database().await;
     // A newer release that took something away which this one needs.
-    let newer = "update postrider.queue_migrations set version = 999
-                  where version = (select max(version) from postrider.queue_migrations);
+    let newer = "insert into postrider.queue_migrations values (-999, 'newer', now(), true, '', 0);
                  update postrider.compatibility set oldest_migration = 999";
     sqlx::raw_sql(newer).execute(database.pool()).await.unwrap();
     let scratch = Scratch::new();
@@ -52,15 +51,14 @@ async fn a_schema_newer_than_the_program_is_refused_by_every_command() {
     }
 }
 
-/// While a newer release replaces this one, replicas of this one may still start; they just do not migrate.
+/// While a newer release replaces this one, replicas of this one may still start, also if they migrate first.
 #[tokio::test]
-async fn a_schema_that_a_newer_release_only_added_to_is_worked_with_and_not_migrated() {
+async fn a_schema_that_a_newer_release_only_added_to_is_worked_with_and_needs_no_migration() {
     let database = support::granted_database().await;
-    let newer = "update postrider.queue_migrations set version = 999
-                  where version = (select max(version) from postrider.queue_migrations)";
+    let newer = "insert into postrider.queue_migrations values (-999, 'newer', now(), true, '', 0)";
     sqlx::query(newer).execute(database.pool()).await.unwrap();
     run(&["deliveries", "list", "--database-url", &database.url()]).await.ok();
-    run(&["migrate", "--database-url", &database.url()]).await.failed(2, &["newer release", "999"]);
+    run(&["migrate", "--database-url", &database.url()]).await.ok();
 }
 
 #[tokio::test]

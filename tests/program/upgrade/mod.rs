@@ -6,6 +6,7 @@
 //! * `NAME.sql`, a database that it wrote ([`past`]), with sealed values and tokens from 07036b7 on ([`secrets`]), and
 //!   large, bulk and replaced [`mail`] from bf0734d on,
 //! * `NAME.statements.sql`, its central statements, which must run beside the newer schema ([`rolling`]),
+//! * `NAME.hosts.sql`, its grants, its manual's calls and a host's objects, for `tests/database/schema/released.rs`,
 //! * `NAME.names`, what its users may have written into scripts, rules and dashboards ([`names`]),
 //! * `NAME.api`, the public interface of both crates, without hidden items, which `make api` compares,
 //! * `NAME.openapi`, `NAME.python` and `NAME.node`, the HTTP API ([`openapi`]) and the public names of the packages, if it
@@ -18,7 +19,7 @@
 //! POSTRIDER_KEEP_RELEASE=NAME scripts/with-postgres.sh cargo test --bin postrider --test program -- a_database_in_use the_names_of
 //! ```
 //!
-//! The statements are copied from the source by hand.
+//! The statements are copied from the source and the manual by hand.
 
 mod carried_over;
 mod dump;

@@ -31,19 +31,19 @@ impl Scene {
         scene
     }
 
-    /// The schema and functions that 0.2.0 left, with one endpoint. A row among the replicas stands for its `serve`.
-    pub async fn of_0_2_0(endpoint: &str) -> Self {
+    /// The schema and functions that 0.3.0 left, with one endpoint. A row among the replicas stands for its `serve`.
+    pub async fn of_0_3_0(endpoint: &str) -> Self {
         let scene = Self::of(support::empty_database().await);
-        scene.sql(include_str!("../../../data/releases/07036b7.sql")).await;
+        scene.sql(include_str!("../../../data/releases/bf0734d.sql")).await;
         scene
             .sql(&format!(
                 "truncate postrider.deliveries, postrider.delivery_holds, postrider.delivery_lanes,
                           postrider.delivery_orderings, postrider.delivery_releases, postrider.replicas,
-                          postrider.webhook_endpoints cascade;
+                          postrider.webhook_endpoints, postrider.bodies cascade;
                  insert into postrider.webhook_endpoints (id, owner, url, event_types)
                       values (gen_random_uuid(), 'acme', '{endpoint}', '{{*}}');
                  insert into postrider.replicas (id, release, channels, started_at, seen_at)
-                      values ('fa1b6854', '0.2.0', '{{}}', now() - interval '1 hour', now() + interval '1 hour')"
+                      values ('fa1b6854', '0.3.0', '{{}}', now() - interval '1 hour', now() + interval '1 hour')"
             ))
             .await;
         scene
@@ -100,7 +100,7 @@ impl Scene {
     pub async fn play(&mut self, direction: &str) {
         match (direction, &mut self.servers) {
             ("db1 stops", Servers::Own { servers, .. }) => servers.remove(0).stop().await.unwrap(),
-            ("the old replica stops", _) => self.sql("delete from postrider.replicas where release = '0.2.0'").await,
+            ("the old replica stops", _) => self.sql("delete from postrider.replicas where id = 'fa1b6854'").await,
             _ => panic!("this scene cannot play {direction:?}"),
         }
     }
