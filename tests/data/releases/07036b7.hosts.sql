@@ -8,6 +8,7 @@ grant execute on all functions in schema postrider to :app;
 alter default privileges in schema postrider grant execute on functions to :app;
 
 -- # Objects
+insert into postrider.channels (name, max_age, errors, declared_at) values ('audit_witness', '1 day', '{}', now());
 create table invoices as select 7 as id, 'acme' as customer, null::timestamptz as paid_at;
 create function tell_paid() returns trigger language plpgsql as $$
 begin

@@ -6,6 +6,7 @@ grant select, insert, update, delete on all tables in schema postrider, postride
 alter default privileges in schema postrider, postrider_identity grant select, insert, update, delete on tables to :app;
 
 -- # Objects
+insert into postrider.channels (name, max_age, errors, declared_at) values ('audit_witness', '1 day', '{}', now());
 create table invoices as select 7 as id, 'acme' as customer, null::timestamptz as paid_at;
 create function tell_paid() returns trigger language plpgsql as $$
 begin

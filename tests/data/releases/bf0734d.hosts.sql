@@ -10,6 +10,7 @@ grant usage on schema postrider to :app;
 grant execute on function postrider.send_mail, postrider.send_webhook to :app;
 
 -- # Objects
+insert into postrider.channels (name, max_age, errors, declared_at) values ('audit_witness', '1 day', '{}', now());
 create table invoices as select 7 as id, 'acme' as customer, null::timestamptz as paid_at;
 create function tell_paid() returns trigger language plpgsql as $$
 begin
