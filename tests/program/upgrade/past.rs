@@ -79,6 +79,8 @@ impl Host {
         sqlx::query(crashed).execute(&mut *connection).await.unwrap();
         let erasure = "insert into postrider.erasures values (now() + interval '1 day', gen_random_uuid())";
         sqlx::query(erasure).execute(&mut *connection).await.unwrap();
+        let replaced = "insert into postrider.postponed_cancels (delivery) values (gen_random_uuid())";
+        sqlx::query(replaced).execute(&mut *connection).await.unwrap();
         let repeatable = "insert into postrider.api_requests values (sha256('key'), sha256('request'), '1')";
         sqlx::query(repeatable).execute(&mut *connection).await.unwrap();
     }
