@@ -47,6 +47,7 @@ pub enum FaultKind {
     /// All open connections of a replica heard nothing more, until it had asked the same.
     SilentServerAsSuperuser,
     SilentServerAsPlainRole,
+    OperatorSilent,
     ReceiverOut,
     DeliveriesLocked,
     KeysLocked,
@@ -75,6 +76,7 @@ impl FaultKind {
             Self::Stalled => "connections stalled",
             Self::LongStallAsSuperuser | Self::LongStallAsPlainRole => "calls stalled past their timeout",
             Self::SilentServerAsSuperuser | Self::SilentServerAsPlainRole => "server silent",
+            Self::OperatorSilent => "operator silent",
             Self::ReceiverOut => "receiver out",
             Self::DeliveriesLocked => "deliveries locked by a host",
             Self::KeysLocked => "keys locked by a host",
@@ -108,10 +110,11 @@ pub enum Nemesis {
     Locks,
     Standby,
     Names,
+    Operators,
 }
 
 impl Nemesis {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Actors,
         Self::Replicas,
         Self::Freezes,
@@ -122,6 +125,7 @@ impl Nemesis {
         Self::Locks,
         Self::Standby,
         Self::Names,
+        Self::Operators,
     ];
 
     /// Finds a nemesis by its name in lower case.
@@ -150,6 +154,7 @@ impl Nemesis {
             Self::Silence => &crate::silence::KINDS,
             Self::Receiver => &[FaultKind::ReceiverOut],
             Self::Locks => &[FaultKind::DeliveriesLocked, FaultKind::KeysLocked, FaultKind::LanesLocked],
+            Self::Operators => &[FaultKind::OperatorSilent],
             Self::Standby => &[FaultKind::StandbyAway],
             Self::Names => &[FaultKind::NamesServFail, FaultKind::NamesSilent, FaultKind::NamesSilentOnAaaa],
         }

@@ -119,6 +119,26 @@ async fn actors_pages_commands_and_the_hosts_pool_leave_a_fenced_server() {
 }
 
 #[tokio::test]
+async fn a_lost_connection_does_not_lead_back_to_an_old_primary_that_runs_again() {
+    let (mut old, mut new) = tokio::join!(Server::start(), Server::start());
+    let (first, second) = (old.options().get_port(), new.options().get_port());
+    let url = format!("postgresql://postgres@127.0.0.1:{first},127.0.0.1:{second}/{DATABASE}?sslmode=disable");
+    old.cluster.stop().await;
+    let primary = Primary::find(url.parse().unwrap(), PATIENCE).await.unwrap();
+    old.cluster.start_again().await;
+    // Only the connection that checks the server lasts this long. The second one shows that the search is over.
+    let end = "select pg_terminate_backend(pid, 30000) from pg_stat_activity
+                where application_name = 'postrider' and query_start > backend_start + interval '0.9 s'";
+    for _ in 0..2 {
+        eventually(SOON, "the server is checked", async || {
+            assert_eq!(primary.options().get_port(), second);
+            sqlx::query(end).fetch_optional(&mut new.operator).await.unwrap().is_some()
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn a_standby_behind_the_address_is_named_and_logged_as_one_outage() {
     let mut server = Server::start().await;
     let (files, mailbox) = (program::Scratch::new(), Mailbox::start(None).await.unwrap());

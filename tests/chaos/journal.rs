@@ -40,7 +40,9 @@ pub async fn attach(connection: &mut PgConnection) {
          declare
              unblocked chaos.state;
          begin
-             if tg_op = 'INSERT' then
+             if 'email' in (old.channel, new.channel) then
+                 return null;
+             elsif tg_op = 'INSERT' then
                  insert into chaos.journal (delivery, after) values (new.id, chaos.state_of(new));
              elsif tg_op = 'UPDATE' and chaos.state_of(old) is not distinct from chaos.state_of(new) then
                  return null;

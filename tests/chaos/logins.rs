@@ -22,6 +22,10 @@ pub const OTHER_HOST: &str = "other host";
 /// Few keys, so that logins often need one that a replica is working on.
 const KEYS: i64 = 12;
 
+/// No replica sends mail, so this one stays pending, and each call locks its row. The journal and the drain leave it out.
+const REMIND: &str =
+    "select postrider.send_mail(array['ida@rcpt.example'], 'Reminder', 'Hello', dedup_key => 'reminder')";
+
 pub struct LoginHost {
     pub logins: Logins,
     recorded: Recorded,
@@ -63,10 +67,13 @@ struct Login {
 
 #[async_trait]
 impl Records for Login {
-    /// Records one delivery. One in three has an ordering key.
+    /// Records one delivery. One in three has an ordering key, and the other logins ask for the reminder.
     async fn record(&self, connection: &mut PgConnection, number: i64) -> Result<(), Failure> {
         let key = (number % 3 == 0).then(|| format!("login{}", number / 3 % KEYS));
         let (unordered, destination) = (key.is_none(), self.destination.clone());
+        if unordered {
+            sqlx::raw_sql(REMIND).execute(&mut *connection).await?;
+        }
         let happened = Happened { key: key.clone(), unordered, text: number.cast_unsigned(), destination };
         let delivery = self.recorder.record(connection, &happened).await?.deliveries[0].as_uuid();
         let (place, at) = (self.places.fetch_add(1, Ordering::SeqCst), self.clock.now());

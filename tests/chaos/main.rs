@@ -39,6 +39,7 @@ mod scratch;
 mod script;
 mod settings;
 mod silence;
+mod silent_operator;
 mod standby;
 mod storm;
 mod worker_log;

@@ -22,6 +22,7 @@ use crate::record::Log;
 use crate::replica::ENDED;
 use crate::settings::{Size, lease};
 use crate::silence::{self, outlast_a_call};
+use crate::silent_operator::silence_an_operator;
 use crate::standby::lose_the_standby;
 use support::dice::Dice;
 use support::logins::Excuse;
@@ -96,6 +97,7 @@ pub async fn storm(world: &Arc<World>, over: &CancellationToken) {
     every!(19, Standby, size.standby_away_every, lose_the_standby);
     every!(20, Names, size.names_fail_every, break_the_name_server);
     every!(21, Silence, size.silence_every, outlast_a_call);
+    every!(23, Operators, Duration::from_secs(3), silence_an_operator);
     while let Some(ended) = nemeses.join_next().await {
         ended.unwrap();
     }

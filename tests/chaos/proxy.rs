@@ -23,13 +23,15 @@ pub enum CommitCut {
     Before = 1,
     /// The server gets it, but the answer is lost.
     After = 2,
+    /// The server never gets it, and neither side hears of the other again.
+    Silently = 3,
 }
 
 #[derive(Default)]
 struct Shared {
     target: Mutex<PathBuf>,
     armed: AtomicU8,
-    commits_cut: [AtomicU64; 2],
+    commits_cut: [AtomicU64; 3],
     /// Connections that were cut in any way.
     connections_cut: AtomicU64,
     /// From the client to the server, and back.
@@ -57,6 +59,8 @@ struct Link {
     is_asked_about: AtomicBool,
     /// The client closed it while it was silent.
     is_abandoned: AtomicBool,
+    /// The server closed it after that.
+    is_ended: AtomicBool,
     cut: CancellationToken,
 }
 
@@ -101,6 +105,7 @@ impl Shared {
         let cut = match self.armed.swap(0, Ordering::SeqCst) {
             1 => CommitCut::Before,
             2 => CommitCut::After,
+            3 => CommitCut::Silently,
             _ => return None,
         };
         self.commits_cut[cut as usize - 1].fetch_add(1, Ordering::SeqCst);
@@ -228,6 +233,10 @@ impl Proxy {
         self.shared.askings.load(Ordering::SeqCst)
     }
 
+    pub fn has_server_ended_a_silent_session(&self) -> bool {
+        self.shared.links().iter().any(|link| link.is_ended.load(Ordering::SeqCst))
+    }
+
     /// Whether a replica has asked the new server about a silent session, and has closed that session's connection.
     pub fn has_given_up_a_silent_session(&self) -> bool {
         let links = self.shared.links();
@@ -261,6 +270,8 @@ async fn serve(client: tokio::net::TcpStream, shared: Arc<Shared>) {
         if link.is_silent() {
             _ = tokio::io::copy(&mut from_client, &mut tokio::io::sink()).await;
             link.is_abandoned.store(true, Ordering::SeqCst);
+            _ = tokio::io::copy(&mut from_server, &mut tokio::io::sink()).await;
+            link.is_ended.store(true, Ordering::SeqCst);
             std::future::pending::<()>().await;
         }
     };
@@ -301,6 +312,9 @@ async fn pump(
             shared.passes_on_asking(bytes);
         }
         let cut = if direction == 0 { shared.cuts(bytes) } else { None };
+        if cut == Some(CommitCut::Silently) {
+            return link.is_silent.store(true, Ordering::SeqCst);
+        }
         if cut == Some(CommitCut::Before) || to.write_all(bytes).await.is_err() || cut == Some(CommitCut::After) {
             return;
         }

@@ -10,6 +10,7 @@ use crate::processes::Signal;
 use crate::proxy::CommitCut;
 use crate::receiver::Received;
 use crate::settings::{PATIENCE, send_timeout};
+use crate::silent_operator::cancel_reminder;
 use crate::worker_log::{self, Line};
 use support::eventually;
 use support::logins::Excuse;
@@ -22,6 +23,7 @@ pub async fn play(world: &World) {
     eventually(PATIENCE, "a replica dies in mid-send", async || kill_a_replica(world).await).await;
     kill_a_supervisor(world).await;
     freeze_a_replica_and_cut_connections(world).await;
+    eventually(PATIENCE, "an operator goes silent", async || cancel_reminder(world).await).await;
     kill_the_postmaster(world).await;
 }
 

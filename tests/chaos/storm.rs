@@ -139,7 +139,8 @@ pub async fn drain(
     loop {
         let count = sqlx::query_as(
             "select count(*) filter (where status = 'pending'), count(*) filter (where status = 'failed')
-               from postrider.deliveries",
+               from postrider.deliveries
+              where channel <> 'email'",
         );
         let (pending, failed): (i64, i64) = count.fetch_one(&mut *connection).await.unwrap();
         if failed > 0 {
