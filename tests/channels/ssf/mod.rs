@@ -3,6 +3,7 @@
 
 mod answers;
 mod fetching;
+mod hosts_pool;
 mod okta;
 mod order;
 mod request;

@@ -18,6 +18,7 @@ pub mod migrate;
 mod night;
 mod receivers;
 mod scim;
+mod stalls;
 mod streams;
 mod suggestions;
 mod test_messages;

@@ -3,6 +3,7 @@
 mod bad_settings;
 mod database_url;
 mod key_variables;
+mod libpq;
 mod private_database;
 mod secrecy;
 mod settings_file;

@@ -35,6 +35,14 @@ struct Lines {
 struct Counts {
     connections: AtomicUsize,
     listens: AtomicUsize,
+    commits_to_lose: AtomicUsize,
+}
+
+impl Counts {
+    fn loses(&self, sent: &[u8]) -> bool {
+        sent.ends_with(b"COMMIT\0")
+            && self.commits_to_lose.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+    }
 }
 
 /// Listens on loopback until it is dropped, which cuts every connection.
@@ -68,6 +76,16 @@ impl Relay {
     /// How to connect through the relay.
     pub fn options(&self) -> PgConnectOptions {
         self.options.clone()
+    }
+
+    pub fn url(&self) -> String {
+        let (user, port) = (self.options.get_username(), self.options.get_port());
+        format!("postgresql://{user}@127.0.0.1:{port}/{}?sslmode=disable", self.options.get_database().unwrap())
+    }
+
+    /// Keeps the next `count` COMMITs from the server. Their clients still hear the server, as after a stall.
+    pub fn lose_commits(&self, count: usize) {
+        self.counts.commits_to_lose.store(count, Ordering::SeqCst);
     }
 
     /// Sets the line of all connections, present and future.
@@ -136,7 +154,7 @@ impl Connection {
                                     let is_unlisten = sent.windows(8).any(|bytes| bytes == b"UNLISTEN");
             self.counts.listens.fetch_add(usize::from(!is_unlisten), Ordering::SeqCst);
                                 }
-                                !sent.is_empty() && self.forward(sent, &mut server).await
+                                self.counts.loses(sent) || (!sent.is_empty() && self.forward(sent, &mut server).await)
                             }
                             read = server.read(&mut from_server), if !self.dead => {
                                 let sent = &from_server[..read.unwrap_or(0)];

@@ -13,6 +13,7 @@ mod record;
 mod restrictions;
 mod schema;
 mod search;
+mod stalls;
 mod tokens;
 mod way;
 

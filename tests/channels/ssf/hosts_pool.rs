@@ -1,0 +1,50 @@
+//! Stream management that a host mounts on its own pool.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use postrider::channels::mail::links::LinkKey;
+use postrider::channels::ssf::management::{AccessToken, AccessTokens, Management, TokenError, router};
+use postrider::channels::ssf::{Poll, StreamKey};
+use postrider::identity::ReferenceDirectory;
+use sqlx::postgres::PgPoolOptions;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::ssf::world::{ISSUER, World};
+use support::relay::Relay;
+
+struct OfShop;
+
+#[async_trait]
+impl AccessTokens for OfShop {
+    async fn check(&self, _: &str) -> Result<AccessToken, TokenError> {
+        Ok(AccessToken::new("shop", "ssf.manage"))
+    }
+}
+
+#[tokio::test]
+async fn a_stalled_change_is_ended_and_repeated_and_the_hosts_session_keeps_its_settings() {
+    let world = World::new().await;
+    let relay = Relay::start(&world.database.options()).await;
+    let pool = PgPoolOptions::new().max_connections(1).connect_lazy_with(relay.options());
+    let poll =
+        Poll::new(Arc::new(ReferenceDirectory), ISSUER.into(), world.keys.clone(), world.secrets(), pool.clone());
+    let key = StreamKey::new(&LinkKey::generate().unwrap());
+    let site = router(Management::new(poll, ISSUER, Arc::new(OfShop), key).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut receiver = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    tokio::spawn(async move { axum::serve(listener, site).await.unwrap() });
+
+    relay.lose_commits(1);
+    let request = "POST /ssf/stream HTTP/1.0\r\nAuthorization: Bearer any\r\nContent-Length: 2\r\n\r\n{}";
+    receiver.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    receiver.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.starts_with("HTTP/1.0 201"), "{answer}");
+    assert!(relay.connections() > 1, "the server has ended the first session");
+    let changed =
+        sqlx::query_scalar("select name from pg_settings where source = 'session' and name !~ '^transaction_'");
+    let changed: Vec<String> = changed.fetch_all(&pool).await.unwrap();
+    assert_eq!(changed, [""; 0]);
+}

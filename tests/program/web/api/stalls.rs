@@ -1,0 +1,43 @@
+//! Requests to the API and the admin page that stall just before their commit.
+
+use serde_json::json;
+
+use super::{Client, Site};
+use crate::web::admin;
+use support::eventually;
+use support::program::{PATIENCE, Serve};
+use support::relay::Relay;
+
+#[tokio::test]
+async fn the_server_ends_a_stalled_request_within_a_second_and_the_request_starts_over() {
+    let site = Site::new().await;
+    let relay = Relay::start(&site.database.options()).await;
+    let (url, dns) = (relay.url(), site.dns.address().to_string());
+    let flags = ["--database-url", &url, "--webhook-key", &site.key, "--name-server", &dns, "--send", "off"];
+    let (serve, token) = (Serve::start(&site.scratch, &flags).await, site.token(&["operator"]).await);
+    let api = Client { serve: &serve, token: &token };
+    api.add("/endpoints", json!({ "customer": "acme", "url": "https://acme.example.com/in" })).await;
+    let (id, (cookie, form_token)) = (site.send("acme").await, admin::token(&serve, &[]).await);
+    site.sql(
+        "alter table postrider.events add silence interval;
+         alter table postrider.events alter silence set default current_setting('idle_in_transaction_session_timeout')::interval",
+    )
+    .await;
+    let post = async |path: &str, fields: &str| {
+        let form = format!("token={form_token}{fields}");
+        let (status, _, page) = admin::send(&serve, &format!("POST /admin{path}"), &[("Cookie", &cookie)], &form).await;
+        assert!([200, 303].contains(&status), "{page}");
+    };
+
+    relay.lose_commits(1);
+    api.ask(&format!("POST /deliveries/{id}/cancel")).await.is(200);
+    relay.lose_commits(1);
+    post(&format!("/deliveries/{id}/retry"), "").await;
+    let at = site.sql("select replace(to_json(now()) #>> '{}', '+', '%2B')").await;
+    relay.lose_commits(1);
+    post("/operations", &format!("&act=cancel-selected&id={id}&count=1&at={at}")).await;
+
+    let acts = "select string_agg(kind, ' ' order by kind collate \"C\") from postrider.events where silence between '1ms' and '999ms'";
+    let expected = "deliveries_cancelled delivery_cancelled delivery_retried";
+    eventually(PATIENCE, "each act is done once", async || site.sql(acts).await == expected).await;
+}
