@@ -2655,7 +2655,7 @@ CREATE TABLE postrider.deliveries (
     success_code smallint
 )
 WITH (autovacuum_vacuum_scale_factor='0.02', autovacuum_vacuum_threshold='5000', autovacuum_vacuum_cost_delay='1', fillfactor='50', autovacuum_vacuum_cost_limit='10000');
-ALTER TABLE ONLY postrider.deliveries ALTER COLUMN payload SET COMPRESSION lz4;
+DO $$ BEGIN ALTER TABLE ONLY postrider.deliveries ALTER COLUMN payload SET COMPRESSION lz4; EXCEPTION WHEN feature_not_supported THEN NULL; END $$;
 COMMENT ON TABLE postrider.deliveries IS 'One row for each message to one destination.';
 COMMENT ON COLUMN postrider.deliveries.status_since IS 'When it entered its status. While pending: when it was created or last retried by an operator, which MAX_AGE counts from.';
 COMMENT ON COLUMN postrider.deliveries.claimable IS 'False while it waits behind the head of its ordering key or in a lane, and while it is attempted in a run of its key.';
