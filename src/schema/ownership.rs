@@ -53,7 +53,7 @@ pub(super) fn refusal() -> String {
          begin
              for one in select m.name, m.holder, m.owner from ({}) m where not m.is_own order by m.kind <> 'table', m.name loop
                  raise exception 'postrider: % belongs to %, but the deliveries belong to %, as after an upgrade by an \
-                     administrator. Run `postrider migrate` once as %, which gives everything to %',
+                     administrator. Migrate once as %, which gives everything to %',
                      one.name, one.holder, one.owner, one.holder, one.owner using errcode = 'object_not_in_prerequisite_state';
              end loop;
          end;",
