@@ -10,6 +10,8 @@ grant usage on schema postrider to :app;
 grant execute on function postrider.send_mail, postrider.send_webhook to :app;
 
 -- # Objects
+-- The dump has another account with the name that the manual uses.
+update postrider_identity.accounts set handle = 'earlier ada' where handle = 'ada';
 insert into postrider.channels (name, max_age, errors, declared_at) values ('audit_witness', '1 day', '{}', now());
 create table invoices as select 7 as id, 'acme' as customer, null::timestamptz as paid_at;
 create function tell_paid() returns trigger language plpgsql as $$

@@ -71,6 +71,7 @@ impl Site {
 
     /// Roles belong to the server, so they would outlive the database.
     pub async fn close(mut self) {
+        self.run("none", "drop schema postrider, postrider_identity cascade").await;
         for role in [":app", ":member", ":owner"] {
             self.run("none", &format!("drop owned by {role} cascade; drop role {role}")).await;
         }
