@@ -12,9 +12,17 @@ declare
     is_free boolean;
     newest  uuid := '00000000-0000-0000-0000-000000000000';
     taken   uuid[];
+    locks   integer := coalesce(nullif(current_setting('postrider.replaced_keys', true), ''), '0');
+    has_snapshot boolean := current_setting('transaction_isolation') in ('repeatable read', 'serializable');
 begin
     if pg_collation_for(of_channel) <> '"default"' then
         return postrider.cancel_replaced(of_channel collate "default", of_key);
+    end if;
+    -- Logins with the same key take turns, so that each sees the delivery of the one before. No operator takes this lock. The
+    -- server has room for few locks, so a transaction with many keys relies on the token below.
+    if locks < 32 and not has_snapshot then
+        perform pg_advisory_xact_lock(hashtextextended('postrider ' || of_channel || ' ' || of_key, 0)),
+                set_config('postrider.replaced_keys', (locks + 1)::text, true);
     end if;
     for older in
         select d.id, d.dedup_after from postrider.deliveries d
@@ -39,7 +47,6 @@ begin
     end loop;
     -- Two hosts that see the same deliveries choose the same token. So the second waits for the first, and then cancels its
     -- delivery, unless a snapshot hides that one. With the token of a locked row, the insert would wait for that lock.
-    return case when current_setting('transaction_isolation') in ('repeatable read', 'serializable') or newest = any (taken)
-                then gen_random_uuid() else newest end;
+    return case when has_snapshot or newest = any (taken) then gen_random_uuid() else newest end;
 end
 $$;

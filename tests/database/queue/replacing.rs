@@ -102,3 +102,15 @@ async fn of_two_logins_at_once_only_the_later_code_is_sent() {
         assert_eq!(postgres.claimed("email").await, [later]);
     }
 }
+
+#[tokio::test]
+async fn a_transaction_that_replaces_many_codes_takes_few_of_the_servers_locks() {
+    let database = support::database().await;
+    let mut import = database.pool().begin().await.unwrap();
+    let many =
+        "select postrider.send_mail(array[n || '@rcpt.example'], 'Code', '1', dedup_key => 'code', replace => true)
+                  from generate_series(1, 100) n";
+    sqlx::query(many).execute(&mut *import).await.unwrap();
+    let locks = "select count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()";
+    assert_eq!(sqlx::query_scalar::<_, i64>(locks).fetch_one(&mut *import).await.unwrap(), 32);
+}
