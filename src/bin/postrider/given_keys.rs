@@ -27,7 +27,7 @@ pub(crate) fn keep(variable: &str, value: &str) -> Vec<PathBuf> {
         let (name, text) = match (Path::new(part).exists(), is_key(part)) {
             (false, true) => (name, Some((*part).to_owned())),
             (false, false) if shown(file) != file => {
-                (format!("{name} (taken as a path; if it is a key in base64, add = at its end)"), None)
+                (format!("{name} (taken as a path: add = at the end of a key in base64)"), None)
             }
             _ => return PathBuf::from(part),
         };
