@@ -21,7 +21,7 @@ IS_STATEMENT: re.Pattern[str] = re.compile(
 )
 # A gap that `format!` fills. Inside quotes, it is a part of a constant.
 GAP: re.Pattern[str] = re.compile(r"\{\w*\}")
-NO_WORD: re.Pattern[str] = re.compile(r"--[^\n]*|'[^']*'|\b(true|false|null|epoch)\b")
+NO_WORD: re.Pattern[str] = re.compile(r"--[^\n]*|(\b[eE])?'[^']*'|\b(true|false|null|epoch)\b")
 # These run inside a `do` block, which pg_stat_statements does not look into.
 BLOCKS: tuple[str, ...] = (
     "table_locks.sql", "functions.sql", "more_arguments.sql", "script.sql", "functions.rs", "script.rs", "rules.rs",

@@ -63,7 +63,8 @@ fn a_function_that_calls_itself_passes_every_argument() {
 fn rust_names_the_arguments_of_a_function_that_takes_several() {
     let (functions, mut checked) = (functions(), 0);
     for (path, source) in sources("src") {
-        for name in functions.keys().filter(|name| source.contains(*name)) {
+        let starts = Vec::from_iter(source.match_indices("postrider").map(|(at, _)| &source[at..]));
+        for name in functions.keys().filter(|name| starts.iter().any(|start| start.starts_with(*name))) {
             // Examples in messages bind nothing and read no column.
             let has_values = |call: &Vec<String>| call.iter().any(|one| one.contains('$') || one.starts_with("d."));
             for call in lists(&source, name).into_iter().filter(|call| call.len() > 1 && has_values(call)) {

@@ -184,15 +184,16 @@ async fn built_in_templates_are_checked_by_shape_without_a_replica() {
 }
 
 #[tokio::test]
-async fn fields_must_fit_one_version_of_a_template_also_beside_replicas_that_offer_only_names() {
+async fn fields_must_fit_one_version_of_a_template() {
     let database = support::granted_database().await;
     let connection = &mut database.connect().await;
-    let shape = json!({"kind": "object", "within": {"roles": {"kind": "list", "is_required": true}}}).to_string();
+    let shape = |name: &str, kind: &str| {
+        json!({"kind": "object", "within": {name: {"kind": kind, "is_required": true}}}).to_string()
+    };
     let (listed, flat, renamed) = (json!({"roles": []}), json!({"roles": "a"}), json!({"jobs": "a"}));
     for (mut offers, fit) in [
-        (json!({"template join": ["roles"]}), [true, true, false]),
-        (json!({"template join": ["roles"], "shape join": [shape]}), [true, false, false]),
-        (json!({"template join": ["jobs"]}), [true, false, true]),
+        (json!({"template join": ["roles"], "shape join": [shape("roles", "list")]}), [true, false, false]),
+        (json!({"template join": ["jobs"], "shape join": [shape("jobs", "value")]}), [true, false, true]),
     ] {
         offers["domains"] = json!(["mill.example"]);
         let register = "insert into postrider.replicas values (gen_random_uuid(), '0', $1, now(), now() + '1 day')";

@@ -25,7 +25,15 @@ const ABOUT_THE_SCHEMA: [&str; 3] =
 async fn a_migration_leaves_every_row_of_an_earlier_release_as_it_was() {
     for (release, file) in released(".sql") {
         let database = dump::restore(&file, 1).await;
-        let before = dump::rows(&database).await;
+        let mut before = dump::rows(&database).await;
+        // The one exception: a run of 0.2.0 ends. Its guard is deleted, and its delivery gets a place in the due index.
+        let ends = before.get_mut("postrider.delivery_releases").unwrap();
+        ends.retain(|row| row["due_at"].is_null() || row["due_at"] == "-infinity");
+        for row in before.get_mut("postrider.deliveries").unwrap() {
+            if row["claimable"] == false && !row["claim_token"].is_null() {
+                (row["claimable"], row["ready_at"]) = (true.into(), row["due_at"].clone());
+            }
+        }
         let connection = &mut database.connect().await;
         migrate(connection).await;
         let after = dump::rows(&database).await;

@@ -111,3 +111,10 @@ fn shows(page: &str, texts: &[&str], absent: &[&str]) {
     assert_eq!(texts.iter().find(|text| !page.contains(**text)), None, "missing in {page}");
     assert_eq!(absent.iter().find(|text| page.contains(**text)), None, "found in {page}");
 }
+
+#[tokio::test]
+async fn a_form_that_is_too_large_is_told_the_limit() {
+    let (status, _, text) = Page::start().await.post("/channels/webhook", &[("reason", &"x".repeat(65536))]).await;
+    assert_eq!(status, 413);
+    shows(&text, &["more than 65536 bytes"], &[]);
+}
