@@ -140,7 +140,7 @@ use self::replicas::heartbeat::Membership;
 pub(crate) use self::replicas::heartbeat::was_served;
 pub(crate) use self::replicas::{CANNOT_SEND, SEND_OFF};
 pub use self::replicas::{Replica, Replicas, replicas};
-pub(crate) use self::rows::interval;
+pub(crate) use self::rows::{interval, interval_text};
 use self::watch::ProblemWatch;
 pub use crate::model::hold::HoldKind;
 use crate::model::limits::Limits;

@@ -14,6 +14,12 @@ pub(crate) fn interval(duration: Duration) -> PgInterval {
     PgInterval { months: 0, days: 0, microseconds: i64::try_from(micros).unwrap_or(i64::MAX) }
 }
 
+/// Writes hours and seconds, because PostgreSQL 14 reads no field of more than 32 bits.
+pub(crate) fn interval_text(duration: Duration) -> String {
+    let micros = interval(duration).microseconds;
+    format!("{} hours {}.{:06} seconds", micros / 3_600_000_000, micros / 1_000_000 % 3600, micros % 1_000_000)
+}
+
 /// Converts the database's microseconds. A negative number means that a clock was set back, and becomes zero.
 pub(crate) fn from_micros(micros: i64) -> Duration {
     Duration::from_micros(u64::try_from(micros).unwrap_or(0))

@@ -4,7 +4,6 @@ use async_trait::async_trait;
 use postrider_actors::DeliveryId;
 use serde_json::json;
 use sqlx::PgConnection;
-use sqlx::types::Json;
 use uuid::Uuid;
 
 use crate::channels::mail::content::Announcement;
@@ -12,6 +11,7 @@ use crate::channels::{EmailMessage, EmailPayload};
 use crate::identity::directory::ids::{AccountId, NotificationId};
 use crate::model::names;
 use crate::queue::TEST_SUBJECT as SUBJECT;
+use crate::queue::record::{Refusal, Statement, run_or_raise};
 use crate::receivers::{ReceiverError, Receivers};
 
 /// The page that test e-mails link to, by default.
@@ -56,15 +56,13 @@ pub async fn send_test(connection: &mut PgConnection, address: &str, page: &str)
         "text": "Postrider sent this to test the way of its e-mails. You need not do anything.",
         "page": page,
     });
-    let id: Uuid = sqlx::query_scalar(
-        "select postrider.send_email(address => $1, template => 'alert', fields => $2, account => $3)",
-    )
-    .bind(address)
-    .bind(fields)
-    .bind(SUBJECT)
-    .fetch_one(connection)
-    .await?;
-    Ok(DeliveryId::from_uuid(id))
+    let sql = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+        select jsonb_build_array(postrider.send_email(
+                   address => m.address, template => ''alert'', fields => m.fields, account => m.account))
+          from json_to_record($1[1]::json) as m (address text, fields jsonb, account text)')::pg_catalog.text as result";
+    let arguments = json!({ "address": address, "fields": fields, "account": SUBJECT });
+    let statement = Refusal::check_texts([address]).and_then(|()| Statement::new(sql, &arguments));
+    run_or_raise(connection, statement).await?.pop().ok_or(sqlx::Error::RowNotFound)
 }
 
 /// Records an e-mail that looks like an announcement, for one address. It enters no inbox.
@@ -84,14 +82,11 @@ pub async fn send_test_announcement(
     let notification = NotificationId(Uuid::now_v7());
     let message = EmailMessage::Notification { notification, address: address.to_owned(), notice };
     let payload = EmailPayload { account, message };
-    let id: Uuid = sqlx::query_scalar(
-        "select postrider.enqueue(channel => 'email', owner => $1, destination => $2, payload => $3, subject => $4)",
-    )
-    .bind(account.to_string())
-    .bind(format!("account {account}"))
-    .bind(Json(payload))
-    .bind(SUBJECT)
-    .fetch_one(connection)
-    .await?;
-    Ok(DeliveryId::from_uuid(id))
+    let sql = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+        select jsonb_build_array(postrider.enqueue(
+                   channel => ''email'', owner => m.owner, destination => ''account '' || m.owner, payload => m.payload,
+                   subject => m.subject))
+          from json_to_record($1[1]::json) as m (owner text, payload jsonb, subject text)')::pg_catalog.text as result";
+    let arguments = json!({ "owner": account.to_string(), "payload": payload, "subject": SUBJECT });
+    run_or_raise(connection, Statement::new(sql, &arguments)).await?.pop().ok_or(sqlx::Error::RowNotFound)
 }

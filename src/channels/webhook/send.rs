@@ -10,17 +10,26 @@ use uuid::Uuid;
 
 use super::Endpoint;
 use crate::model::names;
-use crate::queue::pooler::statement;
-use crate::queue::{interval, now};
+use crate::queue::record::{Refusal, Statement, run_or_raise};
+use crate::queue::{interval_text, now};
 
 /// The type of test messages.
 const TEST: &str = "postrider.test";
+
+const SEND: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+    select case when postrider.send_webhook(
+                         owner => m.owner, type => m.type, data => m.data::jsonb, delay => m.delay,
+                         traceparent => m.traceparent, reference => m.reference) >= 0
+                then to_jsonb(postrider.last_delivery_ids()) end
+      from json_to_record($1[1]::json) as m (
+               owner text, type text, data text, delay interval, traceparent text, reference text)')::pg_catalog.text as result";
 
 /// Records an event for each endpoint of `owner` that wants its type, in the caller's transaction. Returns how many
 /// there are. `event_type` is a name such as `invoice.paid`.
 ///
 /// # Errors
-/// The type is malformed, the message is over 256 KiB, or the database failed.
+/// The type is malformed, the message is over 256 KiB, or the database failed. After a refusal, your transaction is
+/// still usable.
 pub async fn send(
     connection: &mut PgConnection,
     owner: &str,
@@ -67,19 +76,21 @@ impl<'a> WebhookEvent<'a> {
     /// # Errors
     /// Those of [`send`].
     pub async fn send(self, connection: &mut PgConnection) -> Result<u64, sqlx::Error> {
-        let recorded: i64 = statement::query_scalar(
-            "select postrider.send_webhook(
-                 owner => $1, type => $2, data => $3, delay => $4, traceparent => $5, reference => $6)",
-        )
-        .bind(self.owner)
-        .bind(self.event_type)
-        .bind(self.data)
-        .bind(interval(self.delay))
-        .bind(self.traceparent.map(|parent| parent.to_string()))
-        .bind(self.reference)
-        .fetch_one(connection)
-        .await?;
-        Ok(u64::try_from(recorded).unwrap_or_default())
+        Ok(run_or_raise(connection, self.into_statement()).await?.len() as u64)
+    }
+
+    pub(crate) fn into_statement(self) -> Result<Statement, Refusal> {
+        Refusal::check_texts([self.owner, self.event_type].into_iter().chain(self.reference))?;
+        let arguments = json!({
+            "owner": self.owner,
+            "type": self.event_type,
+            // As text, so that JSON's null does not become SQL's.
+            "data": self.data.to_string(),
+            "delay": interval_text(self.delay),
+            "traceparent": self.traceparent.map(|parent| parent.to_string()),
+            "reference": self.reference,
+        });
+        Statement::new(SEND, &arguments)
     }
 }
 

@@ -1,8 +1,6 @@
 //! Inserts an event and its deliveries in the caller's transaction. The rules are in `postrider.record_deliveries`, which
 //! the SQL functions call too.
 
-use std::time::Duration;
-
 use postrider_actors::{ChannelName, DeliveryId};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -11,7 +9,7 @@ use uuid::Uuid;
 
 use crate::model::delivery::NewDelivery;
 use crate::queue::pooler::statement;
-use crate::queue::rows::interval;
+use crate::queue::rows::interval_text;
 
 /// The most deliveries of one call. A larger fan-out takes several, so that no statement grows without bound.
 const ROWS: usize = 1000;
@@ -97,15 +95,9 @@ fn fields(id: DeliveryId, (channel, delivery): &(ChannelName, NewDelivery)) -> s
         dedup_key: delivery.dedup_key.as_deref(),
         destination: &delivery.destination,
         payload: serde_json::from_str(delivery.payload())?,
-        delay: as_text(delivery.delay),
-        max_age: delivery.max_age.map(as_text),
+        delay: interval_text(delivery.delay),
+        max_age: delivery.max_age.map(interval_text),
         metadata: delivery.metadata.as_ref().map(|metadata| serde_json::from_str(metadata.as_json())).transpose()?,
         traceparent: delivery.traceparent.map(|parent| parent.to_string()),
     })
-}
-
-/// Writes hours and seconds, because PostgreSQL 14 reads no field of more than 32 bits.
-fn as_text(duration: Duration) -> String {
-    let micros = interval(duration).microseconds;
-    format!("{} hours {}.{:06} seconds", micros / 3_600_000_000, micros / 1_000_000 % 3600, micros % 1_000_000)
 }

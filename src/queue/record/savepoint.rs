@@ -5,7 +5,7 @@ use sqlx::{Connection, PgConnection, PgTransaction};
 use crate::model::event::RecordError;
 
 /// SQLSTATE `no_active_sql_transaction`.
-const NO_TRANSACTION: &str = "25P01";
+pub(super) const NO_TRANSACTION: &str = "25P01";
 
 /// sqlx does not know of a transaction that the host began with a statement, and its `begin` and `commit` would end that
 /// one. So the server says whether there is one.

@@ -1,5 +1,6 @@
 //! Mail whose content the host chooses: [`Mail`] and `postrider.send_mail` record it, and this file makes its message.
 
+mod arguments;
 mod hidden;
 mod parts;
 mod record;

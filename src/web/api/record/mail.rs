@@ -195,6 +195,6 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMa
     if let Some(key) = key {
         mail = mail.sealed(key);
     }
-    let deliveries = mail.send(&mut recording.transaction).await?.iter().map(|id| id.as_uuid()).collect();
+    let deliveries = mail.send_or_abort(&mut recording.transaction).await?;
     recording.commit(RecordedMail { deliveries, is_sealed: key.is_some() }).await
 }

@@ -1,0 +1,58 @@
+//! Turns a refusal into an error of sqlx, for the calls that return those.
+//!
+//! Hosts downcast such an error to `PgDatabaseError`, which only an answer of the server can make. So the server raises the
+//! refusal again, under a savepoint.
+
+use postrider_actors::DeliveryId;
+use sqlx::{AssertSqlSafe, PgConnection};
+
+use super::refusal::{Diagnostics, Refusal};
+use super::savepoint::NO_TRANSACTION;
+use super::statement::Statement;
+
+/// Runs the statement. A refusal is a [`sqlx::Error::Database`] that leaves the transaction usable.
+pub(crate) async fn run_or_raise(
+    connection: &mut PgConnection,
+    statement: Result<Statement, Refusal>,
+) -> Result<Vec<DeliveryId>, sqlx::Error> {
+    let answer = match statement {
+        Ok(statement) => statement.run(connection).await?,
+        Err(refusal) => Err(refusal),
+    };
+    match answer {
+        Ok(ids) => Ok(ids),
+        Err(refusal) => {
+            raise(connection, &refusal.0).await?;
+            Err(sqlx::Error::Protocol(refusal.to_string()))
+        }
+    }
+}
+
+async fn raise(connection: &mut PgConnection, diagnostics: &Diagnostics) -> Result<(), sqlx::Error> {
+    let block = block_that_raises(diagnostics);
+    let raised = execute(connection, format!("savepoint postrider_refusal; {block}")).await;
+    let Err(sqlx::Error::Database(error)) = &raised else { return raised };
+    if error.code().as_deref() == Some(NO_TRANSACTION) {
+        return execute(connection, block).await;
+    }
+    if error.code().as_deref() == Some(diagnostics.code.as_str()) {
+        execute(connection, "rollback to postrider_refusal; release postrider_refusal".to_owned()).await?;
+    }
+    raised
+}
+
+async fn execute(connection: &mut PgConnection, sql: String) -> Result<(), sqlx::Error> {
+    sqlx::raw_sql(AssertSqlSafe(sql)).execute(connection).await.map(drop)
+}
+
+fn block_that_raises(Diagnostics { code, message, detail, hint }: &Diagnostics) -> String {
+    let options = [("errcode", code), ("message", message), ("detail", detail), ("hint", hint)];
+    let given = options.into_iter().filter(|(_, text)| !text.is_empty());
+    let given = Vec::from_iter(given.map(|(name, text)| format!("{name} = {}", literal(text))));
+    format!("do {}", literal(&format!("begin raise using {}; end", given.join(", "))))
+}
+
+/// A block takes no parameters. This form does not depend on `standard_conforming_strings`.
+fn literal(text: &str) -> String {
+    format!("E'{}'", text.replace('\\', r"\\").replace('\'', "''"))
+}

@@ -1,0 +1,87 @@
+//! The error of a call that recorded nothing and left its transaction usable.
+
+use std::fmt;
+
+use serde::Deserialize;
+
+const REMOVE_NUL: &str = "PostgreSQL cannot store a NUL character. Remove it.";
+
+/// The reason why a message was not recorded. Your transaction is still usable, so you can commit the rest.
+///
+/// It repeats no content of the message, so you can log it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Refusal(pub(super) Diagnostics);
+
+/// An error as `postrider.try_call` returns it. A missing part is empty.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+pub(super) struct Diagnostics {
+    pub(super) code: String,
+    pub(super) message: String,
+    pub(super) detail: String,
+    pub(super) hint: String,
+}
+
+impl Refusal {
+    /// SQLSTATE `invalid_parameter_value`.
+    pub(crate) const INVALID: &'static str = "22023";
+    /// SQLSTATE `program_limit_exceeded`.
+    pub(crate) const TOO_LARGE: &'static str = "54000";
+
+    /// A refusal by Rust, with the code that the SQL functions have for such a mistake.
+    pub(crate) fn new(code: &str, rule: &str) -> Self {
+        let (detail, hint) = Default::default();
+        Self(Diagnostics { code: code.to_owned(), message: format!("postrider: {rule}"), detail, hint })
+    }
+
+    /// Refuses a NUL as PostgreSQL does in a parameter of the type `text`. Inside JSON it would get another code.
+    pub(crate) fn check_texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<(), Self> {
+        if !texts.into_iter().any(|text| text.contains('\0')) {
+            return Ok(());
+        }
+        let message = r#"invalid byte sequence for encoding "UTF8": 0x00"#.to_owned();
+        Err(Self(Diagnostics { code: "22021".to_owned(), message, detail: String::new(), hint: REMOVE_NUL.to_owned() }))
+    }
+
+    /// PostgreSQL's SQLSTATE, such as `22023` for an invalid value or `54000` for a message that is too large.
+    pub fn code(&self) -> &str {
+        &self.0.code
+    }
+
+    /// Says what is wrong.
+    pub fn message(&self) -> &str {
+        &self.0.message
+    }
+
+    /// Says what to do, unless the message already does.
+    pub fn hint(&self) -> Option<&str> {
+        match self.0.hint.as_str() {
+            "" => self.0.detail.starts_with(r"\u0000").then_some(REMOVE_NUL),
+            hint => Some(hint),
+        }
+    }
+
+    /// Whether the message must change, for example its address. Otherwise the cause is in the database, such as a missing
+    /// privilege or your `lock_timeout`.
+    pub fn is_about_message(&self) -> bool {
+        matches!(self.code().get(..2), Some("22" | "54"))
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // PostgreSQL's own details can quote a row.
+        let detail = if self.message().starts_with("postrider: ") { self.0.detail.as_str() } else { "" };
+        match [detail, self.hint().unwrap_or_default()].join(" ").trim() {
+            "" => f.write_str(self.message()),
+            advice => write!(f, "{}. {advice}", self.message()),
+        }
+    }
+}
+
+impl fmt::Debug for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Refusal({}, {self})", self.code())
+    }
+}
+
+impl std::error::Error for Refusal {}

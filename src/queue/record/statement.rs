@@ -1,0 +1,103 @@
+//! A call of a recording function that any driver can run, and whose refusal does not abort the transaction.
+//!
+//! The call runs inside `postrider.try_call`. All arguments travel in one JSON object, because drivers agree only on text,
+//! and because PostgreSQL copies the whole array of `try_call` for each mention of it.
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use postrider_actors::DeliveryId;
+use serde::{Deserialize, Serialize};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::refusal::{Diagnostics, Refusal};
+use crate::queue::pooler::statement::query_scalar;
+
+/// Far above the limits of the functions, which say the exact size. PostgreSQL ends a session that sends a gigabyte.
+const MOST_BYTES: usize = 64 << 20;
+/// SQLSTATE `protocol_violation`.
+const UNREADABLE: &str = "08P01";
+
+/// A message as SQL for any driver. Run [`sql`](Self::sql) with its one [`parameter`](Self::parameter) in your transaction,
+/// and pass the result to [`read`](Self::read). `docs/rust-drivers.md` has the lines for each driver.
+///
+/// Only `read` reports a refusal, so a statement that is dropped unread logs a warning. `Debug` shows no content.
+#[must_use = "nothing is recorded until you run the statement in your transaction"]
+pub struct Statement {
+    sql: &'static str,
+    parameter: String,
+    awaits_reading: AtomicBool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Answer {
+    Value(Vec<Uuid>),
+    Error(Diagnostics),
+}
+
+impl Statement {
+    /// `sql` must return the answer of `try_call`, with a list of ids as its value.
+    pub(crate) fn new(sql: &'static str, arguments: &impl Serialize) -> Result<Self, Refusal> {
+        let parameter = serde_json::to_string(arguments)
+            .map_err(|_| Refusal::new(Refusal::INVALID, "the message cannot be written as JSON"))?;
+        if parameter.len() > MOST_BYTES {
+            let rule = format!("the message has {} bytes: send a link to the content", parameter.len());
+            return Err(Refusal::new(Refusal::TOO_LARGE, &rule));
+        }
+        Ok(Self { sql, parameter, awaits_reading: AtomicBool::new(false) })
+    }
+
+    /// A query that takes `$1` of the type `text`, and returns one row with the column `result` of the type `text`. It has
+    /// no part of the message, so a driver can log it and keep it prepared. Its text can change in any release.
+    pub fn sql(&self) -> &'static str {
+        self.sql
+    }
+
+    /// The value of `$1`. Do not log it: it has the recipients, and all content that is not sealed.
+    pub fn parameter(&self) -> &str {
+        self.awaits_reading.store(true, Ordering::Relaxed);
+        &self.parameter
+    }
+
+    /// Reads the column `result`, and returns the ids of the deliveries.
+    ///
+    /// # Errors
+    /// The database refused the message. The code `08P01` means instead that you passed some other text.
+    pub fn read(&self, result: &str) -> Result<Vec<DeliveryId>, Refusal> {
+        self.awaits_reading.store(false, Ordering::Relaxed);
+        match serde_json::from_str(result) {
+            Ok(Answer::Value(ids)) => Ok(ids.into_iter().map(DeliveryId::from_uuid).collect()),
+            Ok(Answer::Error(diagnostics)) => Err(Refusal(diagnostics)),
+            Err(_) => Err(Refusal::new(
+                UNREADABLE,
+                "this text is not the statement's result, so the message may be recorded: pass the column `result` unchanged",
+            )),
+        }
+    }
+
+    pub(crate) async fn run(
+        self,
+        connection: &mut PgConnection,
+    ) -> Result<Result<Vec<DeliveryId>, Refusal>, sqlx::Error> {
+        let result: String = query_scalar(self.sql).bind(self.parameter.as_str()).fetch_one(connection).await?;
+        Ok(self.read(&result))
+    }
+}
+
+impl Drop for Statement {
+    fn drop(&mut self) {
+        if *self.awaits_reading.get_mut() {
+            tracing::warn!(
+                "a message may not be recorded: its statement failed, or its result was not passed to `Statement::read`"
+            );
+        }
+    }
+}
+
+impl fmt::Debug for Statement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Statement").finish_non_exhaustive()
+    }
+}
