@@ -18,6 +18,7 @@ pub mod primary;
 pub mod queue;
 pub mod receivers;
 mod schema;
+pub mod send;
 pub mod telemetry;
 #[cfg(feature = "http")]
 pub mod web;
@@ -32,6 +33,8 @@ pub use model::event::{Event, Occurred};
 pub use model::limits::Limits;
 pub use queue::Connections;
 pub use schema::{check_schema, migrate, migrate_without_identity};
+#[doc(inline)]
+pub use send::{Logout, Mail, Refusal, SendError, Statement, WebhookEvent};
 pub use telemetry::metrics::HISTOGRAM_BUCKETS;
 
 pub use postrider_actors as actors;

@@ -15,6 +15,7 @@ const OF_KEY: &[u8] = b"postrider mail key";
 const OF_ID: &[u8] = b"postrider mail key id";
 
 /// An AES-256-GCM key that the host and the senders share, and that the database never sees. `Debug` shows its id.
+#[derive(Clone)]
 pub struct SealKey {
     id: [u8; ID_BYTES],
     key: Prk,

@@ -3,6 +3,7 @@
 mod form;
 mod payload;
 mod receivers;
+pub(crate) mod record;
 mod repeat;
 mod token;
 mod transport;

@@ -3,4 +3,5 @@
 pub mod embedding;
 mod networks;
 mod policies;
+mod sending;
 mod supervision;

@@ -1,0 +1,126 @@
+//! Records a [`Mail`], a [`WebhookEvent`] or a [`Logout`] in your transaction, with any driver.
+//!
+//! ```no_run
+//! use postrider::send::{Logout, Mail, Outbox, SendError};
+//!
+//! # async fn reset(outbox: &Outbox, pool: sqlx::PgPool) -> Result<(), SendError> {
+//! let mut tx = pool.begin().await?;
+//! outbox.send(&mut tx, Mail::new("Your password has changed", "Was it you?").to("ada@example.com")).await?;
+//! outbox.send(&mut tx, Logout::client("shop", "https://shop.example/logout").subject(7)).await?;
+//! tx.commit().await?;
+//! # Ok(()) }
+//! ```
+
+use sqlx::PgConnection;
+
+pub use postrider_actors::DeliveryId;
+
+pub use crate::channels::logout::record::Logout;
+pub use crate::channels::mail::Mail;
+pub use crate::channels::webhook::WebhookEvent;
+use crate::keys::seal_key::SealKey;
+use crate::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
+pub use crate::queue::record::refusal::Refusal;
+pub use crate::queue::record::statement::Statement;
+
+/// Records messages. It has no connection and no actors, so it also suits a process that leaves sending to another one.
+#[derive(Debug, Clone, Default)]
+pub struct Outbox {
+    seal_key: Option<SealKey>,
+    algorithm: Option<SigningAlgorithm>,
+}
+
+impl Outbox {
+    /// An outbox without keys. It stores mail in clear, and asks for logout tokens in ES256.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Seals each mail that has no [key of its own](Mail::sealed). The process that sends needs the same key.
+    #[must_use]
+    pub fn with_seal_key(self, key: SealKey) -> Self {
+        Self { seal_key: Some(key), ..self }
+    }
+
+    /// Gives the algorithm of the first key to each [`Logout::client`] that names none.
+    #[must_use]
+    pub fn with_signing_keys(self, keys: &SigningKeys) -> Self {
+        Self { algorithm: keys.iter().next().map(SigningKey::algorithm), ..self }
+    }
+
+    /// Records `message` in your transaction of sqlx 0.9. Returns the id of one delivery for each recipient, endpoint or
+    /// client.
+    ///
+    /// This is one statement. If you drop the future, the message is recorded whole or not at all. A pool is not accepted,
+    /// because the message would commit there without your change:
+    ///
+    /// ```compile_fail,E0308
+    /// async fn send(outbox: postrider::send::Outbox, mut pool: sqlx::PgPool, mail: postrider::Mail<'_>) {
+    ///     let _ = outbox.send(&mut pool, mail).await;
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// The message was refused, which leaves your transaction usable, or the database failed.
+    pub async fn send(
+        &self,
+        connection: &mut PgConnection,
+        message: impl Message,
+    ) -> Result<Vec<DeliveryId>, SendError> {
+        let statement = self.statement(message)?;
+        Ok(statement.run(connection).await??)
+    }
+
+    /// Like [`send`](Self::send), for any other driver: run the statement in your transaction.
+    ///
+    /// # Errors
+    /// The message breaks a rule that the database cannot check. [`Statement::read`] reports the others.
+    pub fn statement(&self, message: impl Message) -> Result<Statement, Refusal> {
+        message.statement_for(self)
+    }
+}
+
+/// The reason why [`Outbox::send`] failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SendError {
+    /// Nothing was recorded, and your transaction is still usable.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// Your transaction can no longer commit, for example after a deadlock or a broken connection. Repeat all of it.
+    #[error(transparent)]
+    Database(#[from] sqlx::Error),
+}
+
+/// A [`Mail`], a [`WebhookEvent`] or a [`Logout`]. For messages of your own, write a [`Channel`](crate::Channel).
+pub trait Message: private::IntoStatement + Send {}
+
+impl Message for Mail<'_> {}
+impl Message for WebhookEvent<'_> {}
+impl Message for Logout {}
+
+mod private {
+    use super::{Logout, Mail, Outbox, Refusal, Statement, WebhookEvent};
+
+    pub trait IntoStatement {
+        fn statement_for(self, outbox: &Outbox) -> Result<Statement, Refusal>;
+    }
+
+    impl IntoStatement for Mail<'_> {
+        fn statement_for(self, outbox: &Outbox) -> Result<Statement, Refusal> {
+            self.into_statement(outbox.seal_key.as_ref())
+        }
+    }
+
+    impl IntoStatement for WebhookEvent<'_> {
+        fn statement_for(self, _: &Outbox) -> Result<Statement, Refusal> {
+            self.into_statement()
+        }
+    }
+
+    impl IntoStatement for Logout {
+        fn statement_for(self, outbox: &Outbox) -> Result<Statement, Refusal> {
+            self.into_statement(outbox.algorithm)
+        }
+    }
+}
