@@ -68,6 +68,15 @@ test-statements:
 test-peers: prerequisites peers patroni
 	@scripts/with-postgres.sh $(RUN_TESTS) -- $(PEER_TESTS)
 
+# Runs the lines of docs/rust-drivers.md with each driver, and prints the table of drivers and rules. It builds the library once
+# more, with a host's features.
+.PHONY: test-drivers
+DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml --target-dir target
+test-drivers: prerequisites
+	@scripts/install-libpq.sh
+	$(CARGO) build $(DRIVERS)
+	@scripts/with-postgres.sh target/debug/postrider-drivers
+
 # Runs the suites that use a database on another release of PostgreSQL: make test-postgres VERSION=14
 test-postgres-18: VERSION = 18
 test-postgres test-postgres-18: prerequisites peers
@@ -209,6 +218,7 @@ lint-source: prerequisites
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --check
 	$(CARGO) fmt --manifest-path benches/peers/rust/Cargo.toml --check
+	$(CARGO) fmt --manifest-path tests/drivers/Cargo.toml --check
 	$(CARGO) clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
 	@# The engine must not depend on a database, HTTP or mail.
 	@if $(CARGO) tree $(CARGO_FLAGS) -p postrider-actors -e normal --prefix none | grep -E '^(sqlx|hyper|axum|rustls)'; then \
@@ -230,6 +240,7 @@ lint-builds: peers
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features http -- -D warnings
 	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
 	RUSTFLAGS="--cfg fuzzing" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
+	$(CARGO) clippy $(DRIVERS) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(CARGO_FLAGS) --workspace --no-deps
 
 clean:

@@ -247,7 +247,8 @@ fn the_code_of_each_page_is_compiled() {
     let mut snippets = 0;
     for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap() {
         let name = page.unwrap().file_name().into_string().unwrap();
-        if !name.ends_with(".md") {
+        // tests/drivers compiles that page.
+        if !name.ends_with(".md") || name == "rust-drivers.md" {
             continue;
         }
         let text = read(&format!("docs/{name}"));

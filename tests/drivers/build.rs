@@ -1,0 +1,27 @@
+//! Copies each driver's lines from the manual, so that the tests run what a reader copies.
+
+use std::path::Path;
+use std::{env, fs};
+
+const PAGE: &str = "../../docs/rust-drivers.md";
+
+fn blocks(text: &str) -> impl Iterator<Item = &str> {
+    text.split("```").filter_map(|block| block.strip_prefix("rust\n"))
+}
+
+fn write(name: &str, code: &str) {
+    fs::write(Path::new(&env::var("OUT_DIR").unwrap()).join(format!("{name}.rs")), code).unwrap();
+}
+
+fn main() {
+    println!("cargo::rerun-if-changed={PAGE}");
+    let page = fs::read_to_string(PAGE).unwrap();
+    let (examples, drivers) = page.split_once("\n## The lines for your driver").expect("the heading");
+    write("examples", &["{{\n", &Vec::from_iter(blocks(examples)).join("}\n{\n"), "}}"].concat());
+    let names = blocks(drivers).next().unwrap();
+    for section in drivers.split("\n### ").skip(1) {
+        let (driver, lines) = (section.lines().next().unwrap(), String::from_iter(blocks(section)));
+        assert!(lines.lines().count() <= 5, "{driver} takes more than five lines");
+        write(&driver.replace(' ', "-"), &[names, &lines].concat());
+    }
+}
