@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header, Validation};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
 use super::access::{AccessToken, AccessTokens, TokenError};
+use super::signed_token::{self, Fault};
 use super::split_issuer;
 use crate::outbound::header::{ACCEPT, HeaderValue};
 use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method, ReplyBody};
@@ -168,24 +168,17 @@ impl AccessTokens for IssuerTokens {
         if !matches!(kind.as_str(), "at+jwt" | "application/at+jwt") || header.crit.is_some() {
             return Err(TokenError::Invalid("the token's header must have the typ at+jwt, and no crit"));
         }
-        let mut validation = Validation::new(header.alg);
-        validation.set_issuer(&[&self.issuer]);
-        validation.set_audience(&[&self.audience]);
-        validation.set_required_spec_claims(&["iss", "aud", "exp"]);
-        validation.validate_nbf = true;
         let published = self.keys(&header).await?;
         for key in published.keys.iter().filter(|key| key.fits(&header)) {
-            let why = match jsonwebtoken::decode::<Claims>(token, &key.key, &validation).map(|token| token.claims) {
+            let why = match signed_token::claims(token, &key.key, &self.issuer, &self.audience) {
                 Ok(Claims { client_id: Some(client_id), scope }) => return Ok(AccessToken::new(client_id, scope)),
                 Ok(_) => "the token has no client_id",
-                Err(error) => match error.kind() {
-                    ErrorKind::InvalidSignature => continue,
-                    ErrorKind::ExpiredSignature => "the token has expired",
-                    ErrorKind::ImmatureSignature => "the token is not valid yet",
-                    ErrorKind::InvalidIssuer => "the token is from another issuer",
-                    ErrorKind::InvalidAudience => "the token is for another audience",
-                    _ => "the token is malformed, or lacks iss, aud or exp",
-                },
+                Err(Fault::Signature) => continue,
+                Err(Fault::Expired) => "the token has expired",
+                Err(Fault::Early) => "the token is not valid yet",
+                Err(Fault::Issuer) => "the token is from another issuer",
+                Err(Fault::Audience) => "the token is for another audience",
+                Err(Fault::Malformed) => "the token is malformed, or lacks iss, aud or exp",
             };
             return Err(TokenError::Invalid(why));
         }

@@ -26,6 +26,7 @@ mod issuer_tokens;
 mod refusal;
 mod routes;
 mod rows;
+mod signed_token;
 
 use std::fmt;
 use std::num::NonZeroU32;
