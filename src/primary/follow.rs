@@ -2,19 +2,23 @@
 
 use std::convert::Infallible;
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sqlx::postgres::PgConnectOptions;
-use sqlx::{PgConnection, Row};
+use sqlx::{PgConnection, PgPool, Row};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::database_url::{DatabaseUrl, address};
 use super::pools::Pools;
+use super::provider::with_provider;
 use super::search::{NoPrimary, PROBE_TIMEOUT, Unfit, connect, judge, search};
 
 const BETWEEN_CHECKS: Duration = Duration::from_secs(1);
+/// sqlx does not announce a change of a pool's options, so they are compared this often.
+const BETWEEN_COMPARISONS: Duration = Duration::from_millis(250);
 /// A check that takes longer starts a search. A server that is only slow wins it again.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -27,6 +31,8 @@ const FENCES_OF_NEW_SESSIONS: &str = "select s::pg_catalog.text from pg_catalog.
 pub(crate) struct Server {
     pub(super) url: Arc<DatabaseUrl>,
     choice: watch::Sender<Choice>,
+    /// A host's pool, whose current options replace those of the URL. Only they are read, so a panic leaves nothing half done.
+    origin: Option<Arc<AssertUnwindSafe<PgPool>>>,
 }
 
 #[derive(Default)]
@@ -41,7 +47,12 @@ struct Choice {
 
 impl Server {
     pub(super) fn new(url: DatabaseUrl, place: usize) -> Self {
-        Self { url: Arc::new(url), choice: watch::Sender::new(Choice { place, ..Choice::default() }) }
+        Self { url: Arc::new(url), choice: watch::Sender::new(Choice { place, ..Choice::default() }), origin: None }
+    }
+
+    pub(super) fn of_pool(pool: &PgPool) -> Self {
+        let url = pool.connect_options().as_ref().clone().into();
+        Self { origin: Some(Arc::new(AssertUnwindSafe(pool.clone()))), ..Self::new(url, 0) }
     }
 
     fn place(&self) -> usize {
@@ -49,7 +60,10 @@ impl Server {
     }
 
     pub(super) fn options(&self) -> PgConnectOptions {
-        self.url.hosts()[self.place()].clone()
+        with_provider(match &self.origin {
+            Some(pool) => pool.connect_options().as_ref().clone(),
+            None => self.url.hosts()[self.place()].clone(),
+        })
     }
 
     /// The answers of all hosts, while none is known to be the primary.
@@ -75,6 +89,18 @@ impl Server {
         let before = choice.borrow().moved_at;
         // This value has a sender, so the wait cannot fail.
         let _ = choice.wait_for(|choice| choice.moved_at != before).await;
+    }
+
+    /// Passes each change of the host's options on to `pools`, until it is aborted. Open connections stay, as the host's do.
+    pub(super) async fn follow_origin(self, pools: Pools) {
+        let mut passed_on = None;
+        while let Some(current) = self.origin.as_ref().map(|pool| pool.connect_options()) {
+            if passed_on.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &current)) {
+                pools.renew(&self);
+                passed_on = Some(current);
+            }
+            sleep(BETWEEN_COMPARISONS).await;
+        }
     }
 
     /// Runs until it is aborted.

@@ -16,10 +16,11 @@
 mod database_url;
 mod follow;
 mod pools;
+mod provider;
 mod search;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use sqlx::PgPool;
@@ -45,9 +46,11 @@ pub struct Primary {
     following: Option<Arc<Following>>,
 }
 
+#[derive(Default)]
 struct Following {
     pools: Pools,
-    _task: AbortOnDropHandle<()>,
+    /// For [`Primary::of_pool`] it starts with the first pool, because a builder may be made outside a runtime.
+    task: OnceLock<AbortOnDropHandle<()>>,
 }
 
 impl Primary {
@@ -65,7 +68,13 @@ impl Primary {
         let Ok(place) = tokio::time::timeout(timeout, searching).await else { return Err(none) };
         let (server, pools) = (Server::new(url, place), Pools::default());
         let task = AbortOnDropHandle::new(tokio::spawn(server.clone().follow(pools.clone())));
-        Ok(Self { server, following: Some(Arc::new(Following { pools, _task: task })) })
+        Ok(Self { server, following: Some(Arc::new(Following { pools, task: task.into() })) })
+    }
+
+    /// The server of a host's pool, with the options that the pool has at each moment, such as a new password. It takes no
+    /// connection from the pool.
+    pub(crate) fn of_pool(pool: &PgPool) -> Self {
+        Self { server: Server::of_pool(pool), following: Some(Arc::default()) }
     }
 
     /// The options that lead to the server that was last found to be the primary.
@@ -92,6 +101,8 @@ impl Primary {
         let pool = self.server.tested(options, release_timeout).connect_lazy_with(adapt(self.options()));
         if let Some(following) = &self.following {
             following.pools.add(&pool, adapt, &self.server);
+            let follow = || tokio::spawn(self.server.clone().follow_origin(following.pools.clone()));
+            following.task.get_or_init(|| AbortOnDropHandle::new(follow()));
         }
         pool
     }

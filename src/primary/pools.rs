@@ -53,6 +53,11 @@ impl Pools {
         pools.push((pool.clone(), adapt));
     }
 
+    /// Gives new connections the current options of `server`.
+    pub(super) fn renew(&self, server: &Server) {
+        self.open().iter().for_each(|(pool, adapt)| pool.set_connect_options(adapt(server.options())));
+    }
+
     /// Leads new connections to `host`, calls `publish`, and closes the idle connections.
     pub(super) fn move_to(&self, host: &PgConnectOptions, publish: impl FnOnce()) {
         let pools = self.open();

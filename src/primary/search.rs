@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::database_url::{DatabaseUrl, address};
+use super::provider::with_provider;
 
 /// The time limit for connecting to a host and asking it.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -121,7 +122,8 @@ async fn probe(options: PgConnectOptions, needs_writable: bool) -> Result<(), Un
 
 /// Leaves out `extra_float_digits`, which poolers refuse.
 pub(super) async fn connect(options: PgConnectOptions) -> Result<PgConnection, sqlx::Error> {
-    options.application_name("postrider").extra_float_digits(None).disable_statement_logging().connect().await
+    let options = with_provider(options).application_name("postrider");
+    options.extra_float_digits(None).disable_statement_logging().connect().await
 }
 
 /// Judges a server as libpq does. The session must not have changed `default_transaction_read_only`.

@@ -38,7 +38,7 @@ pub struct SubsystemBuilder {
 
 impl Subsystem {
     /// Begins with the database of the host's pool. The actors get connections of their own, so neither can use up those
-    /// of the other.
+    /// of the other. New connections follow [`PgPool::set_connect_options`], so the password may change.
     ///
     /// ```no_run
     /// # use postrider::Subsystem;
@@ -48,7 +48,7 @@ impl Subsystem {
     /// # }
     /// ```
     pub fn builder(pool: &PgPool) -> SubsystemBuilder {
-        let database = pool.connect_options().as_ref().clone().into();
+        let database = Primary::of_pool(pool);
         let config = SubsystemConfig::default();
         SubsystemBuilder { database, channels: Vec::new(), config, keep_events: None, adds_identity: true }
     }
