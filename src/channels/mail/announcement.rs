@@ -166,7 +166,7 @@ impl AnnouncementTransport {
             return custom::prepare(&self.mailer, &self.reads, lease).await;
         };
         let Some((directory, links)) = &self.linking else {
-            let next = "start a replica with --link-key and --pages".to_owned();
+            let next = "start a replica with --link-key and --pages; in Rust, Settings.link_keys and .pages".to_owned();
             return Ok(Prepared::Message(Err(NoMessage::Missing(&MISSING_LINK_KEY, next))));
         };
         let mut reading = self.reads.connection().await?;

@@ -157,7 +157,8 @@ impl Mailer {
             return Ok(());
         }
         let allowed: Vec<&str> = self.domains.keys().map(String::as_str).collect();
-        Err(NoMessage::Missing(&MISSING_MAIL_DOMAIN, format!("add the domain; allowed are {}", allowed.join(", "))))
+        let add = "add the domain (in Rust, to Settings.mail_domains or Mailer::with_domain)";
+        Err(NoMessage::Missing(&MISSING_MAIL_DOMAIN, format!("{add}; allowed are {}", allowed.join(", "))))
     }
 
     /// Sends the message as the domain of `author` does: with its bounce address, and signed if it has a key.

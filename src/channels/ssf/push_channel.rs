@@ -186,7 +186,7 @@ impl PushTransport {
             };
             let Some(sealed) = sealed else { return Ok(Turn::Now(stream, None)) };
             let Some(header) = self.stream_key.as_ref().and_then(|key| key.open(stream.id, url, &sealed)) else {
-                tracing::warn!(stream = %stream.id, "no --ssf-key opens the receiver's header for this URL; its deliveries are retried");
+                tracing::warn!(stream = %stream.id, "no --ssf-key (Settings.ssf_keys) opens the receiver's header for this URL; its deliveries are retried");
                 return Ok(Turn::Not(Outcome::retry(Reason::Secret).into()));
             };
             Ok(Turn::Now(stream, Some(header)))

@@ -41,7 +41,7 @@ impl From<Unopened> for ReceiverError {
     fn from(_: Unopened) -> Self {
         Self::advised(
             "no webhook key opens the endpoint's sealed secret or headers",
-            "add the --webhook-key that sealed them; if it is lost, rotate the secret and set all headers again",
+            "add the --webhook-key that sealed them (in Rust, the WebhookKey); if it is lost, rotate the secret and set all headers again",
         )
     }
 }

@@ -238,14 +238,17 @@ async fn sealing_key<'a>(
     let key = key.ok_or_else(no_key)?;
     if key.is_used_by(&replicas(connection).await?) == Some(false) {
         let why = "a running replica lacks this webhook key, so it could not open what the key seals";
-        return Err(ReceiverError::advised(why, "name first a --webhook-key that every `serve` has"));
+        return Err(ReceiverError::advised(
+            why,
+            "name first a --webhook-key that every `serve` has; in Rust, such a WebhookKey",
+        ));
     }
     Ok(key)
 }
 
 fn no_key() -> ReceiverError {
     let why = "an endpoint's own secret and headers are sealed, so this change needs the webhook key";
-    ReceiverError::advised(why, "pass the --webhook-key that `serve` has")
+    ReceiverError::advised(why, "pass the --webhook-key that `serve` has; in Rust, the replicas' WebhookKey")
 }
 
 async fn lock(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Credentials>, sqlx::Error> {

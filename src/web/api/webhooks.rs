@@ -55,7 +55,7 @@ async fn key<'a>(call: &'a Call, connection: &mut PgConnection) -> Result<&'a We
     let replicas = replicas(connection).await?;
     let key = call.api.webhook_key.as_ref().filter(|key| key.is_used_by(&replicas) != Some(false));
     key.ok_or_else(|| {
-        Refusal::conflict("this replica lacks the key that signs webhooks; give every replica the same --webhook-key")
+        Refusal::conflict("this replica lacks the key that signs webhooks; give every replica the same --webhook-key (Settings.webhook_key)")
     })
 }
 

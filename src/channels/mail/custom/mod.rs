@@ -144,7 +144,10 @@ impl Envelope<'_> {
         }
         let keys = self.mailer.seal_keys();
         SealKey::open(keys, stored.sender.as_deref(), &stored.recipients, sealed).map_err(|why| match why {
-            Unopened::MissingKey(id) => NoMessage::Missing(&MISSING_SEAL_KEY, format!("add the key with the id {id}")),
+            Unopened::MissingKey(id) => NoMessage::Missing(
+                &MISSING_SEAL_KEY,
+                format!("add the key with the id {id}; in Rust, to Settings.seal_keys or Mailer::with_seal_keys"),
+            ),
             Unopened::OtherVersion => NoMessage::Unreadable,
             Unopened::Broken => (&BROKEN_SEAL).into(),
         })
@@ -204,7 +207,10 @@ impl Envelope<'_> {
 
 fn unrendered(why: NotRendered) -> NoMessage {
     match why {
-        NotRendered::NoTemplate => NoMessage::Missing(&MISSING_TEMPLATE, "add it to the folder".to_owned()),
+        NotRendered::NoTemplate => NoMessage::Missing(
+            &MISSING_TEMPLATE,
+            "add it to the folder; in Rust, that is Settings.mail_templates".to_owned(),
+        ),
         NotRendered::Fields => (&TEMPLATE_FIELDS).into(),
     }
 }

@@ -148,7 +148,8 @@ impl EmailTransport {
                 Ok(Prepared::letter(to.address, RecoveryLink { handle: to.handle, link, expires_at }))
             }
             (EmailMessage::VerificationLink { .. } | EmailMessage::RecoveryLink { .. }, None) => {
-                let next = "start a replica with --link-key and --pages".to_owned();
+                let next =
+                    "start a replica with --link-key and --pages; in Rust, Settings.link_keys and .pages".to_owned();
                 Ok(Prepared::Message(Err(NoMessage::Missing(&MISSING_LINK_KEY, next))))
             }
             (EmailMessage::Notification { address, notice, .. }, _) => {

@@ -188,7 +188,7 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMa
     }
     if lacks_key {
         return Err(Refusal::conflict(
-            "this replica has no key to seal the mail with; give every replica a --seal-key",
+            "this replica has no key to seal the mail with; give every replica a --seal-key (Settings.seal_keys)",
         ));
     }
     let mut mail = mail?.within(traceparent(&headers));
