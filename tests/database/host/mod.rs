@@ -1,5 +1,6 @@
 //! `src/host`: the subsystem as a host embeds it.
 
+mod credentials;
 pub mod embedding;
 mod networks;
 mod policies;
