@@ -19,6 +19,8 @@ pub mod queue;
 pub mod receivers;
 mod schema;
 pub mod send;
+#[cfg(feature = "service")]
+pub mod service;
 pub mod telemetry;
 #[cfg(feature = "http")]
 pub mod web;
@@ -35,6 +37,9 @@ pub use queue::Connections;
 pub use schema::{check_schema, migrate, migrate_without_identity};
 #[doc(inline)]
 pub use send::{Logout, Mail, Refusal, SendError, Statement, WebhookEvent};
+#[cfg(feature = "service")]
+#[doc(inline)]
+pub use service::{Failure, Key, Postrider, Settings};
 pub use telemetry::metrics::HISTOGRAM_BUCKETS;
 
 pub use postrider_actors as actors;

@@ -1,14 +1,13 @@
-//! The error of a failed command: the failure, its causes and the next steps. `main` prints it to stderr and exits with
-//! its code.
+//! The error of a start or a command: the failure, its causes and the next steps.
 
 use std::error::Error;
-use std::process::ExitCode;
+use std::fmt;
 
-use super::tell::tell;
+use crate::receivers::ReceiverError;
 
-/// The exit codes other than 0.
+/// The program's exit codes other than 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Exit {
+pub enum Exit {
     /// The command failed for any other reason.
     Failed = 1,
     /// The arguments, a setting or the database's schema do not allow the command. clap uses the same code for
@@ -26,9 +25,10 @@ pub(super) enum Exit {
     Interrupted = 130,
 }
 
-/// A failed command. Build it with `new`, then add causes and next steps.
-#[derive(Debug)]
-pub(super) struct Failure {
+/// The reason why Postrider did not start, reload or go on. Its text says what failed, why, and what to do next, and has no
+/// secret. `Debug` shows the same text, so `main` may return it.
+#[derive(Clone)]
+pub struct Failure {
     exit: Exit,
     what: String,
     causes: Vec<String>,
@@ -36,17 +36,20 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    pub(super) fn new(exit: Exit, what: impl Into<String>) -> Self {
+    #[doc(hidden)]
+    pub fn new(exit: Exit, what: impl Into<String>) -> Self {
         Self { exit, what: what.into(), causes: Vec::new(), advice: Vec::new() }
     }
 
-    pub(super) fn interrupted() -> Self {
+    #[doc(hidden)]
+    pub fn interrupted() -> Self {
         Self::new(Exit::Interrupted, "interrupted")
     }
 
     /// Adds an error and its sources as causes. Many errors repeat their source in their own message: such a source is
     /// not added again.
-    pub(super) fn because(mut self, error: &dyn Error) -> Self {
+    #[doc(hidden)]
+    pub fn because(mut self, error: &dyn Error) -> Self {
         let mut next = Some(error);
         while let Some(error) = next {
             let text = message(error);
@@ -59,34 +62,81 @@ impl Failure {
     }
 
     /// Adds a next step for the user.
-    pub(super) fn advise(mut self, advice: impl Into<String>) -> Self {
+    #[doc(hidden)]
+    pub fn advise(mut self, advice: impl Into<String>) -> Self {
         self.advice.push(advice.into());
         self
     }
 
     /// Creates a failure with the error's own message, and its sources as causes.
-    pub(super) fn of(exit: Exit, error: &dyn Error) -> Self {
+    #[doc(hidden)]
+    pub fn of(exit: Exit, error: &dyn Error) -> Self {
         Self::new(exit, message(error)).because(error)
     }
 
     /// The failure with its causes, and the next steps if there are any: one line each.
-    pub(super) fn told(&self) -> (String, Option<String>) {
+    #[doc(hidden)]
+    pub fn told(&self) -> (String, Option<String>) {
         let what: Vec<&str> = std::iter::once(&self.what).chain(&self.causes).map(String::as_str).collect();
         (what.join(": "), (!self.advice.is_empty()).then(|| self.advice.join("; ")))
     }
 
-    /// The text for stderr, with a line for each cause and each next step.
-    fn text(&self) -> String {
-        let mut text = format!("error: {}\n", self.what);
-        self.causes.iter().for_each(|cause| text.push_str(&format!("  because: {cause}\n")));
-        self.advice.iter().for_each(|advice| text.push_str(&format!("  next: {advice}\n")));
-        text
+    #[doc(hidden)]
+    pub fn stopped(cause: &dyn Error) -> Self {
+        Self::new(Exit::Failed, "postrider stopped unexpectedly").because(cause)
     }
 
-    /// Prints the failure to stderr and returns its exit code.
-    pub(super) fn report(&self) -> ExitCode {
-        tell(self.text().trim_end());
-        ExitCode::from(self.exit as u8)
+    #[doc(hidden)]
+    pub const fn exit(&self) -> Exit {
+        self.exit
+    }
+
+    /// Whether the database could not be reached, so that a later try may succeed with the same settings.
+    pub fn is_unreachable(&self) -> bool {
+        self.exit == Exit::Unreachable
+    }
+
+    pub(in crate::service) fn reworded(mut self, reword: impl Fn(&str) -> String) -> Self {
+        [&mut self.what]
+            .into_iter()
+            .chain(&mut self.causes)
+            .chain(&mut self.advice)
+            .for_each(|text| *text = reword(text));
+        self
+    }
+}
+
+/// A line for the failure, for each cause and for each next step.
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.what)?;
+        self.causes.iter().try_for_each(|cause| write!(f, "\n  because: {cause}"))?;
+        self.advice.iter().try_for_each(|advice| write!(f, "\n  next: {advice}"))
+    }
+}
+
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl Error for Failure {}
+
+#[doc(hidden)]
+impl From<ReceiverError> for Failure {
+    fn from(error: ReceiverError) -> Self {
+        match error {
+            ReceiverError::Missing("id") => Self::new(Exit::Usage, "the id must not be empty"),
+            ReceiverError::Missing(flag) => Self::new(Exit::Usage, format!("--{flag} is missing"))
+                .advise("a new receiver needs it; --help lists all settings"),
+            ReceiverError::WouldRedirect(_) => {
+                Self::of(Exit::Usage, &error).advise("pass --redirect-waiting, or wait until they are sent")
+            }
+            ReceiverError::Refused { why, next } => next.into_iter().fold(Self::new(Exit::Usage, why), Self::advise),
+            ReceiverError::Database(source) => Self::new(exit_of(&source), "nothing was changed").because(&source),
+            error => Self::of(Exit::Failed, &error),
+        }
     }
 }
 
@@ -98,12 +148,12 @@ fn message(error: &dyn Error) -> String {
 }
 
 /// Whether the server refused because the role lacks a privilege.
-pub(super) fn is_denied(error: &sqlx::Error) -> bool {
+pub fn is_denied(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "42501")
 }
 
 /// `Unreachable` if there was no connection or the server turned it away, otherwise `Failed`.
-pub(super) fn exit_of(error: &sqlx::Error) -> Exit {
+pub fn exit_of(error: &sqlx::Error) -> Exit {
     use sqlx::Error as E;
     match error {
         // SQLSTATE classes 08 (connection), 53 (resources) and 57 (operator intervention).
@@ -128,6 +178,6 @@ mod tests {
     fn a_source_that_its_error_already_repeats_is_told_once() {
         let error = Outer(std::io::Error::other("inner"));
         let failure = Failure::new(Exit::Failed, "it failed").because(&error).advise("do this");
-        assert_eq!(failure.text(), "error: it failed\n  because: outer: inner\n  next: do this\n");
+        assert_eq!(failure.to_string(), "it failed\n  because: outer: inner\n  next: do this");
     }
 }

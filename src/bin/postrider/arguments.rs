@@ -1,9 +1,7 @@
 //! Defines the program's commands, and the flags and environment variables that all of them share.
 
-pub(crate) mod addresses;
 #[cfg(test)]
 mod documented;
-pub(crate) mod networks;
 #[cfg(test)]
 mod promised;
 
@@ -11,10 +9,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
+use postrider::Settings;
+pub(crate) use postrider::service::settings::{addresses, networks};
 
 use super::doctor::DoctorArguments;
 use super::duration;
-use super::serve::{DevArguments, ServeArguments};
+use super::serve::DevArguments;
 use super::top::TopArguments;
 use crate::commands::announce::AnnounceArguments;
 use crate::commands::audit::AuditArguments;
@@ -115,7 +115,7 @@ pub(super) enum Command {
     /// Create or update the tables of Postrider in the database.
     Migrate(MigrateCommand),
     /// Send deliveries, and serve the admin page, metrics and health over HTTP.
-    Serve(Box<ServeArguments>),
+    Serve(Box<Settings>),
     /// Develop against Postrider: catch all e-mail and webhooks, and show them in the browser. Needs no settings.
     Dev(Box<DevArguments>),
     /// Try Postrider with local receivers that work, fail and hang. Takes about 20 seconds.

@@ -1,29 +1,31 @@
 //! Finds the database of a command: the one that its settings name, or else the private PostgreSQL.
 
-use std::error::Error as _;
+use std::ops::Deref;
 use std::path::PathBuf;
 
 use postrider::local::postgres::{self, Binaries, Error, Found, Options, PrivatePostgres, default_data_folder};
-use postrider::primary::{Primary, UrlError};
-use postrider::queue::{SchemaError, check_rights};
-use sqlx::PgConnection;
+use postrider::service::database as service;
 use sqlx::postgres::PgConnectOptions;
 
 use super::arguments::Global;
-use super::failure::{Exit, Failure, is_denied};
+use super::failure::{Exit, Failure};
 
 /// The name of the database in a private PostgreSQL.
 const PRIVATE_DATABASE: &str = "postrider";
 
 /// A database, and its server if this process runs it.
 pub(super) struct Database {
-    /// The server that was the primary when the command began.
-    pub(super) options: PgConnectOptions,
-    pub(super) primary: Primary,
+    reached: service::Database,
     /// A private PostgreSQL, which stops when this value is dropped.
     pub(super) server: Option<PrivatePostgres>,
-    /// True for a private PostgreSQL, also if another process runs it.
-    private: bool,
+}
+
+impl Deref for Database {
+    type Target = service::Database;
+
+    fn deref(&self) -> &Self::Target {
+        &self.reached
+    }
 }
 
 impl Database {
@@ -34,7 +36,7 @@ impl Database {
         }
         let data = data_folder(global)?;
         match postgres::look(&data).map_err(|error| failure(&error))? {
-            Found::Running(attached) => Ok(Self::private(attached.connect_options(PRIVATE_DATABASE), None)),
+            Found::Running(attached) => Ok(Self::private(global, attached.connect_options(PRIVATE_DATABASE), None)),
             Found::Stopped => Self::start(global, data).await,
             Found::Nothing => Err(Failure::new(
                 Exit::Usage,
@@ -61,30 +63,18 @@ impl Database {
     }
 
     pub(super) async fn at(url: &str, global: &Global) -> Result<Self, Failure> {
-        let url = url.parse().map_err(|error| url_failure(&error))?;
-        let primary = Primary::find(url, global.database_timeout).await.map_err(|error| {
-            let what = "cannot connect to a primary among the hosts of --database-url (DATABASE_URL)";
-            Failure::new(Exit::Unreachable, what)
-                .because(&error)
-                .advise("check that the primary runs and is in the list")
-        })?;
-        Ok(Self { options: primary.options(), primary, server: None, private: false })
+        Ok(Self { reached: service::Database::at(url, global.database_timeout).await?, server: None })
     }
 
-    fn private(options: PgConnectOptions, server: Option<PrivatePostgres>) -> Self {
-        Self { primary: options.clone().into(), options, server, private: true }
+    fn private(global: &Global, options: PgConnectOptions, server: Option<PrivatePostgres>) -> Self {
+        Self { reached: service::Database::private(options, global.database_timeout), server }
     }
 
     async fn start(global: &Global, data: PathBuf) -> Result<Self, Failure> {
         let binaries = Binaries::find(global.pg_bin.as_deref()).map_err(|error| failure(&error))?;
         let server = PrivatePostgres::start(Options::new(binaries, data)).await.map_err(|error| failure(&error))?;
         server.ensure_database(PRIVATE_DATABASE).await.map_err(|error| failure(&error))?;
-        Ok(Self::private(server.connect_options(PRIVATE_DATABASE), Some(server)))
-    }
-
-    /// True for a private PostgreSQL. `serve` always migrates it, because no operator does.
-    pub(super) fn is_private(&self) -> bool {
-        self.private
+        Ok(Self::private(global, server.connect_options(PRIVATE_DATABASE), Some(server)))
     }
 
     /// The command line that opens psql on the database, if this process runs the server.
@@ -97,17 +87,6 @@ impl Database {
         self.server.as_ref().map(|server| server.url(PRIVATE_DATABASE))
     }
 
-    /// Describes the database for people, without the password.
-    pub(super) fn shown(&self) -> String {
-        let (user, port) = (self.options.get_username(), self.options.get_port());
-        let host = match self.options.get_socket() {
-            Some(socket) => socket.display().to_string(),
-            None => self.options.get_host().to_owned(),
-        };
-        let database = self.options.get_database().unwrap_or(user);
-        format!("database {database} on {host}:{port} as {user}")
-    }
-
     /// Stops the server, if this process runs it.
     pub(super) async fn close(self) -> Result<(), Failure> {
         match &self.server {
@@ -115,33 +94,6 @@ impl Database {
             None => Ok(()),
         }
     }
-}
-
-/// Checks that the schema fits this release. If the role may not read it, the error says what to grant.
-pub(super) async fn check_schema(connection: &mut PgConnection) -> Result<(), SchemaError> {
-    let checked = postrider::check_schema(&mut *connection).await;
-    if matches!(&checked, Err(SchemaError::Database(error)) if is_denied(error)) {
-        check_table_privileges(connection).await?;
-    }
-    checked
-}
-
-/// Checks the role's privileges on the tables of the queue, and on those of the identity schema if the database has it.
-pub(super) async fn check_table_privileges(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-    // Unlike `has_identity_schema`, this needs no privilege.
-    let has_identity = sqlx::query_scalar("select pg_catalog.to_regnamespace('postrider_identity') is not null");
-    let schemas: &[&str] = if has_identity.fetch_one(&mut *connection).await? {
-        &["postrider", "postrider_identity"]
-    } else {
-        &["postrider"]
-    };
-    check_rights(connection, schemas).await
-}
-
-fn url_failure(error: &UrlError) -> Failure {
-    let failure = Failure::new(Exit::Usage, format!("--database-url (DATABASE_URL) {}", error.problem()));
-    let failure = error.source().into_iter().fold(failure, Failure::because);
-    error.advice().iter().fold(failure, Failure::advise)
 }
 
 fn named(global: &Global) -> Option<&str> {

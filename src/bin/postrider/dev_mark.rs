@@ -7,7 +7,7 @@
 use postrider::channels::built_in;
 use sqlx::PgConnection;
 
-use crate::arguments::networks::NetworkArguments;
+use crate::arguments::networks::Networks;
 use crate::connection::failed;
 use crate::failure::Failure;
 
@@ -59,10 +59,7 @@ pub(crate) async fn mark(connection: &mut PgConnection, seconds: f64) -> Result<
 }
 
 /// The networks that receivers in this database may be in. In that of `dev`, a URL may begin with `http://localhost`.
-pub(crate) async fn networks(
-    connection: &mut PgConnection,
-    given: &NetworkArguments,
-) -> Result<NetworkArguments, Failure> {
+pub(crate) async fn networks(connection: &mut PgConnection, given: &Networks) -> Result<Networks, Failure> {
     let marked = "select exists (select from postrider.compatibility c where c.dev_started_at is not null)";
     let is_dev = async {
         let is_marked: bool = sqlx::query_scalar(marked).fetch_one(&mut *connection).await?;

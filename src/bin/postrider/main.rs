@@ -1,6 +1,6 @@
 //! The `postrider` program: migrates the database, delivers, and lets operators see and change deliveries.
 //!
-//! Data goes to stdout, everything else to stderr. A command that fails writes nothing to stdout. `failure.rs` has the
+//! Data goes to stdout, everything else to stderr. A command that fails writes nothing to stdout. `Exit` has the
 //! exit codes, and `docs/cli.md` documents all of this.
 
 mod arguments;
@@ -11,10 +11,6 @@ mod database;
 mod demo;
 mod dev_mark;
 mod doctor;
-mod duration;
-mod failure;
-mod given_keys;
-mod index_builds;
 mod json;
 mod logging;
 mod login;
@@ -22,7 +18,6 @@ mod memory;
 mod moment;
 mod operator;
 mod progress;
-mod secrecy;
 mod serve;
 mod served;
 mod settings;
@@ -39,6 +34,8 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
+use postrider::service::failure;
+use postrider::service::settings::{duration, secrecy};
 
 use self::arguments::{Arguments, Command, Global};
 use self::commands::{
@@ -55,7 +52,7 @@ fn main() -> ExitCode {
     let settings::Read { matches, warnings } = match settings::read(Arguments::command(), std::env::args_os().collect())
     {
         Ok(read) => read,
-        Err(failure) => return failure.report(),
+        Err(failure) => return report(&failure),
     };
     suggestions::remember(&matches);
     let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -71,8 +68,14 @@ fn main() -> ExitCode {
     match perform(&arguments, &warnings).and_then(|output| print(&output.text).map(|()| output.exit)) {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(exit)) => ExitCode::from(exit as u8),
-        Err(failure) => failure.report(),
+        Err(failure) => report(&failure),
     }
+}
+
+/// Prints the failure to stderr and returns its exit code.
+fn report(failure: &Failure) -> ExitCode {
+    tell::tell(format!("error: {failure}").trim_end());
+    ExitCode::from(failure.exit() as u8)
 }
 
 /// The text that a successful command writes to stdout, and its exit code if that is not 0.

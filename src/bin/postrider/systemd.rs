@@ -40,11 +40,6 @@ pub(crate) fn credentials_directory() -> Option<PathBuf> {
     std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from)
 }
 
-/// The start of the file names of receivers' secrets in that folder.
-pub(crate) fn secrets_prefix() -> String {
-    format!("{PREFIX}secrets_")
-}
-
 /// Makes each credential that is there the default of its setting. Flags and the environment come first.
 pub(crate) fn with_credentials(command: Command, settings: Option<&Path>) -> Command {
     let beside = || Some(settings?.parent()?.join("credentials"));

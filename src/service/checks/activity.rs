@@ -1,11 +1,11 @@
 //! Checks what other clients do on the server: old transactions, unread replication slots, connections in use.
 
-use postrider::channels::built_in;
 use sqlx::PgConnection;
 
 use super::check::Check;
+use crate::channels::built_in;
 
-pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::Error> {
+pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::Error> {
     Ok(vec![snapshots(&mut *connection).await?, room(connection).await?])
 }
 
@@ -89,7 +89,7 @@ struct Room {
 }
 
 /// Checks the limits of the server, the database and the role.
-pub(super) async fn room(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
+pub async fn room(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
     // The connections of one `serve`: see `--actors-pool-size` in docs/cli.md.
     let needed = 6 + 2 * built_in().len() as i64;
     let rooms: Vec<Room> = sqlx::query_as(

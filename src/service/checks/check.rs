@@ -1,13 +1,17 @@
 //! The result of one check.
 
-use serde::Serialize;
+use std::time::Duration;
 
-use crate::failure::Failure;
+use serde::Serialize;
+use tokio::time::timeout;
+
+use crate::service::failure::{Exit, Failure};
+use crate::service::settings::naming::Naming;
 
 /// How a check ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Pass,
     /// It works, but needs attention.
     Warn,
@@ -16,7 +20,7 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
-    pub(super) const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Pass => "pass",
             Self::Warn => "warn",
@@ -27,46 +31,64 @@ impl Verdict {
 
 /// The name of a check, its result, and how to fix the problem.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Check {
-    pub(super) name: &'static str,
+pub struct Check {
+    pub name: &'static str,
     #[serde(rename = "result")]
-    pub(super) verdict: Verdict,
-    pub(super) found: String,
+    pub verdict: Verdict,
+    pub found: String,
     /// Always `None` if the check passed.
-    pub(super) mend: Option<String>,
+    pub mend: Option<String>,
     /// `serve` could deliver nothing, so it does not start.
     #[serde(skip)]
-    pub(super) stops_all: bool,
+    pub stops_all: bool,
 }
 
 impl Check {
-    pub(crate) fn pass(name: &'static str, found: impl Into<String>) -> Self {
+    pub fn pass(name: &'static str, found: impl Into<String>) -> Self {
         Self { name, verdict: Verdict::Pass, found: found.into(), mend: None, stops_all: false }
     }
 
-    pub(crate) fn warn(name: &'static str, found: impl Into<String>, mend: impl Into<String>) -> Self {
+    pub fn warn(name: &'static str, found: impl Into<String>, mend: impl Into<String>) -> Self {
         Self { name, verdict: Verdict::Warn, found: found.into(), mend: Some(mend.into()), stops_all: false }
     }
 
-    pub(crate) fn fail(name: &'static str, found: impl Into<String>, mend: impl Into<String>) -> Self {
+    pub fn fail(name: &'static str, found: impl Into<String>, mend: impl Into<String>) -> Self {
         Self { name, verdict: Verdict::Fail, found: found.into(), mend: Some(mend.into()), stops_all: false }
     }
 
     /// A failed check, with the message and the next steps of `failure`.
-    pub(crate) fn failed(name: &'static str, failure: &Failure) -> Self {
+    pub fn failed(name: &'static str, failure: &Failure) -> Self {
         let (found, mend) = failure.told();
         Self { name, verdict: Verdict::Fail, found, mend, stops_all: false }
     }
 
     /// Logs a check that did not pass.
-    pub(crate) fn log(&self) {
+    pub(in crate::service) fn log(&self, naming: Naming) {
         if let Self { name, found, mend: Some(mend), stops_all: false, .. } = self {
-            tracing::warn!(check = name, next = mend, "{found}");
+            tracing::warn!(check = name, next = naming.reword(mend), "{}", naming.reword(found));
         }
     }
 
     /// Marks a failed check that stops every delivery.
-    pub(super) fn stopping_all(self) -> Self {
+    pub fn stopping_all(self) -> Self {
         Self { stops_all: true, ..self }
+    }
+}
+
+/// The time limit for each group of checks.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub async fn asked(name: &'static str, asking: impl Future<Output = Result<Vec<Check>, sqlx::Error>>) -> Vec<Check> {
+    match timeout(CHECK_TIMEOUT, asking).await {
+        Ok(Ok(checks)) => checks,
+        Ok(Err(error)) => {
+            let failure = Failure::new(Exit::Failed, "the check failed").because(&error);
+            vec![Check::failed(name, &failure.advise("look into the server's log"))]
+        }
+        Err(_) => vec![Check::fail(
+            name,
+            format!("no answer within {CHECK_TIMEOUT:?}"),
+            "find out what the server is busy with: select pid, state, query from pg_stat_activity;",
+        )],
     }
 }

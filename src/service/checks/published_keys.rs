@@ -1,25 +1,25 @@
 //! Checks for `postrider doctor` that the issuer publishes the signing keys, because clients find them only there.
 
-use postrider::keys::signing::{SigningKey, SigningKeys};
-use postrider::outbound::header::{ACCEPT, HeaderValue};
-use postrider::outbound::{Bytes, Destination, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method, ReplyBody};
-use postrider::queue::messages::error_in_words;
 use serde_json::Value;
 
-use super::arguments::ServeArguments;
-use super::plan;
-use crate::doctor::Check;
+use super::check::Check;
+use crate::keys::signing::{SigningKey, SigningKeys};
+use crate::outbound::header::{ACCEPT, HeaderValue};
+use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method, ReplyBody};
+use crate::queue::messages::error_in_words;
+use crate::service::plan;
+use crate::service::settings::Settings;
 
 const NAME: &str = "published keys";
 const COMPARE: &str = "let this machine reach it, or compare it yourself with the output of `postrider keys jwks FILE`";
 const NAME_IT: &str = "name the URL of the key set with --jwks-uri (POSTRIDER_JWKS_URI)";
 
 /// Returns nothing if the settings lack an issuer or usable keys, because other checks report that.
-pub(super) async fn examine(arguments: &ServeArguments, jwks_uri: Option<&str>) -> Vec<Check> {
-    let (Ok(issuer), Ok(keys)) = (plan::issuer(&arguments.issuer), plan::signing_keys(arguments)) else {
+pub(super) async fn examine(settings: &Settings, jwks_uri: Option<&str>) -> Vec<Check> {
+    let (Ok(issuer), Ok(keys)) = (plan::issuer(&settings.issuer), plan::signing_keys(settings)) else {
         return Vec::new();
     };
-    let Ok(client) = plan::client(arguments, arguments.engine.config().engine.send_timeout) else { return Vec::new() };
+    let Ok(client) = plan::client(settings) else { return Vec::new() };
     let jwks_uri = match jwks_uri {
         Some(uri) => uri.to_owned(),
         None => match find_jwks_uri(&client, &issuer).await {

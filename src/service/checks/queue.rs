@@ -4,29 +4,29 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use postrider::channels::built_in;
-use postrider::queue::audit::audit;
-use postrider::queue::{
-    HoldKind, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema, holds,
-};
 use postrider_actors::AuditPolicy;
 use sqlx::PgConnection;
 
 use super::check::{Check, Verdict};
-use crate::connection::{no_identity_schema, schema_failure};
-use crate::database::{Database, check_schema, check_table_privileges};
+use crate::channels::built_in;
+use crate::queue::audit::audit;
+use crate::queue::{
+    HoldKind, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema, holds,
+};
+use crate::service::database::{Database, check_schema, check_table_privileges};
+use crate::service::database::{no_identity_schema, schema_failure};
 
 const MOST_OWNERS: u32 = 1000;
 const AUDITED_ROWS: NonZeroU32 = NonZeroU32::new(10_000).unwrap();
 
 impl Check {
-    pub(super) fn is_well(&self) -> bool {
+    pub fn is_well(&self) -> bool {
         self.verdict == Verdict::Pass
     }
 }
 
 /// `needs_identity` is the flag of a channel that needs the identity schema.
-pub(super) async fn schema(connection: &mut PgConnection, database: &Database, needs_identity: Option<&str>) -> Check {
+pub async fn schema(connection: &mut PgConnection, database: &Database, needs_identity: Option<&str>) -> Check {
     const NAME: &str = "migrations";
     let checked = async {
         check_schema(connection).await?;
@@ -40,7 +40,7 @@ pub(super) async fn schema(connection: &mut PgConnection, database: &Database, n
     }
 }
 
-pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::Error> {
+pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::Error> {
     let rights = rights(&mut *connection).await?;
     if !rights.is_well() {
         return Ok(vec![rights]);
@@ -69,7 +69,7 @@ async fn rights(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
     judge_privileges("rights", check_table_privileges(connection).await, "this role can read and write every table")
 }
 
-pub(super) async fn functions(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
+pub async fn functions(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
     let well = "this role can call every function, and no role can record without a grant";
     judge_privileges("functions", check_function_privileges(connection).await, well)
 }

@@ -1,19 +1,19 @@
 //! Checks that the receivers in the database have their secrets and signing keys.
 
-use postrider::channels::scim::destinations;
-use postrider::identity::{clients, streams};
-use postrider::keys::secrets::{SecretError, SecretRef, Secrets};
-use postrider::keys::signing::SigningKeys;
 use sqlx::PgConnection;
 
 use super::check::Check;
+use crate::channels::scim::destinations;
+use crate::identity::{clients, streams};
+use crate::keys::secrets::{SecretError, SecretRef, Secrets};
+use crate::keys::signing::SigningKeys;
 
 /// The most receivers that one check names.
 const NAMED: usize = 5;
 
 /// Reads the secret of each receiver that is switched on. A receiver without one gets nothing, and all others do.
-pub(super) async fn examine(connection: &mut PgConnection, secrets: &dyn Secrets) -> Result<Vec<Check>, sqlx::Error> {
-    if !postrider::queue::has_identity_schema(connection).await? {
+pub async fn examine(connection: &mut PgConnection, secrets: &dyn Secrets) -> Result<Vec<Check>, sqlx::Error> {
+    if !crate::queue::has_identity_schema(connection).await? {
         return Ok(Vec::new());
     }
     let destinations = destinations(&mut *connection).await?.into_iter().filter(|destination| !destination.is_paused);
@@ -54,7 +54,7 @@ fn judge(used: &[(String, SecretRef)], secrets: &dyn Secrets) -> Check {
 }
 
 /// Names the clients, and the streams if `with_streams`, whose algorithm none of the keys has.
-pub(super) async fn algorithms(
+pub async fn algorithms(
     connection: &mut PgConnection,
     keys: &SigningKeys,
     with_streams: bool,
@@ -80,7 +80,7 @@ pub(super) async fn algorithms(
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use postrider::keys::secrets::LocalSecrets;
+    use crate::keys::secrets::LocalSecrets;
 
     use super::super::check::Verdict;
     use super::*;

@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use postrider::queue::oldest_supported_server;
 use sqlx::PgConnection;
 
 use super::check::Check;
+use crate::queue::oldest_supported_server;
 
 const SETTINGS: [&str; 10] = [
     "server_version",
@@ -20,7 +20,7 @@ const SETTINGS: [&str; 10] = [
     "default_transaction_read_only",
 ];
 
-pub(super) async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::Error> {
+pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::Error> {
     let settings: Vec<(String, String)> =
         // Postrider's sessions turn the read-only default off. `reset_val` is the value that other sessions have.
         sqlx::query_as(

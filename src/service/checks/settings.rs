@@ -1,48 +1,52 @@
 //! Checks the settings of `serve`, the name servers and the mail relays for `postrider doctor`.
 
-use postrider::channels::mail::smtp::Smtp;
-use postrider::keys::signing::SigningKeys;
 use postrider_actors::Reason;
 
-use super::arguments::ServeArguments;
-use super::mail::{MailPlan, host_of};
-use super::{engine, plan, published_keys};
-use crate::doctor::Check;
+use super::check::Check;
+use super::published_keys;
+use crate::channels::mail::smtp::Smtp;
+use crate::keys::signing::SigningKeys;
+use crate::service::plan::mail::{MailPlan, host_of};
+use crate::service::plan::{self, HostParts, engine};
+use crate::service::settings::Settings;
+use crate::service::settings::naming::Naming;
 
 const SETTINGS_OF_SERVE: &str = "run this command with the same flags or environment as `postrider serve`";
 
 /// `jwks_uri` is where the issuer publishes its keys, if its metadata does not say so.
-pub(crate) async fn examine(arguments: &ServeArguments, jwks_uri: Option<&str>) -> Vec<Check> {
+pub async fn examine(settings: &Settings, jwks_uri: Option<&str>) -> Vec<Check> {
     // Without any channel, the settings of `serve` were probably not passed, and each missing one gets a warning.
-    let is_login = arguments.signs() || !arguments.has_channel();
-    let mut checks = vec![timing(arguments)];
-    checks.extend(is_login.then(|| signing_keys(arguments)));
-    checks.extend(link_keys(arguments));
-    checks.extend(custom_mail(arguments));
-    checks.extend(webhook_key(arguments));
+    let is_login = settings.signs() || !settings.has_channel();
+    let mut checks = vec![timing(settings)];
+    checks.extend(is_login.then(|| signing_keys(settings)));
+    checks.extend(link_keys(settings));
+    checks.extend(custom_mail(settings));
+    checks.extend(webhook_key(settings));
     checks.extend(proxy());
-    checks.extend(way_out(arguments).await);
-    checks.extend(published_keys::examine(arguments, jwks_uri).await);
-    if is_login || arguments.mail.has_relay() {
-        checks.extend(relays(arguments).await);
+    checks.extend(way_out(settings).await);
+    checks.extend(published_keys::examine(settings, jwks_uri).await);
+    if is_login || settings.has_relay() {
+        checks.extend(relays(settings).await);
     }
     checks
 }
 
-fn timing(arguments: &ServeArguments) -> Check {
-    match arguments.policies.prove(&arguments.engine.config().engine) {
+fn timing(settings: &Settings) -> Check {
+    match settings.prove() {
         // If `serve` accepts the settings, the channel that they do not fit is switched off.
-        Err(error) if plan::Plan::new(arguments).is_err() => Check::failed("timing", &engine::refused(&error)),
+        Err(error) if plan::Plan::new(settings, &HostParts::default()).is_err() => {
+            Check::failed("timing", &engine::refused(&error))
+        }
         _ => Check::pass("timing", "these settings can keep the guarantees"),
     }
 }
 
-fn signing_keys(arguments: &ServeArguments) -> Check {
+fn signing_keys(settings: &Settings) -> Check {
     const NAME: &str = "signing keys";
-    if arguments.signing_keys.is_empty() {
+    if settings.signing_keys.is_empty() {
         return Check::warn(NAME, "not checked, because none was given", SETTINGS_OF_SERVE);
     }
-    match plan::signing_keys(arguments) {
+    match plan::signing_keys(settings) {
         Ok(keys) => {
             let told: Vec<String> = keys.iter().map(|key| format!("{} {}", key.algorithm(), key.kid())).collect();
             Check::pass(NAME, told.join(", "))
@@ -51,34 +55,35 @@ fn signing_keys(arguments: &ServeArguments) -> Check {
     }
 }
 
-impl ServeArguments {
+impl Settings {
     /// The signing keys if they can be read, and whether they sign for streams too.
-    pub(crate) fn signing(&self) -> Option<(SigningKeys, bool)> {
-        Some((plan::signing_keys(self).ok()?, self.ssf.ssf))
+    #[doc(hidden)]
+    pub fn signing(&self) -> Option<(SigningKeys, bool)> {
+        Some((plan::signing_keys(self).ok()?, self.ssf))
     }
 }
 
 /// `None` if no seal key, sender's domain or template is set.
-fn custom_mail(arguments: &ServeArguments) -> Option<Check> {
+fn custom_mail(settings: &Settings) -> Option<Check> {
     const NAME: &str = "mail settings";
-    let plan = || MailPlan::new(arguments, arguments.engine.config().engine.send_timeout);
-    Some(match arguments.mail.custom.are_set().then(plan)? {
+    let plan = || MailPlan::new(settings, HostParts::default().directory());
+    Some(match settings.has_custom_mail().then(plan)? {
         Ok(_) => Check::pass(NAME, "seal keys, domains and templates can be used"),
         Err(failure) => Check::failed(NAME, &failure),
     })
 }
 
 /// `None` if there are no link keys.
-fn link_keys(arguments: &ServeArguments) -> Option<Check> {
-    match arguments.mail.link_keys() {
+fn link_keys(settings: &Settings) -> Option<Check> {
+    match settings.read_link_keys() {
         Ok(keys) => keys.map(|_| Check::pass("link keys", "can be read")),
         Err(failure) => Some(Check::failed("link keys", &failure)),
     }
 }
 
 /// `None` if no webhooks are sent.
-fn webhook_key(arguments: &ServeArguments) -> Option<Check> {
-    Some(match crate::commands::webhooks::key(&arguments.webhooks.webhook_key).transpose()? {
+fn webhook_key(settings: &Settings) -> Option<Check> {
+    Some(match crate::service::plan::webhooks::key(&settings.webhook_key).transpose()? {
         Ok(_) => Check::pass("webhook key", "can be read"),
         Err(failure) => Check::failed("webhook key", &failure),
     })
@@ -96,15 +101,15 @@ fn proxy() -> Option<Check> {
 }
 
 /// Checks the root certificates and the name servers.
-async fn way_out(arguments: &ServeArguments) -> Vec<Check> {
+async fn way_out(settings: &Settings) -> Vec<Check> {
     const NAMES: &str = "name servers";
-    let client = match plan::client(arguments, arguments.engine.config().engine.send_timeout) {
+    let client = match plan::client(settings) {
         Ok(client) => client,
         Err(failure) => return vec![Check::failed("way out", &failure)],
     };
     let roots = Check::pass("roots", "found root certificates to verify receivers");
     // Any name shows whether a server answers. The issuer's host should have an address too.
-    let host = match host_of(&arguments.issuer) {
+    let host = match host_of(&settings.issuer) {
         host if host.is_empty() => "example.com".to_owned(),
         host => host,
     };
@@ -132,16 +137,16 @@ async fn way_out(arguments: &ServeArguments) -> Vec<Check> {
 }
 
 /// Logs a relay that does not work. `serve` starts without it, because it may come back, and other channels need none.
-pub(super) async fn watch_relays(smtp: Option<Smtp>, has_extra_roots: bool) {
+pub(crate) async fn watch_relays(smtp: Option<Smtp>, has_extra_roots: bool, naming: Naming) {
     if let Some(smtp) = smtp {
-        tried(&smtp, has_extra_roots).await.iter().for_each(Check::log);
+        tried(&smtp, has_extra_roots).await.iter().for_each(|check| check.log(naming));
     }
 }
 
 /// Opens a session with each relay and logs in, but sends no message.
-async fn relays(arguments: &ServeArguments) -> Vec<Check> {
+async fn relays(settings: &Settings) -> Vec<Check> {
     const NAME: &str = "mail relay";
-    let smtp = match arguments.mail.relays_alone(arguments) {
+    let smtp = match settings.relays_alone() {
         Ok(Some(smtp)) => smtp,
         Ok(None) => {
             return vec![Check::warn(
@@ -152,7 +157,7 @@ async fn relays(arguments: &ServeArguments) -> Vec<Check> {
         }
         Err(failure) => return vec![Check::failed(NAME, &failure)],
     };
-    tried(&smtp, arguments.extra_roots.is_some()).await
+    tried(&smtp, settings.extra_roots.is_some()).await
 }
 
 async fn tried(smtp: &Smtp, has_extra_roots: bool) -> Vec<Check> {

@@ -21,7 +21,7 @@ pub(super) async fn log_index_builds(options: &PgConnectOptions, backend: Option
 }
 
 async fn look(options: &PgConnectOptions, backend: Option<i32>) -> Result<Option<String>, sqlx::Error> {
-    let mut connection = postrider::queue::connect_options(options.clone()).connect().await?;
+    let mut connection = crate::queue::connect_options(options.clone()).connect().await?;
     let line = sqlx::query_scalar(
         "select format('index %s: %s', p.index_relid::regclass,
                        case when p.phase like 'waiting%' and p.current_locker_pid <> 0

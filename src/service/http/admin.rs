@@ -1,63 +1,38 @@
-//! The admin page of `postrider serve`, and its access control.
+//! Builds the admin page and its access control.
 
-use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use axum::Router;
 use axum::http::HeaderMap;
 use axum::http::header::{FORWARDED, HOST};
 use axum::http::request::Parts;
-use clap::Args;
-use postrider::host::subsystem::Subsystem;
-use postrider::primary::Primary;
-use postrider::queue::Operator;
-use postrider::web::admin::{Admin, Role, Visitor, router};
 
-use super::arguments::ServeArguments;
-use super::engine::Switch;
 use super::logins::Logins;
-use crate::commands::webhooks::key;
-use crate::failure::{Exit, Failure};
-use crate::login::login_name;
-
-#[derive(Debug, Args)]
-#[command(next_help_heading = "Admin page")]
-pub(super) struct AdminArguments {
-    /// Whether to serve the admin page at /admin.
-    #[arg(
-        long,
-        env = "POSTRIDER_ADMIN_PAGE",
-        value_name = "on|off",
-        default_value = "on",
-        hide_possible_values = true,
-        ignore_case = true
-    )]
-    admin_page: Switch,
-    /// The file with the logins of the admin page. `postrider keys hash-password --name NAME` prints its lines.
-    /// Required if --listen is reachable from other machines. Without it, everyone on this machine can use the page, as
-    /// this process's user.
-    #[arg(long, env = "POSTRIDER_ADMIN_CREDENTIALS", value_name = "FILE")]
-    admin_credentials: Option<PathBuf>,
-}
+use crate::primary::Primary;
+use crate::queue::Operator;
+use crate::service::failure::{Exit, Failure};
+use crate::service::plan::webhooks::key;
+use crate::service::settings::Settings;
+use crate::web::admin::{Admin, Role, Visitor};
 
 /// The access to the page.
-pub(super) enum Access {
+pub(crate) enum Access {
     /// Visitors sign in.
     Credentials(Arc<Logins>),
     /// Everyone on this machine may use the page without a login, and acts under this name.
     Local(Operator),
 }
 
-impl AdminArguments {
-    /// Returns `None` if the page is off.
-    pub(super) fn access(&self, listen: SocketAddr) -> Result<Option<Access>, Failure> {
-        if self.admin_page == Switch::Off {
+impl Settings {
+    /// Returns `None` if the page is off. Only the program names a `local` operator, so a host has no page without logins.
+    pub(crate) fn admin_access(&self, local: Option<&Operator>) -> Result<Option<Access>, Failure> {
+        if !self.admin_page {
             return Ok(None);
         }
         if let Some(file) = &self.admin_credentials {
             return Ok(Some(Access::Credentials(Arc::new(Logins::read(file.clone())?))));
         }
+        let (Some(operator), Some(listen)) = (local, self.listen) else { return Ok(None) };
         if !listen.ip().is_loopback() {
             let what = format!(
                 "--listen (POSTRIDER_LISTEN) {listen} would open the admin page to other machines without a login"
@@ -65,19 +40,12 @@ impl AdminArguments {
             return Err(Failure::new(Exit::Usage, what)
                 .advise("add logins with --admin-credentials FILE, or turn the page off with --admin-page off"));
         }
-        let name = login_name().and_then(Operator::new).or_else(|| Operator::new("local operator"));
-        Ok(name.map(Access::Local))
+        Ok(Some(Access::Local(operator.clone())))
     }
 }
 
 impl Access {
-    /// The routes below `/admin`.
-    pub(super) fn router(
-        self,
-        arguments: &ServeArguments,
-        primary: &Primary,
-        subsystem: Subsystem,
-    ) -> Result<Router, Failure> {
+    pub(crate) fn page(self, settings: &Settings, primary: &Primary) -> Result<Admin, Failure> {
         let admin = match &self {
             Self::Credentials(_) => Admin::following(primary, |_: &Parts| None),
             Self::Local(operator) => {
@@ -85,29 +53,25 @@ impl Access {
                 Admin::following(primary, move |parts: &Parts| is_local(&parts.headers).then(|| visitor.clone()))
             }
         };
-        let admin = admin.map_err(|error| Failure::of(Exit::Failed, &error))?.with_subsystem(subsystem);
-        let admin = admin.with_address_policy(arguments.networks.policy());
-        let admin = key(&arguments.webhooks.webhook_key)?.into_iter().fold(admin, Admin::with_webhook_key);
+        let admin = admin.map_err(|error| Failure::of(Exit::Failed, &error))?;
+        let admin = admin.with_address_policy(settings.networks.policy());
+        let admin = key(&settings.webhook_key)?.into_iter().fold(admin, Admin::with_webhook_key);
         Ok(match self {
             Self::Credentials(logins) => {
                 let (known, hashes) = (Arc::clone(&logins), Arc::clone(&logins));
                 let admin = admin.with_password_hashes(move |name| hashes.hash_of(name));
                 let admin = admin.with_session_check(move |visitor, began| known.still_holds(visitor, began));
-                router(admin.with_login(move |name, password| logins.verify(name, password)))
+                admin.with_login(move |name, password| logins.verify(name, password))
             }
-            Self::Local(operator) => {
-                router(admin.with_remark(format!(
-                    "No login: everyone on this machine can use this page, as {}.",
-                    operator.name()
-                )))
-            }
+            Self::Local(operator) => admin
+                .with_remark(format!("No login: everyone on this machine can use this page, as {}.", operator.name())),
         })
     }
 }
 
 /// Whether a request names this machine as its host and did not come through a proxy. This stops DNS rebinding: a
 /// foreign page whose name resolves to this machine still sends that name.
-pub(super) fn is_local(headers: &HeaderMap) -> bool {
+pub fn is_local(headers: &HeaderMap) -> bool {
     let forwarded =
         headers.contains_key(FORWARDED) || headers.keys().any(|name| name.as_str().starts_with("x-forwarded-"));
     let Some(host) = headers.get(HOST).and_then(|host| host.to_str().ok()) else { return false };

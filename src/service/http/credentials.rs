@@ -1,27 +1,20 @@
 //! The logins of the admin page: a file of `name:role:hash` lines, hashed with Argon2id.
 
-use std::io::IsTerminal;
 use std::path::Path;
 
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
 use clap::ValueEnum;
-use postrider::keys::text_file::{self, SMALL};
-use postrider::queue::Operator;
-use postrider::web::admin::{Role, Visitor};
 use uuid::Uuid;
 
-use super::failure::{Exit, Failure};
-use super::tell::tell;
-
-/// The shortest password that `hash` accepts, in characters.
-const SHORTEST: usize = 12;
-/// The longest input that `hash` reads, in bytes.
-const LONGEST: u64 = 4096;
+use crate::keys::text_file::{self, SMALL};
+use crate::queue::Operator;
+use crate::service::failure::{Exit, Failure};
+use crate::web::admin::{Role, Visitor};
 
 /// A [`Role`] as the file spells it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum CredentialRole {
+pub enum CredentialRole {
     Viewer,
     Operator,
 }
@@ -110,32 +103,8 @@ fn parse(line: &str) -> Option<Credential> {
     Some(Credential { visitor: Visitor { operator, role }, hash: hash.to_owned() })
 }
 
-/// `postrider keys hash-password`: reads a password from standard input and returns its line for the file.
-pub(super) fn hash(name: &str, role: CredentialRole) -> Result<String, Failure> {
-    if Operator::new(name).is_none() || name.contains(':') || name.starts_with('#') {
-        return Err(Failure::new(Exit::Usage, "--name is not valid")
-            .advise("use up to 200 characters, no colon, and no # at the beginning"));
-    }
-    if std::io::stdin().is_terminal() {
-        tell("type the password, then press Enter and Ctrl-D (the password is visible while you type)");
-    }
-    let typed = text_file::read_from(std::io::stdin(), LONGEST).and_then(text_file::decode);
-    let password = typed.map_err(|problem| {
-        Failure::new(Exit::Usage, "cannot read the password from standard input").because(&problem)
-    })?;
-    let password = password.trim_matches('\n');
-    if password.contains('\n') || password.trim() != password {
-        return Err(Failure::new(Exit::Usage, "the password has white space at an end, or several lines")
-            .advise("remove it, because nobody sees it in the login form"));
-    }
-    if password.chars().count() < SHORTEST {
-        return Err(Failure::new(Exit::Usage, format!("the password is too short: use {SHORTEST} characters or more")));
-    }
-    hash_password(name, role, password)
-}
-
 /// The line of the file for a login.
-pub(super) fn hash_password(name: &str, role: CredentialRole, password: &str) -> Result<String, Failure> {
+pub fn hash_password(name: &str, role: CredentialRole, password: &str) -> Result<String, Failure> {
     let failed =
         |error: argon2::password_hash::Error| Failure::new(Exit::Failed, format!("cannot hash the password: {error}"));
     let salt = SaltString::encode_b64(Uuid::new_v4().as_bytes()).map_err(failed)?;

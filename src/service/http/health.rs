@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use postrider::host::subsystem::Subsystem;
-use postrider::queue::Connections;
 use postrider_actors::{ActorHealth, ActorState, ChannelHealth, ChildId, DatabaseFault, PendingCount, TreeHealth};
 use serde::Serialize;
+
+use crate::host::subsystem::Subsystem;
+use crate::queue::Connections;
 
 /// The supervisor checks its children every second. After this long without progress, the supervisor or its runtime is
 /// stuck, and only a restart of the process helps.
@@ -15,31 +16,31 @@ const SUPERVISOR_STUCK: Duration = Duration::from_secs(30);
 
 /// Tells whether this process is ready to deliver. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(super) struct Readiness {
+pub(crate) struct Readiness {
     subsystem: Subsystem,
     draining: Arc<AtomicBool>,
     started: Instant,
 }
 
 impl Readiness {
-    pub(super) fn new(subsystem: Subsystem) -> Self {
+    pub(crate) fn new(subsystem: Subsystem) -> Self {
         Self { subsystem, draining: Arc::default(), started: Instant::now() }
     }
 
     /// Reports this process as not ready from now on, because it is shutting down.
-    pub(super) fn drain(&self) {
+    pub(crate) fn drain(&self) {
         self.draining.store(true, Ordering::Relaxed);
     }
 
     /// The reason why only a restart helps. An outage of the database is none, because a restart would lose the outcomes
     /// that wait for it. Always `None` during a shutdown.
-    pub(super) fn dead(&self) -> Option<String> {
+    pub(crate) fn dead(&self) -> Option<String> {
         let draining = self.draining.load(Ordering::Relaxed);
         if draining { None } else { death(&self.subsystem.health().tree, &self.subsystem.database_faults()) }
     }
 
     /// All conditions of readiness.
-    pub(super) fn checks(&self) -> Vec<Check> {
+    pub(crate) fn checks(&self) -> Vec<Check> {
         self.checks_of(&self.subsystem.health().tree, &self.subsystem.database_faults())
     }
 
@@ -56,7 +57,7 @@ impl Readiness {
         checks
     }
 
-    pub(super) fn report(&self) -> Report {
+    pub(crate) fn report(&self) -> Report {
         let health = self.subsystem.health();
         let faults = self.subsystem.database_faults();
         let checks = self.checks_of(&health.tree, &faults).into_iter();
@@ -101,11 +102,11 @@ fn death(tree: &TreeHealth, faults: &[Fault]) -> Option<String> {
 }
 
 /// A condition of readiness.
-pub(super) struct Check {
+pub(crate) struct Check {
     /// The condition, in words that are true if it is met.
-    pub(super) well: String,
+    pub(crate) well: String,
     /// The problem, or `None` if the condition is met.
-    pub(super) wrong: Option<String>,
+    pub(crate) wrong: Option<String>,
 }
 
 impl Check {
@@ -116,7 +117,7 @@ impl Check {
 
 /// The body of /health/actors.
 #[derive(Debug, Serialize)]
-pub(super) struct Report {
+pub(crate) struct Report {
     version: &'static str,
     uptime_seconds: u64,
     ready: bool,

@@ -5,16 +5,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
 
-use postrider::web::admin::Visitor;
-
-use crate::credentials::Credentials;
-use crate::failure::Failure;
+use crate::service::failure::Failure;
+use crate::service::http::credentials::Credentials;
+use crate::web::admin::Visitor;
 
 /// When a file was changed, and its size. `None` if it cannot be looked at.
 type Stamp = Option<(SystemTime, u64)>;
 
 /// A file of logins, which is read again after each change.
-pub(super) struct Logins {
+pub(crate) struct Logins {
     file: PathBuf,
     current: Mutex<Current>,
 }
@@ -27,24 +26,24 @@ struct Current {
 }
 
 impl Logins {
-    pub(super) fn read(file: PathBuf) -> Result<Self, Failure> {
+    pub(crate) fn read(file: PathBuf) -> Result<Self, Failure> {
         let stamp = stamp(&file);
         let current = Current { stamp, credentials: Credentials::read(&file)?, changed: HashMap::new() };
         Ok(Self { file, current: Mutex::new(current) })
     }
 
     /// The visitor with this name and password.
-    pub(super) fn verify(&self, name: &str, password: &str) -> Option<Visitor> {
+    pub(crate) fn verify(&self, name: &str, password: &str) -> Option<Visitor> {
         let credentials = self.current().credentials.clone();
         credentials.verify(name, password)
     }
 
-    pub(super) fn hash_of(&self, name: &str) -> Option<String> {
+    pub(crate) fn hash_of(&self, name: &str) -> Option<String> {
         self.current().credentials.find(name).map(|login| login.hash.clone())
     }
 
     /// Whether the login of a session is still the one that it began with.
-    pub(super) fn still_holds(&self, visitor: &Visitor, session_began: Instant) -> bool {
+    pub(crate) fn still_holds(&self, visitor: &Visitor, session_began: Instant) -> bool {
         let current = self.current();
         let name = visitor.operator.name();
         current.credentials.find(name).is_some()
@@ -93,7 +92,7 @@ fn stamp(file: &Path) -> Stamp {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::credentials::{CredentialRole, hash_password};
+    use crate::service::http::credentials::{CredentialRole, hash_password};
 
     #[test]
     fn a_change_of_the_file_ends_the_sessions_of_who_changed_and_no_others() {

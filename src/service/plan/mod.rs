@@ -1,27 +1,100 @@
-//! Checks the settings of `serve` before it starts or writes anything.
+//! Checks the settings and builds the channels from them, before anything starts or is written.
+
+pub mod custom_mail;
+pub(super) mod engine;
+pub(super) mod mail;
+mod scim;
+mod ssf;
+mod ssf_management;
+pub mod webhooks;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use postrider::channels::BackchannelLogout;
-use postrider::channels::mail::links::LinkKeys;
-use postrider::host::channel::{Channel, Channels};
-use postrider::host::subsystem::SubsystemConfig;
-use postrider::identity::ReferenceDirectory;
-use postrider::keys::signing::SigningKeys;
-use postrider::keys::text_file::shown;
-use postrider::outbound::{AddressPolicy, Destination, HttpsClient, HttpsConfig, HttpsSetupError};
 use url::Url;
 
-use super::admin::Access;
-use super::arguments::ServeArguments;
-use super::engine;
-use super::mail::MailPlan;
-use super::scim;
-use super::ssf::SsfPlan;
-use super::webhooks;
-use crate::failure::{Exit, Failure};
-use crate::given_keys;
+use self::mail::MailPlan;
+use self::ssf::SsfPlan;
+use super::http::admin::Access;
+use super::settings::{Settings, secrecy};
+use crate::channels::BackchannelLogout;
+use crate::channels::mail::SealKey;
+use crate::channels::mail::links::LinkKeys;
+use crate::host::channel::{Channel, Channels};
+use crate::host::subsystem::SubsystemConfig;
+use crate::identity::ReferenceDirectory;
+use crate::identity::directory::Directory;
+use crate::keys::secrets::LocalSecrets;
+use crate::keys::signing::SigningKeys;
+use crate::keys::text_file::shown;
+use crate::outbound::{AddressPolicy, Destination, HttpsClient, HttpsConfig, HttpsSetupError};
+use crate::primary::Primary;
+use crate::queue::Operator;
+use crate::service::failure::{Exit, Failure};
+use crate::service::settings::given_keys;
+use crate::telemetry::observers::{Observer, Observers};
+
+/// The parts that a host gives in code. A reload keeps them.
+#[derive(Default)]
+pub(super) struct HostParts {
+    pub(super) pool: Option<sqlx::PgPool>,
+    pub(super) primary: Option<Primary>,
+    pub(super) directory: Option<Arc<dyn Directory>>,
+    pub(super) channels: Vec<Arc<dyn Channel>>,
+    pub(super) observers: Vec<Arc<dyn Observer>>,
+    pub(super) installs_metrics: bool,
+    pub(super) local_operator: Option<Operator>,
+    pub(super) pages: axum::Router,
+}
+
+impl HostParts {
+    /// That of a pool is new for each generation, because it keeps the generation's pools alive.
+    pub(super) fn primary(&self) -> Option<Primary> {
+        self.primary.clone().or_else(|| self.pool.as_ref().map(Primary::of_pool))
+    }
+
+    pub(super) fn directory(&self) -> Arc<dyn Directory> {
+        self.directory.clone().unwrap_or_else(|| Arc::new(ReferenceDirectory))
+    }
+
+    /// Links need no identity schema if the host's own directory has the accounts.
+    pub(super) fn needs_identity(&self, settings: &Settings) -> Option<&'static str> {
+        settings.needs_identity().filter(|flag| *flag != "--link-key" || self.directory.is_none())
+    }
+}
+
+impl Settings {
+    /// Whether tokens are signed. One of these flags is enough, so that a forgotten other one is an error.
+    pub(super) fn signs(&self) -> bool {
+        !self.issuer.is_empty() || !self.signing_keys.is_empty() || self.ssf || self.ssf_management.is_some()
+    }
+
+    /// The first flag that switches on a channel of the identity schema, if there is one.
+    #[doc(hidden)]
+    pub fn needs_identity(&self) -> Option<&'static str> {
+        let flags = [(self.ssf, "--ssf"), (self.scim, "--scim"), (self.sends_links(), "--link-key")];
+        flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
+    }
+
+    /// Whether any channel is switched on.
+    pub(super) fn has_channel(&self) -> bool {
+        self.needs_identity().is_some() || self.signs() || self.has_relay() || !self.webhook_key.is_empty()
+    }
+
+    /// The ids of the seal keys; none if one cannot be read.
+    #[doc(hidden)]
+    pub fn seal_key_ids(&self) -> Vec<String> {
+        self.read_seal_keys().unwrap_or_default().iter().map(SealKey::id).collect()
+    }
+
+    /// The secrets of receivers: in the folder of --secrets, or else among the credentials that systemd passed.
+    #[doc(hidden)]
+    pub fn local_secrets(&self) -> LocalSecrets {
+        match (&self.secrets, std::env::var_os("CREDENTIALS_DIRECTORY")) {
+            (None, Some(folder)) => LocalSecrets::new(Some(folder.into())).with_prefix("postrider_secrets_".to_owned()),
+            (folder, _) => LocalSecrets::new(folder.clone()),
+        }
+    }
+}
 
 /// Settings that fit each other, with the contents of the files that they name.
 pub(super) struct Plan {
@@ -37,56 +110,68 @@ pub(super) struct Plan {
     pub(super) admin: Option<Access>,
     /// A line for people about the sender and the relays.
     pub(super) mail: String,
-    /// The pages that `postrider dev` adds.
-    pub(super) inbox: Option<axum::Router>,
 }
 
 impl Plan {
-    pub(super) fn new(arguments: &ServeArguments) -> Result<Self, Failure> {
-        refuse_choice_of_channels(arguments)?;
-        let identity = arguments.signs().then(|| Identity::new(arguments)).transpose()?;
-        secrets_folder(arguments)?;
-        let admin = arguments.admin.access(arguments.listen)?;
-        let config = arguments.engine.config();
-        let send_timeout = config.engine.send_timeout;
+    pub(super) fn new(settings: &Settings, parts: &HostParts) -> Result<Self, Failure> {
+        // Errors repeat these texts, and a host's code may have put a secret into one.
+        let texts = [&settings.mail_from, &settings.pages].into_iter().flatten().chain([&settings.issuer]);
+        texts.chain(&settings.mail_domains).chain(&settings.bounce_addresses).for_each(|text| secrecy::guard(text));
+        refuse_choice_of_channels(settings, parts)?;
+        let identity = settings.signs().then(|| Identity::new(settings)).transpose()?;
+        secrets_folder(settings)?;
+        settings.networks.prove()?;
+        let admin = settings.admin_access(parts.local_operator.as_ref())?;
+        let config = SubsystemConfig { observers: Observers::new(parts.observers.clone()), ..settings.config() };
         let mut channels: Vec<Arc<dyn Channel>> = Vec::new();
         let (mut link_keys, mut ssf, mut mail) =
             (None, None, "e-mail is left to other processes, because --smtp-url is not set".to_owned());
         if let Some(Identity { issuer, keys }) = &identity {
-            let logout = BackchannelLogout::new(
-                Arc::new(ReferenceDirectory),
-                client(arguments, send_timeout)?,
-                issuer.clone(),
-                keys.clone(),
-            );
-            channels.push(Arc::new(logout.with_limits(arguments.limits.limits(&arguments.engine))));
+            let logout = BackchannelLogout::new(parts.directory(), client(settings)?, issuer.clone(), keys.clone());
+            channels.push(Arc::new(logout.with_limits(settings.limits())));
         }
-        if identity.is_some() || arguments.mail.has_relay() {
-            let mail_plan = MailPlan::new(arguments, send_timeout)?;
+        if identity.is_some() || settings.has_relay() {
+            let mail_plan = MailPlan::new(settings, parts.directory())?;
             channels.extend(mail_plan.channels);
             (link_keys, mail) = (mail_plan.link_keys, mail_plan.told);
         }
         if let Some(Identity { issuer, keys }) = &identity {
-            ssf = SsfPlan::new(arguments, issuer, keys, send_timeout)?;
+            ssf = SsfPlan::new(settings, issuer, keys)?;
             if let Some(ssf) = &ssf {
-                channels.extend(ssf.channels(arguments, send_timeout)?);
+                channels.extend(ssf.channels(settings)?);
             }
         }
-        channels.extend(scim::channel(arguments, send_timeout)?);
-        channels.extend(webhooks::channel(arguments, send_timeout)?);
+        channels.extend(scim::channel(settings)?);
+        channels.extend(webhooks::channel(settings)?);
+        channels.retain(|built_in| parts.channels.iter().all(|own| own.policy().name() != built_in.policy().name()));
+        channels.extend(parts.channels.iter().cloned());
         let channels = Channels::new(channels).map_err(|error| engine::refused(&error.into()))?;
-        let channels = channels.with_policies(|policy| arguments.policies.apply(arguments.engine.apply(policy)));
+        settings.refuse_unknown_channels(&channels)?;
+        let channels = channels.with_policies(|policy| settings.apply(policy));
         config.prove(&channels).map_err(|error| engine::refused(&error))?;
-        Ok(Self {
-            channels,
-            config,
-            keys: identity.map(|identity| identity.keys),
-            link_keys,
-            ssf,
-            admin,
-            mail,
-            inbox: None,
-        })
+        Ok(Self { channels, config, keys: identity.map(|identity| identity.keys), link_keys, ssf, admin, mail })
+    }
+
+    /// Lines for people about the channels, the keys and the relays.
+    pub(super) fn description(&self, settings: &Settings) -> Vec<String> {
+        let names: Vec<String> = self.channels.policies().iter().map(|policy| policy.name.to_string()).collect();
+        let mut lines = vec![format!("channels: {}", names.join(", "))];
+        if !settings.send {
+            lines.push("nothing is sent, because --send is off: deliveries wait".into());
+        }
+        if let Some(keys) = &self.keys {
+            lines.extend(keys.iter().map(|key| {
+                let signs = keys.signer(key.algorithm()).is_some_and(|signer| signer.kid() == key.kid());
+                let role = if signs { "signs" } else { "is only published" };
+                format!("key {} {role} ({})", key.kid(), key.algorithm())
+            }));
+            lines.push(
+                "clients find these keys only in the issuer's key set: `postrider doctor` checks that they are there"
+                    .into(),
+            );
+        }
+        lines.push(self.mail.clone());
+        lines
     }
 }
 
@@ -97,23 +182,23 @@ struct Identity {
 }
 
 impl Identity {
-    fn new(arguments: &ServeArguments) -> Result<Self, Failure> {
-        let text = &arguments.issuer;
+    fn new(settings: &Settings) -> Result<Self, Failure> {
+        let text = &settings.issuer;
         // Only the policy of `postrider dev` accepts an http URL, and only one on this machine.
         let is_local =
-            text.starts_with("http://") && Destination::parse_with(text, &arguments.networks.policy()).is_ok();
-        Ok(Self { issuer: if is_local { text.clone() } else { issuer(text)? }, keys: signing_keys(arguments)? })
+            text.starts_with("http://") && Destination::parse_with(text, &settings.networks.policy()).is_ok();
+        Ok(Self { issuer: if is_local { text.clone() } else { issuer(text)? }, keys: signing_keys(settings)? })
     }
 }
 
-fn refuse_choice_of_channels(arguments: &ServeArguments) -> Result<(), Failure> {
-    if !arguments.has_channel() {
+fn refuse_choice_of_channels(settings: &Settings, parts: &HostParts) -> Result<(), Failure> {
+    if !settings.has_channel() && parts.channels.is_empty() {
         return Err(Failure::new(Exit::Usage, "no channel is switched on")
             .advise("for logout, set --issuer (POSTRIDER_ISSUER) and --signing-key (POSTRIDER_SIGNING_KEYS)")
             .advise("for e-mail, set --smtp-url; for webhooks, --webhook-key; for provisioning, --scim"));
     }
-    match arguments.needs_identity() {
-        Some(flag) if arguments.schema.without_identity => Err(Failure::new(
+    match parts.needs_identity(settings) {
+        Some(flag) if settings.without_identity => Err(Failure::new(
             Exit::Usage,
             format!(
                 "{flag} needs the identity schema, but --without-identity (POSTRIDER_WITHOUT_IDENTITY) leaves it out"
@@ -143,8 +228,8 @@ pub(super) fn issuer(text: &str) -> Result<String, Failure> {
         .advise("use an https URL without user, query and fragment, exactly as in the `iss` of your ID tokens"))
 }
 
-pub(super) fn signing_keys(arguments: &ServeArguments) -> Result<SigningKeys, Failure> {
-    if arguments.signing_keys.is_empty() {
+pub(super) fn signing_keys(settings: &Settings) -> Result<SigningKeys, Failure> {
+    if settings.signing_keys.is_empty() {
         return Err(Failure::new(
             Exit::Usage,
             "the signing key is missing: set --signing-key (POSTRIDER_SIGNING_KEYS)",
@@ -152,16 +237,16 @@ pub(super) fn signing_keys(arguments: &ServeArguments) -> Result<SigningKeys, Fa
         .advise("create one with `postrider keys generate signing.pem`, and pass --signing-key signing.pem")
         .advise("or leave out --issuer, if you send neither logouts nor security events"));
     }
-    given_keys::signing_keys(&arguments.signing_keys).map_err(|error| {
+    given_keys::signing_keys(&settings.signing_keys).map_err(|error| {
         Failure::new(Exit::Usage, "cannot use --signing-key (POSTRIDER_SIGNING_KEYS)")
-            .because(&error)
+            .because(&*error)
             .advise("create a new key with `postrider keys generate FILE`")
     })
 }
 
 /// Checks that the folder of secrets can be listed. The secrets themselves are read when they are needed.
-fn secrets_folder(arguments: &ServeArguments) -> Result<(), Failure> {
-    let Some(folder) = &arguments.secrets else { return Ok(()) };
+fn secrets_folder(settings: &Settings) -> Result<(), Failure> {
+    let Some(folder) = &settings.secrets else { return Ok(()) };
     std::fs::read_dir(folder).map(drop).map_err(|error| {
         let what = format!("cannot use --secrets (POSTRIDER_SECRETS) {}", shown(folder).display());
         Failure::new(Exit::Usage, what)
@@ -170,27 +255,23 @@ fn secrets_folder(arguments: &ServeArguments) -> Result<(), Failure> {
     })
 }
 
-pub(super) fn client(arguments: &ServeArguments, send_timeout: Duration) -> Result<HttpsClient, Failure> {
-    client_with(arguments.networks.policy(), arguments, send_timeout)
+pub(super) fn client(settings: &Settings) -> Result<HttpsClient, Failure> {
+    client_with(settings.networks.policy(), settings)
 }
 
-pub(super) fn client_with(
-    policy: AddressPolicy,
-    arguments: &ServeArguments,
-    send_timeout: Duration,
-) -> Result<HttpsClient, Failure> {
+pub(super) fn client_with(policy: AddressPolicy, settings: &Settings) -> Result<HttpsClient, Failure> {
     let config = HttpsConfig::default();
     let config = HttpsConfig {
         policy,
-        extra_roots: arguments.extra_roots.clone(),
-        name_server: arguments.name_server,
-        connect_timeout: config.connect_timeout.min(send_timeout),
-        total_timeout: send_timeout,
+        extra_roots: settings.extra_roots.clone(),
+        name_server: settings.name_server,
+        connect_timeout: config.connect_timeout.min(settings.send_timeout),
+        total_timeout: settings.send_timeout,
         ..config
     };
     HttpsClient::new(config).map_err(|error| {
         let what = match &error {
-            HttpsSetupError::Tls(_) if arguments.extra_roots.is_some() => {
+            HttpsSetupError::Tls(_) if settings.extra_roots.is_some() => {
                 "cannot use --extra-roots (POSTRIDER_EXTRA_ROOTS)"
             }
             HttpsSetupError::Tls(_) => {

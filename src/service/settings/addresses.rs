@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 const DNS_PORT: u16 = 53;
 
 /// An address to listen on: `127.0.0.1:8642`, `[::1]:8642` or `localhost:8642`.
-pub(crate) fn listen(text: &str) -> Result<SocketAddr, String> {
+pub fn listen(text: &str) -> Result<SocketAddr, String> {
     if let Some(port) = text.strip_prefix("localhost:").and_then(|port| port.parse().ok()) {
         return Ok((Ipv4Addr::LOCALHOST, port).into());
     }
@@ -17,7 +17,7 @@ pub(crate) fn listen(text: &str) -> Result<SocketAddr, String> {
 }
 
 /// A name server: an address, with or without a port.
-pub(crate) fn name_server(text: &str) -> Result<SocketAddr, String> {
+pub fn name_server(text: &str) -> Result<SocketAddr, String> {
     let alone = text.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| (address, DNS_PORT).into());
     alone.or_else(|_| text.parse()).map_err(|_| "expected an address, such as 192.0.2.53 or 192.0.2.53:53".to_owned())
 }

@@ -3,20 +3,21 @@
 
 use std::ffi::{OsStr, OsString};
 
+use clap::builder::Resettable;
 use clap::{Arg, Command};
 
 /// Arguments that must match a stored text exactly.
 const VERBATIM: [&str; 4] = ["owner", "subject", "key", "after"];
 
 /// The value of a variable or of a line in the settings file, or `None` if it is empty and so counts as unset.
-pub(super) fn value(argument: &Arg, raw: &OsStr) -> Option<OsString> {
+pub fn value(argument: &Arg, raw: &OsStr) -> Option<OsString> {
     let Some(text) = raw.to_str() else { return Some(raw.to_owned()) };
     let text = cleaned(argument, unquoted(trimmed(text)));
     (!text.is_empty()).then(|| text.into())
 }
 
 /// The words of a command line. Quotes stay, because the shell has taken off its own.
-pub(super) fn arguments(command: &Command, given: Vec<OsString>) -> Vec<OsString> {
+pub fn arguments(command: &Command, given: Vec<OsString>) -> Vec<OsString> {
     let mut expects = None;
     let clean = |(index, word): (usize, OsString)| {
         let Some(text) = word.to_str().filter(|_| index > 0) else { return word };
@@ -38,7 +39,7 @@ pub(super) fn arguments(command: &Command, given: Vec<OsString>) -> Vec<OsString
 }
 
 /// The argument of a flag such as `--listen`, in the command or any of its subcommands.
-pub(super) fn find<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
+pub fn find<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
     let name = flag.strip_prefix("--")?;
     let has_alias = |argument: &Arg| argument.get_all_aliases().is_some_and(|aliases| aliases.contains(&name));
     let here = command.get_arguments().find(|argument| argument.get_long() == Some(name) || has_alias(argument));
@@ -59,12 +60,43 @@ fn cleaned(argument: &Arg, text: &str) -> String {
     }
 }
 
-pub(super) fn trimmed(text: &str) -> &str {
+pub fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
 /// Takes off a pair of quotes, which `docker run --env-file` keeps.
-pub(super) fn unquoted(text: &str) -> &str {
+pub fn unquoted(text: &str) -> &str {
     let inner = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner: &&str| !inner.contains(quote));
     inner('"').or_else(|| inner('\'')).unwrap_or(text)
+}
+
+/// Makes an empty variable count as unset, as Compose files write it, and takes quotes and white space off the others.
+pub fn with_clean_variables(command: Command) -> Command {
+    every_argument(command, &|argument| {
+        let Some(raw) = argument.get_env().and_then(std::env::var_os) else { return argument };
+        // Help would show the value, which may be a secret.
+        let takes_value = argument.get_action().takes_values();
+        let argument = argument.hide_env_values(takes_value);
+        match value(&argument, &raw) {
+            Some(clean) if clean == raw => argument,
+            Some(clean) => with_default(argument, [clean]).env(Resettable::Reset),
+            None => argument.env(Resettable::Reset),
+        }
+    })
+}
+
+/// Gives an argument a default, which help does not show.
+pub fn with_default(argument: Arg, values: impl IntoIterator<Item = OsString>) -> Arg {
+    // Defaults must live as long as the program. This runs once, and again when `serve` reads its settings again.
+    let values = values.into_iter().map(|value| -> &'static OsStr { Box::leak(value.into_boxed_os_str()) });
+    // Help shows no default of a flag without a value, and clap refuses to hide one.
+    let takes_value = argument.get_action().takes_values();
+    // clap does not count a default for a required argument.
+    let argument = argument.default_values(values).required(false);
+    if takes_value { argument.hide_default_value(true) } else { argument }
+}
+
+/// Changes each argument of the command and its subcommands.
+pub fn every_argument(command: Command, change: &impl Fn(Arg) -> Arg) -> Command {
+    command.mut_args(change).mut_subcommands(|inner| every_argument(inner, change))
 }

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 /// The longest duration that a setting may have: ten years.
-const LONGEST: Duration = Duration::from_secs(3650 * 86_400);
+pub(crate) const LONGEST: Duration = Duration::from_secs(3650 * 86_400);
 
 /// The reason why a text is not a duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NoDuration {
+pub enum NoDuration {
     /// The text does not consist of numbers with units.
     #[error("expected whole numbers with a unit (ms, s, m, h or d), such as 250ms, 10s or 1h30m")]
     Malformed,
@@ -20,7 +20,7 @@ pub(super) enum NoDuration {
 }
 
 /// Parses whole numbers, each with its unit, and adds them up.
-pub(super) fn parse(text: &str) -> Result<Duration, NoDuration> {
+pub fn parse(text: &str) -> Result<Duration, NoDuration> {
     let mut total = Duration::ZERO;
     let text = text.trim().to_lowercase();
     let mut rest = text.as_str();

@@ -4,15 +4,17 @@
 //! `$POSTRIDER_SEAL_KEY` in place of a path, and this module keeps the text under that name.
 
 use std::collections::BTreeMap;
+use std::error::Error;
+use std::ffi::OsString;
+use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 
-use postrider::channels::mail::links::{LinkKey, LinkKeyError, LinkKeyProblem};
-use postrider::keys::signing::{KeyFile, KeyProblem, SigningKey, SigningKeyError, SigningKeys, SigningKeysError};
-use postrider::keys::text_file::{is_random_base64, shown};
-
-use crate::secrecy;
+use crate::channels::mail::links::{LinkKey, LinkKeyError, LinkKeyProblem};
+use crate::keys::signing::{KeyFile, KeyProblem, SigningKey, SigningKeyError, SigningKeys};
+use crate::keys::text_file::{is_random_base64, shown};
+use crate::service::settings::secrecy;
 
 /// `None` stands for a value that is neither a key nor a file.
 static TEXTS: RwLock<BTreeMap<PathBuf, Option<String>>> = RwLock::new(BTreeMap::new());
@@ -65,29 +67,85 @@ pub(crate) fn is_variable(name: &Path) -> bool {
     kept(name).is_some()
 }
 
-/// Reads a seal, link, webhook or stream key.
-pub(crate) fn secret(name: &Path) -> Result<LinkKey, LinkKeyError> {
-    let Some(text) = kept(name) else { return LinkKey::from_file(name) };
-    let key = text.ok_or(LinkKeyProblem::Unreadable(ErrorKind::NotFound)).and_then(|text| LinkKey::from_text(&text));
-    key.map_err(|problem| LinkKeyError { path: name.to_owned(), problem })
+/// A key in a setting: its file, or its text. `Debug` shows neither.
+#[derive(Clone)]
+pub struct Key {
+    /// The path, or the words that stand for the text in messages.
+    name: PathBuf,
+    /// An entry like those of [`TEXTS`], unless the key is in a file.
+    text: Option<Option<String>>,
 }
 
-/// Reads all of `names` like [`secret`].
-pub(crate) fn secrets(names: &[PathBuf]) -> Result<Vec<LinkKey>, LinkKeyError> {
-    names.iter().map(|name| secret(name)).collect()
+impl Key {
+    /// The key in this file, which is read at the start and at each reload. For a signing key, `FILE#KID` also names its id.
+    pub fn file(path: impl Into<PathBuf>) -> Self {
+        Self { name: path.into(), text: None }
+    }
+
+    /// The key itself, as its file would have it: hex digits or base64 for a secret, PEM or a JWK for a key that signs.
+    pub fn text(text: impl Into<String>) -> Self {
+        Self { name: "Key::text".into(), text: Some(Some(text.into())) }
+    }
+
+    #[doc(hidden)]
+    pub const fn is_text(&self) -> bool {
+        self.text.is_some()
+    }
+
+    #[doc(hidden)]
+    pub fn name(&self) -> &Path {
+        &self.name
+    }
+
+    /// Reads a seal, link, webhook or stream key.
+    fn secret(&self) -> Result<LinkKey, LinkKeyError> {
+        let Some(text) = &self.text else { return LinkKey::from_file(&self.name) };
+        let key = text.as_deref().ok_or(LinkKeyProblem::Unreadable(ErrorKind::NotFound)).and_then(LinkKey::from_text);
+        key.map_err(|problem| LinkKeyError { path: self.name.clone(), problem })
+    }
+
+    /// Reads a key that signs tokens or mail. `env:NAME` is the variable `POSTRIDER_SECRET_NAME`, as for receivers' secrets.
+    pub(in crate::service) fn private(&self) -> Result<SigningKey, SigningKeyError> {
+        let Self { name, text } = self;
+        let (name, text) = match (text, name.to_str().and_then(|name| name.strip_prefix("env:"))) {
+            (Some(text), _) => (name.clone(), text.clone().ok_or(KeyProblem::Unreadable(ErrorKind::NotFound))),
+            (None, Some(rest)) if is_variable_name(rest) && !name.exists() => {
+                let variable = format!("POSTRIDER_SECRET_{rest}");
+                (format!("${variable}").into(), std::env::var(variable).map_err(|_| KeyProblem::NotPem))
+            }
+            (None, _) => return SigningKey::from_pem_file(name),
+        };
+        text.and_then(|text| parse_private(text.trim())).map_err(|problem| SigningKeyError { path: name, problem })
+    }
 }
 
-/// Reads a key that signs tokens or mail. `env:NAME` is the variable `POSTRIDER_SECRET_NAME`, as for receivers' secrets.
-pub(crate) fn private(name: &Path) -> Result<SigningKey, SigningKeyError> {
-    let (name, text) = match (kept(name), name.to_str().and_then(|name| name.strip_prefix("env:"))) {
-        (Some(text), _) => (name.to_owned(), text.ok_or(KeyProblem::Unreadable(ErrorKind::NotFound))),
-        (None, Some(rest)) if is_variable_name(rest) && !name.exists() => {
-            let variable = format!("POSTRIDER_SECRET_{rest}");
-            (format!("${variable}").into(), std::env::var(variable).map_err(|_| KeyProblem::NotPem))
-        }
-        (None, _) => return SigningKey::from_pem_file(name),
-    };
-    text.and_then(|text| parse_private(text.trim())).map_err(|problem| SigningKeyError { path: name, problem })
+/// The value of a flag or a variable: a path, or the name of a key that is kept here.
+#[doc(hidden)]
+impl From<OsString> for Key {
+    fn from(name: OsString) -> Self {
+        Self { text: kept(name.as_ref()), name: name.into() }
+    }
+}
+
+impl fmt::Debug for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Key").finish_non_exhaustive()
+    }
+}
+
+pub(crate) fn secrets(keys: &[Key]) -> Result<Vec<LinkKey>, LinkKeyError> {
+    keys.iter().map(Key::secret).collect()
+}
+
+/// Reads the keys of `--signing-key`.
+pub(crate) fn signing_keys(keys: &[Key]) -> Result<SigningKeys, Box<dyn Error>> {
+    let files = keys.iter().map(|key| KeyFile::parse(&key.name)).collect::<Result<Vec<_>, _>>()?;
+    if !keys.iter().any(Key::is_text) {
+        // This call names both files in the error for a duplicate.
+        return Ok(SigningKeys::from_key_files(&files)?);
+    }
+    let read = |(key, file): (&Key, &KeyFile)| if key.is_text() { key.private() } else { file.read() };
+    Ok(SigningKeys::new(keys.iter().zip(&files).map(read).collect::<Result<_, _>>()?)?)
 }
 
 fn is_variable_name(text: &str) -> bool {
@@ -107,26 +165,20 @@ fn parse_private(text: &str) -> Result<SigningKey, KeyProblem> {
     }
 }
 
-/// Reads the keys of `--signing-key`.
-pub(crate) fn signing_keys(files: &[KeyFile]) -> Result<SigningKeys, SigningKeysError> {
-    if !files.iter().any(|file| is_variable(file.path())) {
-        // This call names both files in the error for a duplicate.
-        return SigningKeys::from_key_files(files);
-    }
-    let read = |file: &KeyFile| if is_variable(file.path()) { private(file.path()) } else { file.read() };
-    SigningKeys::new(files.iter().map(read).collect::<Result<_, _>>()?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn given(variable: &str, value: &str) -> Vec<Key> {
+        keep(variable, value).into_iter().map(|name| name.into_os_string().into()).collect()
+    }
 
     #[test]
     fn a_missing_file_never_passes_for_a_key_although_its_path_is_base64() {
         let path = "/run/secrets/postrider/production/webhook/k0";
         assert!(LinkKey::from_text(path).is_ok());
-        assert!(secrets(&keep("TEST_PATH", path)).is_err());
-        assert!(secrets(&keep("TEST_PADDED", "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=")).is_ok());
+        assert!(secrets(&given("TEST_PATH", path)).is_err());
+        assert!(secrets(&given("TEST_PADDED", "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=")).is_ok());
     }
 
     #[test]
@@ -135,7 +187,7 @@ mod tests {
         let cases: BTreeMap<String, Vec<String>> = serde_json::from_slice(&std::fs::read(file)?)?;
         for key in &cases["keys"] {
             let padded = LinkKey::from_text(&format!("{key}="))?;
-            assert_eq!(secrets(&keep("TEST_UNPADDED", key))?[0].to_text(), padded.to_text());
+            assert_eq!(secrets(&given("TEST_UNPADDED", key))?[0].to_text(), padded.to_text());
         }
         assert_eq!(cases["paths"].iter().find(|path| is_key(path)), None);
         Ok(())

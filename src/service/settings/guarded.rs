@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
-use postrider::keys::text_file::shown;
 
-use crate::secrecy;
+use crate::keys::text_file::shown;
+use crate::service::settings::secrecy;
 
 /// Guards each setting and each path, whatever its source. Other arguments name things such as owners, which may look
 /// like keys and which suggested commands must repeat. Only a URL's password is guarded in those.
-pub(super) fn values(command: &Command, matches: &ArgMatches) {
+pub fn values(command: &Command, matches: &ArgMatches) {
     for argument in command.get_arguments() {
         let is_path = argument.get_value_parser().type_id() == TypeId::of::<PathBuf>();
         let guard = if is_path || argument.get_env().is_some() { secrecy::guard } else { secrecy::guard_password };
@@ -26,7 +26,7 @@ pub(super) fn values(command: &Command, matches: &ArgMatches) {
 }
 
 /// Hides a secret in an error that clap prints by itself. For example, clap takes a key in PEM for an unknown flag.
-pub(super) fn error(mut error: clap::Error) -> clap::Error {
+pub fn error(mut error: clap::Error) -> clap::Error {
     for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand] {
         let Some(ContextValue::String(word)) = error.get(kind) else { continue };
         secrecy::guard(word);

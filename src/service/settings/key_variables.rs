@@ -7,12 +7,11 @@ use std::ffi::OsString;
 use clap::builder::Resettable;
 use clap::{Arg, Command};
 
-use super::clean::{trimmed, unquoted, value};
-use super::{every_argument, with_default};
-use crate::given_keys;
+use super::clean::{every_argument, trimmed, unquoted, value, with_default};
+use crate::service::settings::given_keys;
 
 /// Each variable, its setting by the name in the program, and whether the setting has another variable for files.
-pub(super) const KEY_VARIABLES: [(&str, &str, bool); 6] = [
+pub const KEY_VARIABLES: [(&str, &str, bool); 6] = [
     ("POSTRIDER_SEAL_KEY", "seal_keys", true),
     ("POSTRIDER_LINK_KEY", "link_keys", true),
     ("POSTRIDER_SIGNING_KEY", "signing_keys", true),
@@ -22,7 +21,7 @@ pub(super) const KEY_VARIABLES: [(&str, &str, bool); 6] = [
 ];
 
 /// `lines` has the values of the settings file that no variable hides.
-pub(super) fn with_keys(command: Command, lines: &HashMap<String, String>) -> Command {
+pub fn with_keys(command: Command, lines: &HashMap<String, String>) -> Command {
     KEY_VARIABLES.into_iter().fold(command, |command, (variable, setting, has_files)| {
         let Some(text) = lines.get(variable).cloned().or_else(|| std::env::var(variable).ok()) else { return command };
         let names = given_keys::keep(variable, unquoted(trimmed(&text)));

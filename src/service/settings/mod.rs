@@ -1,127 +1,449 @@
-//! The flags of `postrider serve`. `postrider doctor` has the same, to check them.
+//! The settings of a running Postrider. Each is a field, a flag of `serve` and `doctor`, and a variable.
 
+pub mod addresses;
+pub mod clean;
+pub mod duration;
+pub mod given_keys;
+pub mod guarded;
+pub mod key_variables;
+pub(super) mod naming;
+pub mod networks;
+pub mod refusal;
+pub mod secrecy;
+mod values;
+pub(super) mod variables;
+
+use std::fmt;
 use std::net::SocketAddr;
+use std::num::{NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
+use std::time::Duration;
 
-use clap::Args;
-use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
-use postrider::channels::mail::SealKey;
-use postrider::keys::secrets::LocalSecrets;
-use postrider::keys::signing::KeyFile;
+use clap::builder::BoolishValueParser;
+use clap::{ArgAction, Args};
+use postrider_actors::{Backoff, ChannelName};
+use uuid::Uuid;
 
-use super::admin::AdminArguments;
-use super::api::ApiArguments;
-use super::engine::{EngineArguments, LimitArguments, PolicyArguments};
-use super::mail::MailArguments;
-use super::scim::ScimArguments;
-use super::ssf::SsfArguments;
-use super::webhooks::WebhookArguments;
-use crate::arguments::addresses;
-use crate::arguments::networks::NetworkArguments;
-use crate::commands::migrate::MigrateArguments;
-use crate::systemd;
+use self::given_keys::Key;
+use self::naming::Naming;
+use self::networks::Networks;
+use self::values::{backoff, max_age, signing_key, switch};
+use crate::web::api::Api;
 
-#[derive(Debug, Args)]
-pub(crate) struct ServeArguments {
+// The headings of `serve --help`.
+const ADMIN: &str = "Admin page";
+const API: &str = "HTTP API";
+const MAIL: &str = "E-mail";
+const SSF: &str = "Security events";
+const SCIM: &str = "Provisioning";
+const WEBHOOKS: &str = "Webhooks";
+const LIMITS: &str = "Limits of receivers";
+const EACH_CHANNEL: &str = "Each channel";
+const TIMING: &str = "Timing and sizes";
+
+/// Everything that can be set. Begin with [`Settings::default`] or [`Settings::from_env`], and assign to the fields.
+///
+/// ```
+/// use postrider::{Key, Settings};
+///
+/// let mut settings = Settings::default();
+/// settings.database_url = Some("postgresql://app@db.internal/app".into());
+/// settings.smtp_urls = vec!["smtps://app@mail.example.com?password-file=smtp.password".into()];
+/// settings.mail_from = Some("Example <no-reply@example.com>".into());
+/// settings.seal_keys = vec![Key::file("seal.key")];
+/// ```
+///
+/// A field's variable is its name in capitals after `POSTRIDER_`. The texts below are also the help of `postrider serve`, so
+/// they call the field `mail_from` --mail-from. The defaults are those of `serve`, with three exceptions: a host migrates,
+/// has no listener, and has no admin page without `admin_credentials`. `Debug` shows no value.
+#[derive(Clone, Args)]
+#[command(about = None, long_about = None)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The database of your own transactions, as a postgresql:// URL. With several hosts, Postrider follows the primary among
+    /// them. The variable is `DATABASE_URL`.
+    #[arg(skip)]
+    pub database_url: Option<String>,
+
+    /// How long the start tries to connect to the database; 5 s by default.
+    #[arg(skip = Duration::from_secs(5))]
+    pub database_timeout: Duration,
+
     /// The issuer of your ID tokens, exactly as in their `iss`: an https URL. With a signing key, it switches
     /// logout on. Security events need both too.
     #[arg(long, env = "POSTRIDER_ISSUER", value_name = "URL", default_value = "", hide_default_value = true)]
-    pub(super) issuer: String,
+    pub issuer: String,
 
     /// The file with a private key that signs tokens, in PEM or as a JWK. FILE#KID names the id (kid) under which the
     /// issuer publishes the key. Repeat it for other keys; the first of each algorithm signs. In the environment,
     /// separate files by commas; POSTRIDER_SIGNING_KEY may hold the key itself. Required with --issuer.
     #[arg(long = "signing-key", env = "POSTRIDER_SIGNING_KEYS", value_name = "FILE", value_delimiter = ',',
-          value_parser = PathBufValueParser::new().try_map(KeyFile::parse))]
-    pub(super) signing_keys: Vec<KeyFile>,
+          value_parser = signing_key())]
+    pub signing_keys: Vec<Key>,
 
     /// The address for HTTP: /admin, /api, /jwks.json, /metrics and /health. Only the first two have a login, so keep the
     /// port on this machine or a closed network.
     #[arg(long, env = "POSTRIDER_LISTEN", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
           value_parser = addresses::listen)]
-    pub(super) listen: SocketAddr,
+    pub listen: Option<SocketAddr>,
 
     /// Create or update the tables first, as `postrider migrate` does. For a private PostgreSQL this is always on.
     #[arg(long, env = "POSTRIDER_MIGRATE", value_parser = BoolishValueParser::new())]
-    pub(super) migrate: bool,
+    pub migrate: bool,
 
-    #[command(flatten)]
-    pub(super) schema: MigrateArguments,
+    /// Do not create the schema postrider_identity. Webhooks and channels of your own need only the queue. A later
+    /// `postrider migrate` without this flag adds it.
+    #[arg(long, env = "POSTRIDER_WITHOUT_IDENTITY", value_parser = BoolishValueParser::new())]
+    pub without_identity: bool,
 
     /// A PEM file with root certificates, or certificates of single servers, to trust in addition to the system's.
     #[arg(long, env = "POSTRIDER_EXTRA_ROOTS", value_name = "FILE")]
-    pub(super) extra_roots: Option<PathBuf>,
+    pub extra_roots: Option<PathBuf>,
 
     /// The name server for the addresses of receivers and mail relays. Default: those in /etc/resolv.conf.
     #[arg(long, env = "POSTRIDER_NAME_SERVER", value_name = "ADDR:PORT", value_parser = addresses::name_server)]
-    pub(super) name_server: Option<SocketAddr>,
+    pub name_server: Option<SocketAddr>,
 
+    /// The networks besides the public ones that receivers may be in.
     #[command(flatten)]
-    pub(super) networks: NetworkArguments,
+    pub networks: Networks,
 
     /// The folder with the secrets that streams and SCIM destinations refer to as file:NAME. Secrets that are referred
     /// to as env:NAME are environment variables: POSTRIDER_SECRET_ followed by the name.
     #[arg(long, env = "POSTRIDER_SECRETS", value_name = "DIR")]
-    pub(super) secrets: Option<PathBuf>,
+    pub secrets: Option<PathBuf>,
 
-    #[command(flatten)]
-    pub(super) admin: AdminArguments,
+    /// Whether to serve the admin page at /admin.
+    #[arg(
+        long,
+        env = "POSTRIDER_ADMIN_PAGE",
+        value_name = "on|off",
+        default_value = "on",
+        hide_possible_values = true
+    )]
+    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = switch())]
+    #[arg(help_heading = ADMIN)]
+    pub admin_page: bool,
 
-    #[command(flatten)]
-    pub(super) api: ApiArguments,
+    /// The file with the logins of the admin page. `postrider keys hash-password --name NAME` prints its lines.
+    /// Required if --listen is reachable from other machines. Without it, everyone on this machine can use the page, as
+    /// this process's user.
+    #[arg(long, env = "POSTRIDER_ADMIN_CREDENTIALS", value_name = "FILE")]
+    #[arg(help_heading = ADMIN)]
+    pub admin_credentials: Option<PathBuf>,
 
-    #[command(flatten)]
-    pub(super) mail: MailArguments,
+    /// The most requests that this process takes from one token in a second. The API is at /api/v1, and off until
+    /// `postrider tokens add NAME` has made a token.
+    #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = Api::PER_SECOND)]
+    #[arg(help_heading = API)]
+    pub api_per_second: NonZeroU32,
 
-    #[command(flatten)]
-    pub(super) ssf: SsfArguments,
+    /// The number of endpoints at which a customer's token can add no more.
+    #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = Api::ENDPOINTS_PER_CUSTOMER)]
+    #[arg(help_heading = API)]
+    pub api_endpoints_per_customer: NonZeroU32,
 
-    #[command(flatten)]
-    pub(super) scim: ScimArguments,
+    /// A mail relay: smtps://user:password@host:465, smtp://user:password@host:587 with STARTTLS, or
+    /// smtp+plain://127.0.0.1:25. Percent-encode user and password: / is %2F, ? is %3F, # is %23, @ is %40, a comma is
+    /// %2C. The password can also be in a file: smtps://user@host?password-file=PATH. An access token
+    /// (XOAUTH2, for Microsoft 365 and Google) is always in a file, which another program renews:
+    /// smtp://user@host?token-file=PATH. Repeat it for relays to try next; in the environment, separate them by commas.
+    /// Without a relay, e-mail is left to other processes, or dropped if the database has never been served with one.
+    #[arg(
+        long = "smtp-url",
+        env = "POSTRIDER_SMTP_URLS",
+        hide_env_values = true,
+        value_name = "URL",
+        value_delimiter = ','
+    )]
+    #[arg(help_heading = MAIL)]
+    pub smtp_urls: Vec<String>,
 
-    #[command(flatten)]
-    pub(super) webhooks: WebhookArguments,
+    /// Without a relay, drop e-mail even if the database has been served with one.
+    #[arg(long, env = "POSTRIDER_DROP_MAIL", value_parser = BoolishValueParser::new())]
+    #[arg(help_heading = MAIL)]
+    pub drop_mail: bool,
 
-    #[command(flatten)]
-    pub(super) limits: LimitArguments,
+    /// The default sender of e-mail, with or without a name. Default: no-reply at the host of the issuer, or
+    /// else of --pages.
+    #[arg(long, env = "POSTRIDER_MAIL_FROM", value_name = "ADDRESS")]
+    #[arg(help_heading = MAIL)]
+    pub mail_from: Option<String>,
 
-    #[command(flatten)]
-    pub(super) policies: PolicyArguments,
+    /// The address that gets bounces: the envelope's sender, which becomes Return-Path. Repeat it for other domains: a
+    /// mail gets the first one in or below the domain of its From, or else the first of all. In the environment, separate
+    /// them by commas. Default: the address in From.
+    #[arg(long = "bounce-address", env = "POSTRIDER_BOUNCE_ADDRESSES", value_name = "ADDRESS", value_delimiter = ',')]
+    #[arg(help_heading = MAIL)]
+    pub bounce_addresses: Vec<String>,
 
-    #[command(flatten)]
-    pub(super) engine: EngineArguments,
+    /// The name of your service in e-mails. Default: the host of the issuer, or else of --pages, or else the domain of
+    /// --mail-from.
+    #[arg(long, env = "POSTRIDER_SERVICE_NAME", value_name = "NAME")]
+    #[arg(help_heading = MAIL)]
+    pub service_name: Option<String>,
+
+    /// The base URL of the pages that e-mails link to. Default: the issuer.
+    #[arg(long, env = "POSTRIDER_PAGES", value_name = "URL")]
+    #[arg(help_heading = MAIL)]
+    pub pages: Option<String>,
+
+    /// The page that lists alerts, as a path below --pages. E-mails about alerts link to it. Default: none.
+    #[arg(long, env = "POSTRIDER_ALERTS_PAGE", value_name = "PATH")]
+    #[arg(help_heading = MAIL)]
+    pub alerts_page: Option<String>,
+
+    /// The file with a key for the tokens of links in e-mails. Repeat it for older keys, whose links stay valid. In the
+    /// environment, separate files by commas; POSTRIDER_LINK_KEY may hold the key itself. Without it, announcements and
+    /// the links of Postrider's own accounts wait.
+    #[arg(long = "link-key", env = "POSTRIDER_LINK_KEYS", value_name = "FILE", value_delimiter = ',')]
+    #[arg(help_heading = MAIL)]
+    pub link_keys: Vec<Key>,
+
+    /// The name with which this machine greets relays (EHLO). Default: the domain of --mail-from.
+    #[arg(long, env = "POSTRIDER_SMTP_HELO", value_name = "NAME")]
+    #[arg(help_heading = MAIL)]
+    pub smtp_helo: Option<String>,
+
+    /// The file with an RSA or Ed25519 key that signs messages (DKIM) for the domain of --mail-from. Not needed if the
+    /// relay signs. The variable may hold the key itself.
+    #[arg(long, env = "POSTRIDER_DKIM_KEY", value_name = "FILE")]
+    #[arg(help_heading = MAIL)]
+    pub dkim_key: Option<Key>,
+
+    /// The DKIM selector: the key is published as NAME._domainkey below the domain.
+    #[arg(long, env = "POSTRIDER_DKIM_SELECTOR", value_name = "NAME")]
+    #[arg(help_heading = MAIL)]
+    pub dkim_selector: Option<String>,
+
+    /// Leave Date, Message-ID and Feedback-ID out of the DKIM signature, for a relay that replaces them, such as Amazon
+    /// SES.
+    #[arg(long, env = "POSTRIDER_DKIM_WITHOUT_DATE_AND_ID", value_parser = BoolishValueParser::new())]
+    #[arg(help_heading = MAIL)]
+    pub dkim_without_date_and_id: bool,
+
+    /// Allow smtp+plain relays on other machines. Everyone in between can then read and change the e-mails.
+    #[arg(long)]
+    #[arg(help_heading = MAIL)]
+    pub allow_plain_smtp_to_any_host: bool,
+
+    /// The file with a secret that hosts seal mail with. Repeat it for other keys: each mail names its own. In the
+    /// environment, separate files by commas; POSTRIDER_SEAL_KEY may hold the key itself.
+    #[arg(long = "seal-key", env = "POSTRIDER_SEAL_KEYS", value_name = "FILE", value_delimiter = ',')]
+    #[arg(help_heading = MAIL)]
+    pub seal_keys: Vec<Key>,
+
+    /// A domain that mail may be from, in addition to that of --mail-from. With a selector and the file of a key, its
+    /// mail is signed (DKIM); in place of the file, env:NAME takes the key from the variable POSTRIDER_SECRET_ followed by
+    /// the name. Repeat it for other domains; in the environment, separate them by commas.
+    #[arg(
+        long = "mail-domain",
+        env = "POSTRIDER_MAIL_DOMAINS",
+        value_name = "DOMAIN[:SELECTOR:KEYFILE]",
+        value_delimiter = ','
+    )]
+    #[arg(help_heading = MAIL)]
+    pub mail_domains: Vec<String>,
+
+    /// A folder with templates that replace the built-in ones or add e-mails, and a folder in it for each language.
+    #[arg(long, env = "POSTRIDER_MAIL_TEMPLATES", value_name = "DIR")]
+    #[arg(help_heading = MAIL)]
+    pub mail_templates: Option<PathBuf>,
+
+    /// Only `postrider dev` sets this.
+    #[arg(skip)]
+    #[doc(hidden)]
+    pub allows_any_domain: bool,
+
+    /// Send security events to the receivers of `postrider streams list` (channels ssf_push and ssf_poll).
+    #[arg(long, env = "POSTRIDER_SSF", value_parser = BoolishValueParser::new())]
+    #[arg(help_heading = SSF)]
+    pub ssf: bool,
+
+    /// Let receivers set up their own streams, with access tokens of the issuer. They reach this server at the URL.
+    #[arg(long, env = "POSTRIDER_SSF_MANAGEMENT", value_name = "URL")]
+    #[arg(help_heading = SSF)]
+    pub ssf_management: Option<String>,
+
+    /// The file with the key that seals the Authorization headers which receivers give. Repeat it for older keys. In the
+    /// environment, separate files by commas; POSTRIDER_SSF_KEY may hold the key itself.
+    #[arg(long = "ssf-key", env = "POSTRIDER_SSF_KEYS", value_name = "FILE", value_delimiter = ',')]
+    #[arg(help_heading = SSF)]
+    pub ssf_keys: Vec<Key>,
+
+    /// The audience (aud) that receivers' access tokens must have. Default: the URL of --ssf-management.
+    #[arg(long, env = "POSTRIDER_SSF_TOKEN_AUDIENCE", value_name = "TEXT")]
+    #[arg(help_heading = SSF)]
+    pub ssf_token_audience: Option<String>,
+
+    /// The key set that verifies receivers' access tokens. Default: the jwks_uri in the issuer's metadata.
+    #[arg(long, env = "POSTRIDER_SSF_TOKEN_KEYS", value_name = "URL")]
+    #[arg(help_heading = SSF)]
+    pub ssf_token_keys: Option<String>,
+
+    /// The most streams that one receiver may set up.
+    #[arg(long, env = "POSTRIDER_SSF_STREAMS_PER_RECEIVER", value_name = "N", default_value = "1")]
+    #[arg(help_heading = SSF)]
+    pub ssf_streams_per_receiver: NonZeroU32,
+
+    /// Keep accounts and groups up to date in the destinations of `postrider scim list` (channel scim).
+    #[arg(long, env = "POSTRIDER_SCIM", value_parser = BoolishValueParser::new())]
+    #[arg(help_heading = SCIM)]
+    pub scim: bool,
+
+    /// Let a name alone link an account that this destination has already. Without it, a verified address must match.
+    /// Use it only if people cannot choose their own handles. Repeatable.
+    #[arg(long, env = "POSTRIDER_SCIM_LINK_BY_NAME", value_name = "ID", value_delimiter = ',')]
+    #[arg(help_heading = SCIM)]
+    pub scim_link_by_name: Vec<Uuid>,
+
+    /// Send webhooks to the endpoints of `postrider webhooks list` (channel webhook). The endpoints' secrets are derived
+    /// from the key in this file, which `postrider keys generate-secret FILE` creates.
+    ///
+    /// Repeat it while one key replaces another. The variable takes files or the keys themselves, separated by commas.
+    #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]
+    #[arg(help_heading = WEBHOOKS)]
+    pub webhook_key: Vec<Key>,
+
+    /// Hold an endpoint that has accepted nothing for this long. One that answers 410, or whose order is blocked, is held
+    /// sooner. 0s holds none.
+    #[arg(long, env = "POSTRIDER_WEBHOOK_HOLD_AFTER", value_name = "TIME", default_value = "3d", value_parser = duration::parse)]
+    #[arg(help_heading = WEBHOOKS)]
+    pub webhook_hold_after: Duration,
+
+    /// The most attempts for one receiver at a time, over all replicas. Default: --slots-per-sender if that is set;
+    /// otherwise each process gives a receiver 4 at first, and up to 64 while it answers well.
+    #[arg(long, env = "POSTRIDER_OWNER_IN_FLIGHT", value_name = "N")]
+    #[arg(help_heading = LIMITS)]
+    pub owner_in_flight: Option<NonZeroU32>,
+
+    /// The most attempts for one receiver in a second, over all replicas. Default: no limit.
+    #[arg(long, env = "POSTRIDER_OWNER_PER_SECOND", value_name = "N")]
+    #[arg(help_heading = LIMITS)]
+    pub owner_per_second: Option<NonZeroU32>,
+
+    /// The most attempts of one channel in a second, over all replicas. Default: no limit.
+    #[arg(long, env = "POSTRIDER_CHANNEL_PER_SECOND", value_name = "N")]
+    #[arg(help_heading = LIMITS)]
+    pub channel_per_second: Option<NonZeroU32>,
+
+    /// Hold a receiver automatically after this many attempts in a row that end with a retry. It is released when a
+    /// test delivery succeeds. Default: never.
+    #[arg(long, env = "POSTRIDER_HOLD_AFTER", value_name = "N")]
+    #[arg(help_heading = LIMITS)]
+    pub hold_after: Option<NonZeroU32>,
+
+    /// Whether to send. If off, deliveries wait and everything else works. Use it for a restored copy of production, and
+    /// cancel what must not reach real people.
+    #[arg(long, env = "POSTRIDER_SEND", value_name = "on|off", default_value = "on", hide_possible_values = true)]
+    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = switch())]
+    #[arg(help_heading = EACH_CHANNEL)]
+    pub send: bool,
+
+    /// The maximum age of a channel's deliveries, such as email=12h. Older ones fail unsent. Repeat it for other
+    /// channels; in the environment, separate them by commas. Default: backchannel_logout 1h, announcement 3d, all
+    /// others 24h.
+    #[arg(long, env = "POSTRIDER_MAX_AGE", value_name = "CHANNEL=TIME", value_delimiter = ',', value_parser = max_age)]
+    #[arg(help_heading = EACH_CHANNEL)]
+    pub max_age: Vec<(ChannelName, Duration)>,
+
+    /// The first and the largest upper limit of a channel's wait between attempts, such as email=30s..2h. Repeat it for
+    /// other channels; in the environment, separate them by commas. Default: --backoff-first and --backoff-cap.
+    #[arg(long, env = "POSTRIDER_BACKOFF", value_name = "CHANNEL=FIRST..CAP", value_delimiter = ',', value_parser = backoff)]
+    #[arg(help_heading = EACH_CHANNEL)]
+    pub backoff: Vec<(ChannelName, Backoff)>,
+
+    /// The most attempts at a time of each sender. A channel has two senders. Default: webhook 384,
+    /// backchannel_logout 256, ssf_push 64, scim 32, email 16, announcement 2.
+    #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "N")]
+    #[arg(help_heading = TIMING)]
+    pub slots_per_sender: Option<NonZeroUsize>,
+
+    /// The most deliveries in one claim or one write of outcomes.
+    #[arg(long, env = "POSTRIDER_BATCH", value_name = "N", default_value = "500")]
+    #[arg(help_heading = TIMING)]
+    pub batch: NonZeroUsize,
+
+    /// How long a claim lasts. If a process dies, others send its deliveries after this time.
+    #[arg(long, env = "POSTRIDER_LEASE", value_name = "TIME", default_value = "60s", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub lease: Duration,
+
+    /// The longest duration of an attempt.
+    #[arg(long, env = "POSTRIDER_SEND_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub send_timeout: Duration,
+
+    /// The part of the lease that is reserved for recording the outcome.
+    #[arg(long, env = "POSTRIDER_RECORDING_MARGIN", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub recording_margin: Duration,
+
+    /// The longest duration of a call to the database.
+    #[arg(long, env = "POSTRIDER_QUEUE_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub queue_timeout: Duration,
+
+    /// How often an idle claimer looks for new deliveries.
+    #[arg(long, env = "POSTRIDER_POLL_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub poll_interval: Duration,
+
+    /// How long a shutdown waits for attempts in progress.
+    #[arg(long, env = "POSTRIDER_SHUTDOWN_DEADLINE", value_name = "TIME", default_value = "15s", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub shutdown_deadline: Duration,
+
+    /// The upper limit of the wait after the first attempt. It doubles with each attempt.
+    #[arg(long, env = "POSTRIDER_BACKOFF_FIRST", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub backoff_first: Duration,
+
+    /// The largest upper limit of the wait between attempts.
+    #[arg(long, env = "POSTRIDER_BACKOFF_CAP", value_name = "TIME", default_value = "1h", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub backoff_cap: Duration,
+
+    /// How long to keep succeeded deliveries.
+    #[arg(long, env = "POSTRIDER_KEEP_SUCCEEDED", value_name = "TIME", default_value = "7d", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub keep_succeeded: Duration,
+
+    /// How long to keep failed and cancelled deliveries. A failed one blocks its ordering key for that long.
+    #[arg(long, env = "POSTRIDER_KEEP_FAILED", value_name = "TIME", default_value = "30d", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub keep_failed: Duration,
+
+    /// How long to keep the rows of postrider.events, which include the acts of operators. Default: for ever.
+    #[arg(long, env = "POSTRIDER_KEEP_EVENTS", value_name = "TIME", value_parser = duration::parse)]
+    #[arg(help_heading = TIMING)]
+    pub keep_events: Option<Duration>,
+
+    /// The number of database connections of the actors. Default: 6, and 2 for each channel.
+    #[arg(long, env = "POSTRIDER_ACTORS_POOL_SIZE", value_name = "N")]
+    #[arg(help_heading = TIMING)]
+    pub actors_pool_size: Option<u32>,
+
+    /// Whether to send new deliveries at once. If off, claimers find them with the next poll.
+    #[arg(long, env = "POSTRIDER_WAKE_UPS", value_name = "on|off", default_value = "on", hide_possible_values = true)]
+    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = switch())]
+    #[arg(help_heading = TIMING)]
+    pub wake_ups: bool,
+
+    #[arg(skip)]
+    pub(super) naming: Naming,
 }
 
-impl ServeArguments {
-    /// Whether tokens are signed. One of these flags is enough, so that a forgotten other one is an error.
-    pub(super) fn signs(&self) -> bool {
-        !self.issuer.is_empty() || !self.signing_keys.is_empty() || self.ssf.ssf || self.ssf.management.is_on()
+impl Settings {
+    /// Makes errors name flags, for `postrider dev`.
+    #[doc(hidden)]
+    pub fn named_as_flags(self) -> Self {
+        Self { naming: Naming::Flags, ..self }
     }
+}
 
-    /// The first flag that switches on a channel of the identity schema, if there is one.
-    pub(crate) fn needs_identity(&self) -> Option<&'static str> {
-        let flags = [(self.ssf.ssf, "--ssf"), (self.mail.sends_links(), "--link-key"), (self.scim.scim, "--scim")];
-        flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
-    }
-
-    /// Whether any channel is switched on.
-    pub(super) fn has_channel(&self) -> bool {
-        self.needs_identity().is_some()
-            || self.signs()
-            || self.mail.has_relay()
-            || !self.webhooks.webhook_key.is_empty()
-    }
-
-    /// The ids of the seal keys; none if one cannot be read.
-    pub(crate) fn seal_key_ids(&self) -> Vec<String> {
-        self.mail.custom.seal_keys().unwrap_or_default().iter().map(SealKey::id).collect()
-    }
-
-    /// The secrets of receivers: in the folder of --secrets, or else among the credentials that systemd passed.
-    pub(crate) fn secrets(&self) -> LocalSecrets {
-        match (&self.secrets, systemd::credentials_directory()) {
-            (None, Some(folder)) => LocalSecrets::new(Some(folder)).with_prefix(systemd::secrets_prefix()),
-            (folder, _) => LocalSecrets::new(folder.clone()),
-        }
+impl fmt::Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Settings").finish_non_exhaustive()
     }
 }

@@ -2,27 +2,29 @@
 
 use clap::Args;
 use ipnet::IpNet;
-use postrider::outbound::{AddressPolicy, Destination, DestinationError};
 
-use crate::failure::{Exit, Failure};
+use crate::outbound::{AddressPolicy, Destination, DestinationError};
+use crate::service::failure::{Exit, Failure};
 
 const THIS_MACHINE: &str = "--allow-network-for-tests-and-demos";
 
-/// Without these flags, only receivers with public addresses are contacted.
+/// Without these settings, only receivers with public addresses are contacted.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct NetworkArguments {
+#[non_exhaustive]
+pub struct Networks {
     /// Allow receivers in this private network, such as 10.20.0.0/16. Repeat it for several. Anyone who may name a
     /// receiver's URL can then reach every HTTPS server there.
     #[arg(long = "private-network", env = "POSTRIDER_PRIVATE_NETWORKS", value_name = "CIDR", value_delimiter = ',', value_parser = private)]
-    private_networks: Vec<IpNet>,
+    pub private_networks: Vec<IpNet>,
 
     /// Allow receivers in any network, also on this machine. Never in production.
     #[arg(long, value_name = "CIDR")]
-    allow_network_for_tests_and_demos: Vec<IpNet>,
+    pub allow_network_for_tests_and_demos: Vec<IpNet>,
 
     /// Set for `postrider dev` and its database. No flag sets it, so no setting can make `serve` send without TLS.
     #[arg(skip)]
-    pub(crate) is_confined: bool,
+    #[doc(hidden)]
+    pub is_confined: bool,
 }
 
 fn private(text: &str) -> Result<IpNet, String> {
@@ -36,18 +38,26 @@ fn private(text: &str) -> Result<IpNet, String> {
     Ok(network)
 }
 
-impl NetworkArguments {
-    pub(crate) fn policy(&self) -> AddressPolicy {
+impl Networks {
+    /// Checks networks from a host's code, which no parser has seen.
+    pub(in crate::service) fn prove(&self) -> Result<(), Failure> {
+        let checked = self.private_networks.iter().try_for_each(|network| private(&network.to_string()).map(drop));
+        checked.map_err(|why| Failure::new(Exit::Usage, format!("cannot use --private-network: {why}")))
+    }
+
+    #[doc(hidden)]
+    pub fn policy(&self) -> AddressPolicy {
         let policy =
             AddressPolicy::allowing_networks_for_tests_and_demos(self.allow_network_for_tests_and_demos.clone());
         let policy = if self.is_confined { policy.confined_to_this_machine() } else { policy };
-        // The parser has checked each network, so this changes nothing.
+        // Each network has been checked, so this changes nothing.
         policy.clone().with_private_networks(self.private_networks.clone()).unwrap_or(policy)
     }
 
     /// Refuses a URL that a flag or https would make usable, and names what helps. The library names all other faults.
     /// `login` says how this kind of receiver gets one.
-    pub(crate) fn check(&self, url: Option<&str>, login: Option<&str>) -> Result<(), Failure> {
+    #[doc(hidden)]
+    pub fn check(&self, url: Option<&str>, login: Option<&str>) -> Result<(), Failure> {
         let Some(url) = url else { return Ok(()) };
         let Err(error) = Destination::parse_with(url, &self.policy()) else { return Ok(()) };
         let refused = Failure::new(Exit::Usage, format!("cannot use the URL: {error}"));
@@ -79,7 +89,8 @@ impl NetworkArguments {
     }
 
     /// A reminder if only these flags admit the URL, because they apply to one process.
-    pub(crate) fn reminder(&self, url: Option<&str>) -> Option<String> {
+    #[doc(hidden)]
+    pub fn reminder(&self, url: Option<&str>) -> Option<String> {
         url.filter(|url| !self.is_confined && Destination::parse(url).is_err())?;
         let private = self.private_networks.iter().map(|network| format!(" --private-network {network}"));
         let any = self.allow_network_for_tests_and_demos.iter().map(|network| format!(" {THIS_MACHINE} {network}"));

@@ -7,11 +7,11 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::clean::find;
-use crate::failure::{Exit, Failure};
-use crate::secrecy;
+use crate::service::failure::{Exit, Failure};
+use crate::service::settings::secrecy;
 
 /// `None` for errors that clap explains by itself, such as an unknown flag.
-pub(super) fn explain(command: &Command, given: &[OsString], error: &clap::Error) -> Option<Failure> {
+pub fn explain(command: &Command, given: &[OsString], error: &clap::Error) -> Option<Failure> {
     if !matches!(error.kind(), ErrorKind::ValueValidation | ErrorKind::InvalidValue) {
         return None;
     }

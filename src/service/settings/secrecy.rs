@@ -9,10 +9,10 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
-use postrider::keys::text_file::shown;
+use crate::keys::text_file::shown;
 
 /// The text in place of a secret.
-pub(super) const HIDDEN: &str = "[hidden]";
+pub const HIDDEN: &str = "[hidden]";
 /// A key of 32 bytes has 43 characters or more, and a UUID has 36.
 const SHORTEST_KEY: usize = 38;
 
@@ -70,23 +70,23 @@ fn is_no_path(text: &str) -> bool {
 }
 
 /// From now on, hides the password if `value` is a URL with one.
-pub(super) fn guard_password(value: &str) {
+pub fn guard_password(value: &str) {
     KNOWN.write().unwrap_or_else(PoisonError::into_inner).add_password(value);
 }
 
 /// From now on, hides a URL's password and each part of `value` that looks like a key.
-pub(super) fn guard(value: &str) {
+pub fn guard(value: &str) {
     guard_password(value);
     KNOWN.write().unwrap_or_else(PoisonError::into_inner).add_keys(value);
 }
 
 /// Returns the text without the guarded secrets.
-pub(super) fn hide(text: &str) -> String {
+pub fn hide(text: &str) -> String {
     KNOWN.read().unwrap_or_else(PoisonError::into_inner).hide(text)
 }
 
 /// Standard error for the log, which writes each line in one call.
-pub(super) struct Stderr;
+pub struct Stderr;
 
 impl Write for Stderr {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {

@@ -16,11 +16,11 @@ pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
         global.data = Some(folder_of_its_own()?);
     }
     let database = Database::existing_or_new(&global).await?;
-    let migrated = postrider::migrate(&mut connect(&database, &global, Patience::Once).await?).await;
+    let migrated = postrider::migrate(&mut connect(&database, Patience::Once).await?).await;
     migrated.map_err(|error| Failure::of(Exit::Failed, &error))?;
-    let connection = connect(&database, &global, Patience::Once).await?;
+    let connection = connect(&database, Patience::Once).await?;
     let as_expected =
-        demo::run(&database.options, connection).await.map_err(|error| Failure::of(Exit::Failed, &*error))?;
+        demo::run(&database.primary, connection).await.map_err(|error| Failure::of(Exit::Failed, &*error))?;
     database.close().await?;
     if !as_expected {
         return Err(Failure::new(Exit::Failed, "the demo had unexpected results: see the lines marked DIFFERS"));

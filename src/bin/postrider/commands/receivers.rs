@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
-use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverError, ReceiverKind};
+use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverKind};
 use sqlx::PgConnection;
 
 use super::deliveries::table::{Column, Table};
 use super::test::first_attempt;
 use crate::arguments::Global;
-use crate::arguments::networks::NetworkArguments;
+use crate::arguments::networks::Networks;
 use crate::connection::{ANSWER_TIMEOUT, Session, change_for, failed};
 use crate::dev_mark;
-use crate::failure::{Exit, Failure, exit_of};
+use crate::failure::{Exit, Failure};
 use crate::json::to_json;
 use crate::operator::By;
 use crate::shell::quoted;
@@ -125,7 +125,7 @@ pub(crate) struct Given<F: Flags> {
     #[command(flatten)]
     flags: F,
     #[command(flatten)]
-    networks: NetworkArguments,
+    networks: Networks,
     #[command(flatten)]
     by: By,
 }
@@ -288,20 +288,4 @@ pub(super) async fn known<F: Flags>(connection: &mut PgConnection, id: &str) -> 
 pub(super) fn unknown<F: Flags>(id: &str) -> Failure {
     Failure::new(Exit::NotFound, format!("there is no {} {id:?}", F::Kind::NOUN))
         .advise(format!("see `postrider {} list`", F::COMMAND))
-}
-
-impl From<ReceiverError> for Failure {
-    fn from(error: ReceiverError) -> Self {
-        match error {
-            ReceiverError::Missing("id") => Self::new(Exit::Usage, "the id must not be empty"),
-            ReceiverError::Missing(flag) => Self::new(Exit::Usage, format!("--{flag} is missing"))
-                .advise("a new receiver needs it; --help lists all settings"),
-            ReceiverError::WouldRedirect(_) => {
-                Self::of(Exit::Usage, &error).advise("pass --redirect-waiting, or wait until they are sent")
-            }
-            ReceiverError::Refused { why, next } => next.into_iter().fold(Self::new(Exit::Usage, why), Self::advise),
-            ReceiverError::Database(source) => Self::new(exit_of(&source), "nothing was changed").because(&source),
-            error => Self::of(Exit::Failed, &error),
-        }
-    }
 }

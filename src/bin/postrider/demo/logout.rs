@@ -1,19 +1,16 @@
 //! Part 1: a session ends, and each of its clients gets a logout token.
 
-use std::sync::Arc;
-
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED, UnparsedPublicKey};
 use axum::http::StatusCode;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use postrider::channels::BackchannelLogout;
 use postrider::identity::{
-    NewClient, ReferenceDirectory, RevokedBy, SessionId, Sessions, create_account, create_session, issue_code,
-    redeem_code, register_client, revoke_sessions,
+    NewClient, RevokedBy, SessionId, Sessions, create_account, create_session, issue_code, redeem_code,
+    register_client, revoke_sessions,
 };
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::local::https::{Answer, Receiver, Request};
-use postrider::outbound::HttpsClient;
+use postrider::{Key, Settings};
 use postrider_actors::ChildId;
 use serde_json::Value;
 use sqlx::Connection;
@@ -87,12 +84,11 @@ pub(super) struct Logouts {
 }
 
 impl Logouts {
-    pub(super) fn new() -> Result<Self> {
-        Ok(Self { keys: SigningKeys::new(vec![SigningKey::generate(ALGORITHM)?])? })
-    }
-
-    pub(super) fn channel(&self, client: HttpsClient) -> BackchannelLogout {
-        BackchannelLogout::new(Arc::new(ReferenceDirectory), client, ISSUER.into(), self.keys.clone())
+    pub(super) fn new(settings: &mut Settings) -> Result<Self> {
+        let key = SigningKey::generate(ALGORITHM)?;
+        settings.issuer = ISSUER.into();
+        settings.signing_keys = vec![Key::text(key.to_pkcs8_pem()?)];
+        Ok(Self { keys: SigningKeys::new(vec![key])? })
     }
 
     pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {

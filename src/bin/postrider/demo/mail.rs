@@ -2,19 +2,16 @@
 
 use std::sync::Arc;
 
-use postrider::channels::Email;
-use postrider::channels::mail::content::{Letterhead, Renderer};
-use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
-use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
-use postrider::channels::mail::{self, EmailAddress, Mailer};
-use postrider::identity::{ReferenceDirectory, add_address, create_account, request_verification, verify_address};
+use postrider::channels::mail::links::{LinkKey, LinkKeys};
+use postrider::identity::{add_address, create_account, request_verification, verify_address};
 use postrider::local::ca::Ca;
 use postrider::local::mailbox::{Mailbox, Received};
+use postrider::{Key, Settings};
 use sqlx::Connection;
 use tokio_rustls::TlsAcceptor;
 
 use super::results::{Expected, Results, settled};
-use super::{Demo, LOOPBACK, Result, SEND_TIMEOUT, print};
+use super::{Demo, LOOPBACK, Result, print};
 
 const DOMAIN: &str = "id.example.com";
 const SERVICE: &str = "Example ID";
@@ -31,27 +28,19 @@ const PEOPLE: [(&str, &str, Fault, Expected); 4] = [
 
 pub(super) struct Mail {
     server: Mailbox,
-    links: Links,
+    keys: LinkKeys,
 }
 
 impl Mail {
-    pub(super) async fn new(ca: &Ca) -> Result<Self> {
+    pub(super) async fn new(settings: &mut Settings, ca: &Ca) -> Result<Self> {
         let server = Mailbox::start(Some(TlsAcceptor::from(Arc::new(ca.certify(&[LOOPBACK]).server_config())))).await?;
         server.require_login("postrider", "demo");
-        let (pages, keys) = (Pages::new(&format!("https://{DOMAIN}/"))?, LinkKeys::new(&[LinkKey::generate()?])?);
-        Ok(Self { server, links: Links { pages, keys } })
-    }
-
-    pub(super) fn channel(&self, ca: &Ca) -> Result<Email> {
-        let relay = Relay::parse(&format!("smtps://postrider:demo@{}", self.server.address()))?;
-        let mut config = SmtpConfig::new(vec![relay], DOMAIN);
-        config.extra_roots = Some(ca.path().to_owned());
-        config.total_timeout = SEND_TIMEOUT * 19 / 20;
-        let from =
-            mail::Mailbox { name: Some(SERVICE.into()), address: EmailAddress::parse("no-reply@id.example.com")? };
-        let renderer = Renderer::new(&Letterhead { service: SERVICE.into(), home: self.links.pages.home() })?;
-        let mailer = Mailer::new(from, renderer, Some(Smtp::new(config)?));
-        Ok(Email::new(Arc::new(ReferenceDirectory), self.links.clone(), mailer))
+        let key = LinkKey::generate()?;
+        settings.smtp_urls = vec![format!("smtps://postrider:demo@{}", server.address())];
+        settings.service_name = Some(SERVICE.into());
+        settings.pages = Some(format!("https://{DOMAIN}/"));
+        settings.link_keys = vec![Key::text(key.to_text())];
+        Ok(Self { server, keys: LinkKeys::new(&[key])? })
     }
 
     pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {
@@ -87,7 +76,7 @@ impl Mail {
         let mut transaction = demo.connection.begin().await?;
         let account = create_account(&mut transaction, &handle).await?;
         let added = add_address(&mut transaction, &recorder, account, address).await?;
-        let requested = request_verification(&mut transaction, &recorder, &self.links.keys, added.value).await?;
+        let requested = request_verification(&mut transaction, &recorder, &self.keys, added.value).await?;
         transaction.commit().await?;
         added.committed();
         requested.committed();

@@ -11,16 +11,15 @@ mod webhooks;
 use std::fmt::Display;
 use std::io::{Write, stdout};
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use postrider::local::ca::Ca;
 use postrider::local::https::Receiver;
-use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
-use postrider::{Channels, Subsystem, SubsystemConfig};
-use postrider_actors::{Backoff, ChildId, EngineConfig};
+use postrider::outbound::AddressPolicy;
+use postrider::primary::Primary;
+use postrider::{Postrider, Settings, Subsystem};
+use postrider_actors::{Backoff, ChildId};
 use sqlx::PgConnection;
-use sqlx::postgres::PgConnectOptions;
 use uuid::Uuid;
 
 use self::logout::Logouts;
@@ -43,7 +42,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Runs the demo in a migrated database, and describes on stdout what happens. Returns whether all results are the
 /// expected ones.
-pub(crate) async fn run(options: &PgConnectOptions, mut connection: PgConnection) -> Result<bool> {
+pub(crate) async fn run(primary: &Primary, mut connection: PgConnection) -> Result<bool> {
     let leftovers = database::take_over(&mut connection).await?;
     let narrator = Narrator { begun: Instant::now() };
     print(format_args!(
@@ -57,19 +56,16 @@ pub(crate) async fn run(options: &PgConnectOptions, mut connection: PgConnection
         print(format_args!("Cancelled the pending deliveries of an earlier demo: {leftovers}."));
     }
     let ca = Ca::try_new().map_err(|error| format!("cannot write a temporary file: {error}; check TMPDIR"))?;
-    let (logouts, mail, webhooks) = (Logouts::new()?, Mail::new(&ca).await?, Webhooks::new()?);
-    let channels = Channels::new(vec![
-        Arc::new(logouts.channel(client(&ca)?)),
-        Arc::new(mail.channel(&ca)?),
-        Arc::new(webhooks.channel(client(&ca)?)),
-    ])?;
-    let config = SubsystemConfig { engine: engine(), ..SubsystemConfig::default() };
-    let subsystem = Subsystem::spawn(options.clone(), channels, config).await?;
+    let mut settings = settings(&ca);
+    let logouts = Logouts::new(&mut settings)?;
+    let mail = Mail::new(&mut settings, &ca).await?;
+    let webhooks = Webhooks::new(&mut settings)?;
+    let post = Postrider::builder(settings).following(primary).start().await?;
     let run = Uuid::new_v4().simple().to_string()[..8].to_owned();
-    let mut demo = Demo { connection, subsystem, ca, narrator, receivers: Vec::new(), run };
+    let mut demo = Demo { connection, subsystem: post.subsystem(), ca, narrator, receivers: Vec::new(), run };
 
     let as_expected = [logouts.show(&mut demo).await?, mail.show(&mut demo).await?, webhooks.show(&mut demo).await?];
-    demo.subsystem.shut_down().await;
+    post.shut_down().await;
     Ok(!as_expected.contains(&false))
 }
 
@@ -99,32 +95,22 @@ impl Drop for Demo {
     }
 }
 
-fn engine() -> EngineConfig {
-    EngineConfig {
-        lease: LEASE,
-        send_timeout: SEND_TIMEOUT,
-        recording_margin: RECORDING_MARGIN,
-        queue_timeout: RECORDING_MARGIN,
-        shutdown_deadline: LEASE,
-        backoff: BACKOFF,
-        ..EngineConfig::default()
-    }
+/// Each part adds the settings of its channel.
+fn settings(ca: &Ca) -> Settings {
+    let mut settings = Settings::default();
+    (settings.lease, settings.shutdown_deadline, settings.send_timeout) = (LEASE, LEASE, SEND_TIMEOUT);
+    (settings.recording_margin, settings.queue_timeout) = (RECORDING_MARGIN, RECORDING_MARGIN);
+    (settings.backoff_first, settings.backoff_cap) = (BACKOFF.first, BACKOFF.cap);
+    settings.networks.allow_network_for_tests_and_demos = vec![IpAddr::from([127, 0, 0, 1]).into()];
+    settings.extra_roots = Some(ca.path().to_owned());
+    // Every destination is an address, so the demo also works on a machine without a name server.
+    settings.name_server = Some(([127, 0, 0, 1], 9).into());
+    settings
 }
 
 /// Allows this address, and no other that is not public.
 fn allowing(address: [u8; 4]) -> AddressPolicy {
     AddressPolicy::allowing_networks_for_tests_and_demos(vec![IpAddr::from(address).into()])
-}
-
-fn client(ca: &Ca) -> Result<HttpsClient> {
-    Ok(HttpsClient::new(HttpsConfig {
-        policy: allowing([127, 0, 0, 1]),
-        extra_roots: Some(ca.path().to_owned()),
-        // Every destination is an address, so the demo also works on a machine without a name server.
-        name_server: Some(([127, 0, 0, 1], 9).into()),
-        total_timeout: SEND_TIMEOUT,
-        ..HttpsConfig::default()
-    })?)
 }
 
 /// Polls until `find` returns a value, for at most [`STEP_TIMEOUT`].

@@ -4,11 +4,10 @@ use aws_lc_rs::hmac;
 use axum::http::StatusCode;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use postrider::channels::Webhook;
 use postrider::channels::mail::links::LinkKey;
 use postrider::channels::webhook::{NewEndpoint, WebhookKey, add_endpoint, endpoint, send};
 use postrider::local::https::{Answer, Receiver, Request};
-use postrider::outbound::HttpsClient;
+use postrider::{Key, Settings};
 use serde_json::{Value, json};
 use sqlx::Connection;
 
@@ -25,12 +24,10 @@ pub(super) struct Webhooks {
 }
 
 impl Webhooks {
-    pub(super) fn new() -> Result<Self> {
-        Ok(Self { key: WebhookKey::new(&LinkKey::generate()?) })
-    }
-
-    pub(super) fn channel(&self, client: HttpsClient) -> Webhook {
-        Webhook::new(client, self.key.clone())
+    pub(super) fn new(settings: &mut Settings) -> Result<Self> {
+        let secret = LinkKey::generate()?;
+        settings.webhook_key = vec![Key::text(secret.to_text())];
+        Ok(Self { key: WebhookKey::new(&secret) })
     }
 
     pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {

@@ -3,30 +3,25 @@
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use postrider::keys::secrets::Secrets;
+use postrider::Settings;
 use postrider::queue::{connect_options, pool_options};
 use sqlx::postgres::{PgConnectOptions, PgListener};
 use sqlx::{Connection, PgConnection};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::check::Check;
+use super::check::{Check, asked};
 use super::{activity, queue, receivers, replicas, seal_keys, server};
 use crate::arguments::Global;
 use crate::connection::{Patience, connect};
 use crate::database::Database;
-use crate::failure::{Exit, Failure};
-use crate::serve::ServeArguments;
 
-/// The time limit for each group of checks.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
-
-pub(super) async fn examine(global: &Global, serve: &ServeArguments) -> Vec<Check> {
+pub(super) async fn examine(global: &Global, serve: &Settings) -> Vec<Check> {
     let database = match Database::existing(global).await {
         Ok(database) => database,
         Err(failure) => return vec![Check::failed("database", &failure)],
     };
-    let mut checks = match connect(&database, global, Patience::Once).await {
+    let mut checks = match connect(&database, Patience::Once).await {
         // `connect` also refuses a pooler that does not keep sessions.
         Err(failure) => vec![Check::failed("database", &failure)],
         Ok(mut connection) => {
@@ -42,7 +37,7 @@ pub(super) async fn examine(global: &Global, serve: &ServeArguments) -> Vec<Chec
     checks
 }
 
-async fn behind(connection: &mut PgConnection, database: &Database, serve: &ServeArguments) -> Vec<Check> {
+async fn behind(connection: &mut PgConnection, database: &Database, serve: &Settings) -> Vec<Check> {
     let mut checks = Vec::new();
     checks.extend(asked("server", server::examine(connection)).await);
     checks.extend(asked("clock", clock(connection)).await);
@@ -52,7 +47,7 @@ async fn behind(connection: &mut PgConnection, database: &Database, serve: &Serv
     let fits = schema.is_well();
     checks.push(schema);
     if fits {
-        checks.extend(asked("secrets", receivers::examine(connection, &serve.secrets())).await);
+        checks.extend(asked("secrets", receivers::examine(connection, &serve.local_secrets())).await);
         checks.extend(asked("queue", queue::examine(connection)).await);
         if !checks.iter().any(|check| check.name == "rights" && !check.is_well()) {
             checks.extend(asked("replicas", replicas::examine(connection)).await);
@@ -60,30 +55,6 @@ async fn behind(connection: &mut PgConnection, database: &Database, serve: &Serv
         }
     }
     checks
-}
-
-/// The quick checks for the start of `serve`. The database must be migrated.
-pub(super) async fn examine_start(connection: &mut PgConnection, secrets: &dyn Secrets) -> Vec<Check> {
-    let mut checks = asked("server", server::examine(connection)).await;
-    checks.extend(asked("functions", async { Ok(vec![queue::functions(connection).await?]) }).await);
-    checks.extend(asked("connections", async { Ok(vec![activity::room(connection).await?]) }).await);
-    checks.extend(asked("secrets", receivers::examine(connection, secrets)).await);
-    checks
-}
-
-async fn asked(name: &'static str, asking: impl Future<Output = Result<Vec<Check>, sqlx::Error>>) -> Vec<Check> {
-    match timeout(CHECK_TIMEOUT, asking).await {
-        Ok(Ok(checks)) => checks,
-        Ok(Err(error)) => {
-            let failure = Failure::new(Exit::Failed, "the check failed").because(&error);
-            vec![Check::failed(name, &failure.advise("look into the server's log"))]
-        }
-        Err(_) => vec![Check::fail(
-            name,
-            format!("no answer within {CHECK_TIMEOUT:?}"),
-            "find out what the server is busy with: select pid, state, query from pg_stat_activity;",
-        )],
-    }
 }
 
 /// Compares the clocks. The database's clock decides every lease, and this machine's clock dates the tokens.

@@ -1,29 +1,23 @@
 //! `postrider doctor`: checks everything that deliveries need, changes nothing, and says how to fix each problem.
 
-mod activity;
-mod check;
 mod database;
-mod queue;
-mod receivers;
 mod replicas;
 mod seal_keys;
-mod server;
 
 use clap::Args;
-use postrider::keys::secrets::Secrets;
+use postrider::Settings;
 use postrider::queue::has_identity_schema;
+use postrider::service::checks::settings::examine;
+use postrider::service::checks::{activity, check, queue, receivers, server};
 use serde::Serialize;
-use sqlx::PgConnection;
 
-pub(super) use self::check::Check;
-use self::check::Verdict;
+use self::check::{Check, Verdict};
 use super::Output;
 use super::arguments::Global;
 use super::connection::{ask, failed};
 use super::failure::{Exit, Failure};
 use super::json::to_json;
 use super::secrecy::hide;
-use super::serve::{ServeArguments, examine};
 use super::settings;
 use super::suggestions::completed;
 use super::tell::tell;
@@ -39,7 +33,7 @@ pub(super) struct DoctorArguments {
     jwks_uri: Option<String>,
 
     #[command(flatten)]
-    serve: ServeArguments,
+    serve: Settings,
 }
 
 /// The output of `--json`. docs/cli.md documents its fields.
@@ -78,18 +72,6 @@ pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<
         checks.iter().map(line).collect()
     };
     Ok(Output { text: hide(&text), exit: (failed > 0).then_some(Exit::Found) })
-}
-
-/// Checks the migrated database at the start of `serve`. A fault that stops every delivery is the error, and all others
-/// are logged.
-pub(super) async fn before_start(connection: &mut PgConnection, secrets: &dyn Secrets) -> Result<(), Failure> {
-    for check in database::examine_start(connection, secrets).await {
-        check.log();
-        if let Check { found, mend: Some(mend), stops_all: true, .. } = check {
-            return Err(Failure::new(Exit::Usage, found).advise(mend));
-        }
-    }
-    Ok(())
 }
 
 /// The other checks cannot tell a setting in this file from one that is missing.

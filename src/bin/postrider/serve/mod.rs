@@ -1,104 +1,96 @@
-//! `postrider serve`: runs the subsystem and an HTTP server, until a signal comes or one of them ends.
+//! `postrider serve`: a host that only delivers. It adds signals and a private PostgreSQL to the library's service.
 
-mod admin;
-mod api;
-mod arguments;
-mod connections;
-mod custom_mail;
 mod dev;
-mod engine;
-mod examine;
-mod health;
-mod http;
-mod logins;
-mod mail;
-mod plan;
-mod published_keys;
 mod reload;
-mod scim;
-mod ssf;
-mod ssf_management;
-mod start;
-mod starting;
-mod stop;
-mod webhooks;
 
+use std::process::exit;
+
+use postrider::queue::Operator;
+use postrider::service::Builder;
+use postrider::{Postrider, Settings};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-pub(super) use self::arguments::ServeArguments;
 pub(super) use self::dev::{DevArguments, run as dev};
-pub(super) use self::examine::examine;
-use self::plan::Plan;
-use self::reload::Hangups;
-use self::start::{Running, start};
-use super::arguments::Global;
-use super::failure::{Exit, Failure};
-use super::signals::Signals;
+use self::reload::{Hangups, reload};
+use crate::arguments::Global;
+use crate::database::Database;
+use crate::failure::{Exit, Failure};
+use crate::login::login_name;
+use crate::signals::Signals;
+use crate::tell::tell;
+use crate::unless_interrupted;
 
-/// The reason why `serve` ends.
-enum End {
-    /// A signal came.
-    Asked,
-    /// The actors ended by themselves.
-    Actors,
-    /// The private PostgreSQL ended by itself.
-    Database(postrider::local::postgres::Error),
-    /// The HTTP server ended by itself.
-    Http,
+struct Running {
+    post: Postrider,
+    database: Database,
 }
 
 /// Serves until a signal comes, and then shuts down in order.
-pub(super) async fn run(global: &Global, arguments: &ServeArguments, signals: &mut Signals) -> Result<(), Failure> {
-    raise_limit_of_open_files();
-    let plan = Plan::new(arguments)?;
+pub(super) async fn run(global: &Global, settings: &Settings, signals: &mut Signals) -> Result<(), Failure> {
     let mut hangups = Hangups::install()?;
-    let mut running = tokio::select! {
-        running = start(global, arguments, plan) => running?,
-        () = signals.next() => return Err(Failure::interrupted()),
+    let start = async {
+        let prepared = builder(settings.clone()).prepare().await?;
+        let database = Database::existing_or_new(global).await?;
+        Ok(Running { post: prepared.start_on(&database).await?, database })
     };
-    running.announce();
-    let end = loop {
+    let running = unless_interrupted(signals, Box::pin(start)).await?;
+    running.announce(settings);
+    loop {
         tokio::select! {
-            end = wait(&running, signals) => break end,
-            () = hangups.next() => {}
+            () = signals.next() => break,
+            failure = running.failed() => return Err(failure),
+            () = hangups.next() => reload(&running.post, global).await,
         }
-        running.reload(global, arguments).await;
-    };
-    finish(running, end, signals).await
-}
-
-async fn finish(running: Running, end: End, signals: &mut Signals) -> Result<(), Failure> {
-    let ended = Failure::new(Exit::Failed, "postrider stopped unexpectedly");
-    match end {
-        End::Asked => running.drain(signals).await,
-        End::Actors => Err(ended.because(&Unexpected("the actors stopped; the log says why"))),
-        End::Http => Err(ended.because(&Unexpected("the HTTP server stopped"))),
-        End::Database(error) => Err(ended.because(&error)),
     }
+    running.drain(signals).await
 }
 
-/// The usual soft limit of 1,024 is for programs that use `select`. If it stays, the channels take fewer slots and say so.
-fn raise_limit_of_open_files() {
+/// Asks for everything that suits only a process of Postrider's own.
+fn builder(settings: Settings) -> Builder {
+    // The usual soft limit of 1,024 is for programs that use `select`. If it stays, the channels take fewer slots and say so.
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let operator = login_name().and_then(Operator::new).or_else(|| Operator::new("local operator"));
+    Postrider::builder(settings).install_metrics().local_operator(operator)
 }
 
-/// The cause of an end without a signal.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Unexpected(&'static str);
-
-async fn wait(running: &Running, signals: &mut Signals) -> End {
-    let database = async {
-        match &running.ground.database.server {
-            Some(server) => server.ended().await,
-            None => std::future::pending().await,
+impl Running {
+    /// Prints the database, the channels, the keys and the address.
+    fn announce(&self, settings: &Settings) {
+        tell(format!("postrider {}", env!("CARGO_PKG_VERSION")));
+        tell(format!("  {}", self.database.shown()));
+        if let Some(command) = self.database.psql_command() {
+            tell(format!("  private PostgreSQL; open it with: {command}"));
         }
-    };
-    tokio::select! {
-        () = signals.next() => End::Asked,
-        () = running.service.subsystem.ended() => End::Actors,
-        error = database => End::Database(error),
-        () = running.service.server.ended() => End::Http,
+        self.post.description().iter().for_each(|line| tell(format!("  {line}")));
+        let Some(address) = self.post.address() else { return };
+        let admin = if settings.admin_page { "/admin, " } else { "" };
+        tell(format!("  listening on http://{address}: {admin}/jwks.json, /metrics, /health/ready, /health/actors"));
+    }
+
+    /// Waits until a part ends by itself.
+    async fn failed(&self) -> Failure {
+        let Some(server) = &self.database.server else { return self.post.failed().await };
+        tokio::select! {
+            failure = self.post.failed() => failure,
+            error = server.ended() => Failure::stopped(&error),
+        }
+    }
+
+    /// A second signal ends everything at once.
+    async fn drain(self, signals: &mut Signals) -> Result<(), Failure> {
+        tracing::info!("stopping in order; a second signal stops at once");
+        let mut in_order = std::pin::pin!(async {
+            self.post.shut_down().await;
+            self.database.close().await
+        });
+        tokio::select! {
+            done = &mut in_order => done,
+            () = signals.next() => {
+                tell("interrupted: attempts in progress are repeated when their leases expire");
+                // Exit without running destructors, because they wait. The kernel tells a private PostgreSQL to end.
+                exit(Exit::Interrupted as i32)
+            }
+        }
     }
 }

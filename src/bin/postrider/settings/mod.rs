@@ -1,20 +1,17 @@
 //! The one way in for settings: flags, environment variables, the settings file and systemd's credentials, in this
 //! order. All of them are cleaned and parsed alike, and an error names the source that the user wrote.
 
-mod clean;
 mod file;
-mod guarded;
-mod key_variables;
-mod refusal;
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs::File;
 use std::path::PathBuf;
 
-use clap::builder::Resettable;
-use clap::{Arg, ArgMatches, Command};
+use clap::{ArgMatches, Command};
+pub(crate) use postrider::service::settings::clean::{every_argument, with_default};
+use postrider::service::settings::{clean, guarded, key_variables, refusal};
 
-use self::clean::{arguments, value};
+use self::clean::{arguments, with_clean_variables};
 use self::file::Secrets;
 use super::failure::{Exit, Failure};
 use super::systemd;
@@ -90,35 +87,4 @@ fn settings_file(given: &[OsString]) -> Option<PathBuf> {
 fn is_trial(command: &Command, given: &[OsString]) -> bool {
     let matches = command.clone().ignore_errors(true).try_get_matches_from(given);
     matches.is_ok_and(|matches| matches!(matches.subcommand_name(), Some("demo" | "dev")))
-}
-
-/// Makes an empty variable count as unset, as Compose files write it, and takes quotes and white space off the others.
-fn with_clean_variables(command: Command) -> Command {
-    every_argument(command, &|argument| {
-        let Some(raw) = argument.get_env().and_then(std::env::var_os) else { return argument };
-        // Help would show the value, which may be a secret.
-        let takes_value = argument.get_action().takes_values();
-        let argument = argument.hide_env_values(takes_value);
-        match value(&argument, &raw) {
-            Some(clean) if clean == raw => argument,
-            Some(clean) => with_default(argument, [clean]).env(Resettable::Reset),
-            None => argument.env(Resettable::Reset),
-        }
-    })
-}
-
-/// Gives an argument a default, which help does not show.
-pub(crate) fn with_default(argument: Arg, values: impl IntoIterator<Item = OsString>) -> Arg {
-    // Defaults must live as long as the program. This runs once, and again when `serve` reads its settings again.
-    let values = values.into_iter().map(|value| -> &'static OsStr { Box::leak(value.into_boxed_os_str()) });
-    // Help shows no default of a flag without a value, and clap refuses to hide one.
-    let takes_value = argument.get_action().takes_values();
-    // clap does not count a default for a required argument.
-    let argument = argument.default_values(values).required(false);
-    if takes_value { argument.hide_default_value(true) } else { argument }
-}
-
-/// Changes each argument of the command and its subcommands.
-pub(crate) fn every_argument(command: Command, change: &impl Fn(Arg) -> Arg) -> Command {
-    command.mut_args(change).mut_subcommands(|inner| every_argument(inner, change))
 }

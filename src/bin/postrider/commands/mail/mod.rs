@@ -4,11 +4,12 @@ mod files;
 mod page;
 
 use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::builder::{PossibleValue, StringValueParser, TypedValueParser};
 use clap::{Arg, Args, Command, Subcommand};
-use postrider::channels::mail::content::{Content, Letterhead, Rendered, Renderer};
+use postrider::channels::mail::content::{Content, Letterhead, Rendered};
+use postrider::service::plan::custom_mail::renderer;
 
 use crate::failure::{Exit, Failure};
 use crate::signals::Signals;
@@ -89,18 +90,6 @@ pub(crate) async fn run(command: &MailCommand, signals: &mut Signals) -> Result<
     }
     previews.retain(|preview| arguments.all || arguments.names.contains(&preview.content));
     files::write(&arguments.out, &previews)
-}
-
-/// Checks the templates: the built-in ones, with those of `folder` laid over them.
-pub(crate) fn renderer(letterhead: &Letterhead, folder: Option<&Path>) -> Result<Renderer, Failure> {
-    let Some(folder) = folder else {
-        return Renderer::new(letterhead).map_err(|error| Failure::of(Exit::Usage, &error));
-    };
-    Renderer::from_folder(letterhead, folder).map_err(|error| {
-        Failure::new(Exit::Usage, "cannot use --mail-templates (POSTRIDER_MAIL_TEMPLATES)")
-            .because(&error)
-            .advise("correct it, and check the folder with `postrider mail preview --mail-templates DIR`")
-    })
 }
 
 fn previews(arguments: &PreviewArguments) -> Result<Vec<Preview>, Failure> {

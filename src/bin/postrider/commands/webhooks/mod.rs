@@ -3,16 +3,16 @@
 mod replay;
 mod sealed;
 
-use std::path::PathBuf;
-
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
+use postrider::Key;
 use postrider::channels::webhook::{
     Endpoint, EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, endpoint_secret, reseal,
     rotate_endpoint_secret,
 };
 use postrider::keys::text_file::shown;
 use postrider::queue::{Operator, replicas};
+use postrider::service::plan::webhooks::key;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -22,7 +22,6 @@ use super::receivers::{self, BULK_TIMEOUT, Flags, HINT, Nothing, Verb, unknown};
 use crate::arguments::Global;
 use crate::connection::{ask, ask_for, failed};
 use crate::failure::{Exit, Failure};
-use crate::given_keys;
 use crate::operator::By;
 use crate::shell::quoted;
 use crate::tell::tell;
@@ -66,7 +65,7 @@ pub(crate) struct SecretArguments {
 pub(crate) struct KeyFiles {
     /// The file with the key that `serve` has too. Repeat it if `serve` has several, in the same order.
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]
-    webhook_key: Vec<PathBuf>,
+    webhook_key: Vec<Key>,
 }
 
 impl KeyFiles {
@@ -141,10 +140,10 @@ impl Flags for EndpointFlags {
     }
 
     fn after_add(&self, id: &str) -> String {
-        if self.keys.webhook_key.iter().any(|name| given_keys::is_variable(name)) {
+        if self.keys.webhook_key.iter().any(Key::is_text) {
             return format!("`postrider webhooks secret {id}` prints the secret for its receiver");
         }
-        let flag = |file: &PathBuf| format!(" --webhook-key {}", quoted(&shown(file).to_string_lossy()));
+        let flag = |key: &Key| format!(" --webhook-key {}", quoted(&shown(key.name()).to_string_lossy()));
         match self.keys.webhook_key.iter().map(flag).collect::<String>().as_str() {
             "" => format!(
                 "with the file that `serve` has, `postrider webhooks secret {id} --webhook-key FILE` prints its secret"
@@ -207,16 +206,6 @@ async fn secret(
         tell("give the receiver this secret within a day; until then, messages are signed with the old one too");
     }
     Ok(format!("{}\n", secret.to_text()))
-}
-
-/// Reads the keys of `--webhook-key`. `None` if there are none.
-pub(crate) fn key(files: &[PathBuf]) -> Result<Option<WebhookKey>, Failure> {
-    let keys = given_keys::secrets(files).map_err(|error| {
-        Failure::new(Exit::Usage, "cannot use --webhook-key (POSTRIDER_WEBHOOK_KEY)")
-            .because(&error)
-            .advise("create one with `postrider keys generate-secret FILE`, and give every replica the same")
-    })?;
-    Ok(keys.iter().map(WebhookKey::new).reduce(WebhookKey::and))
 }
 
 async fn known(connection: &mut PgConnection, id: Uuid) -> Result<Endpoint, Failure> {

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
+use postrider::service::http::admin::is_local;
 
 use crate::failure::{Exit, Failure};
-use crate::serve::admin::is_local;
 
 /// Accepts this machine, and in a container also all addresses, because a published port does not reach its loopback.
 pub(super) fn check(listen: SocketAddr, in_container: bool) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! Shows each delivery that did not arrive in the inbox, with its reason, until it arrives.
 
 use std::error::Error;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use postrider::channels::{Topic, topics};
@@ -21,7 +21,8 @@ const OTHER_KEY: &str = "the mail is sealed with another key. Give your applicat
 
 pub(super) struct Failures {
     pub(super) inbox: Arc<Inbox>,
-    pub(super) pool: PgPool,
+    /// Set before the actors start.
+    pub(super) pool: Arc<OnceLock<PgPool>>,
 }
 
 #[async_trait]
@@ -61,7 +62,7 @@ impl Observer for Failures {
 impl Failures {
     /// `None` if the database fails. The failure is then shown by its channel and owner.
     async fn topic(&self, transition: &Transition) -> Option<Topic> {
-        let (mut connection, id) = (self.pool.acquire().await.ok()?, transition.delivery.as_uuid());
+        let (mut connection, id) = (self.pool.get()?.acquire().await.ok()?, transition.delivery.as_uuid());
         topics(&mut connection, &[id]).await.ok()?.remove(&id)
     }
 }

@@ -12,25 +12,23 @@ mod tenancy;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
 use postrider::local::mailbox::Mailbox;
 use postrider::queue;
-use postrider::telemetry::observers::Observers;
+use postrider::service::database::migrate;
+use postrider::service::http::server::bind;
 use tokio::task::JoinSet;
 
 use self::failures::Failures;
 use self::folder::Folder;
 use self::inbox::Inbox;
 use self::tenancy::Tenancy;
-use super::plan::Plan;
-use super::start::{Running, bind, start_on};
-use super::{finish, raise_limit_of_open_files, wait};
+use super::{Running, builder};
 use crate::arguments::{Global, addresses};
-use crate::commands::migrate::migrate;
 use crate::database::Database;
 use crate::failure::{Exit, Failure};
 use crate::shell::quoted;
@@ -98,19 +96,16 @@ struct Beside {
 
 /// Serves until a signal comes, or until a real service starts on the same database.
 pub(crate) async fn run(global: &Global, arguments: &DevArguments, signals: &mut Signals) -> Result<(), Failure> {
-    raise_limit_of_open_files();
     let (running, mut beside) = tokio::select! {
         started = Box::pin(start(global, arguments)) => started?,
         () = signals.next() => return Err(Failure::interrupted()),
     };
     let end = tokio::select! {
-        end = wait(&running, signals) => Ok(end),
+        () = signals.next() => Ok(()),
+        failure = running.failed() => return Err(failure),
         failure = beside.tenancy.lost() => Err(failure),
     };
-    match end {
-        Ok(end) => finish(running, end, signals).await,
-        Err(failure) => running.drain(signals).await.and(Err(failure)),
-    }
+    running.drain(signals).await.and(end)
 }
 
 async fn start(global: &Global, dev: &DevArguments) -> Result<(Running, Beside), Failure> {
@@ -120,31 +115,33 @@ async fn start(global: &Global, dev: &DevArguments) -> Result<(Running, Beside),
     let folder = Folder::open(&dev.folder)?;
     let mailbox = Mailbox::start(None).await;
     let mailbox = mailbox.map_err(|error| Failure::new(Exit::Failed, "cannot start the mailbox").because(&error))?;
-    let arguments = settings::of_serve(dev, &folder, listen, mailbox.address())?;
-    let mut plan = Plan::new(&arguments)?;
+    let settings = settings::of_serve(dev, &folder, listen, mailbox.address());
+    let issuer = settings.issuer.clone();
 
     let inbox = Arc::new(Inbox::default());
     let commands = first_commands(&folder, listen);
-    plan.inbox = Some(pages::router(Arc::clone(&inbox), &commands, dev.in_container));
+    let pages = pages::router(Arc::clone(&inbox), &commands, dev.in_container);
+    let pool = Arc::new(OnceLock::new());
+    let failures = Failures { inbox: Arc::clone(&inbox), pool: Arc::clone(&pool) };
+    let prepared = builder(settings).listener(listener).pages(pages).observer(failures).prepare().await?;
     let mut catching = JoinSet::new();
-    catching.spawn(Arc::clone(&inbox).catch_mail(mailbox));
+    catching.spawn(inbox.catch_mail(mailbox));
 
     let global = folder.with_database(global);
     let database = Database::existing_or_new(&global).await?;
-    let mut tenancy = Tenancy::take(&database, &global, dev.take_over).await?;
-    migrate(&database, &global, &arguments.schema).await?;
+    let mut tenancy = Tenancy::take(&database, dev.take_over).await?;
+    migrate(&database, false).await?;
     folder.write_settings(&global, database.private_url().as_deref(), listen)?;
     let url = database.private_url().or_else(|| global.database_url.clone()).unwrap_or_default();
     let seal_key = folder.write_variables(&url)?;
-    let failures = Failures { inbox, pool: queue::pool(&database.primary, TOPIC_TIMEOUT, 1) };
-    plan.config.observers = Observers::new(vec![Arc::new(failures)]);
+    pool.get_or_init(|| queue::pool(&database.primary, TOPIC_TIMEOUT, 1));
     tenancy.before_start().await?;
-    let running = start_on(&global, &arguments, plan, (listener, bound), database, None).await;
+    let post = prepared.start_on(&database).await;
     let marked = tenancy.after_start().await;
-    let running = running?;
+    let running = Running { post: post?, database };
     marked?;
     let seal_key = dev.seal_keys.is_empty().then_some(seal_key.as_str());
-    announce(&running.ground.database, &folder, &arguments.issuer, bound, seal_key, &commands);
+    announce(&running.database, &folder, &issuer, bound, seal_key, &commands);
     Ok((running, Beside { tenancy, _catching: catching }))
 }
 

@@ -6,7 +6,6 @@ use postrider::queue::replicas;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{Connection, PgConnection};
 
-use crate::arguments::Global;
 use crate::connection::{Patience, connect, failed};
 use crate::database::Database;
 use crate::dev_mark::{ServedBy, mark, served_by};
@@ -28,8 +27,8 @@ pub(super) struct Tenancy {
 
 impl Tenancy {
     /// Changes nothing, so a refused database is not even migrated.
-    pub(super) async fn take(database: &Database, global: &Global, take_over: bool) -> Result<Self, Failure> {
-        let mut connection = connect(database, global, Patience::UntilTimeout).await?;
+    pub(super) async fn take(database: &Database, take_over: bool) -> Result<Self, Failure> {
+        let mut connection = connect(database, Patience::UntilTimeout).await?;
         let shown = database.shown();
         let refused = |what: String| Failure::new(Exit::Usage, what).advise(ANOTHER_DATABASE);
         if !lock(&mut connection).await.map_err(failed("locking"))? {

@@ -1,0 +1,40 @@
+//! Reads a new password of the admin page.
+
+use std::io::IsTerminal;
+
+use postrider::keys::text_file;
+use postrider::queue::Operator;
+pub(super) use postrider::service::http::credentials::CredentialRole;
+use postrider::service::http::credentials::hash_password;
+
+use super::failure::{Exit, Failure};
+use super::tell::tell;
+
+/// The shortest password that `hash` accepts, in characters.
+const SHORTEST: usize = 12;
+/// The longest input that `hash` reads, in bytes.
+const LONGEST: u64 = 4096;
+
+/// `postrider keys hash-password`: reads a password from standard input and returns its line for the file.
+pub(super) fn hash(name: &str, role: CredentialRole) -> Result<String, Failure> {
+    if Operator::new(name).is_none() || name.contains(':') || name.starts_with('#') {
+        return Err(Failure::new(Exit::Usage, "--name is not valid")
+            .advise("use up to 200 characters, no colon, and no # at the beginning"));
+    }
+    if std::io::stdin().is_terminal() {
+        tell("type the password, then press Enter and Ctrl-D (the password is visible while you type)");
+    }
+    let typed = text_file::read_from(std::io::stdin(), LONGEST).and_then(text_file::decode);
+    let password = typed.map_err(|problem| {
+        Failure::new(Exit::Usage, "cannot read the password from standard input").because(&problem)
+    })?;
+    let password = password.trim_matches('\n');
+    if password.contains('\n') || password.trim() != password {
+        return Err(Failure::new(Exit::Usage, "the password has white space at an end, or several lines")
+            .advise("remove it, because nobody sees it in the login form"));
+    }
+    if password.chars().count() < SHORTEST {
+        return Err(Failure::new(Exit::Usage, format!("the password is too short: use {SHORTEST} characters or more")));
+    }
+    hash_password(name, role, password)
+}

@@ -1,0 +1,185 @@
+//! Starts Postrider in this order: settings, address, database, metrics, actors, routes.
+
+use std::fmt;
+use std::sync::Arc;
+
+use axum::Router;
+use sqlx::PgPool;
+use tokio::net::TcpListener;
+
+use super::database::{Database, migrate};
+use super::failure::{Exit, Failure};
+use super::generation::Generation;
+use super::http::metrics;
+use super::http::server::{LAST_ANSWERS, Server, bind};
+use super::http::switch::Switch;
+use super::plan::{HostParts, Plan};
+use super::running::Postrider;
+use super::settings::naming::Naming;
+use super::settings::{Settings, variables};
+use crate::host::channel::Channel;
+use crate::identity::directory::Directory;
+use crate::primary::Primary;
+use crate::queue::Operator;
+use crate::telemetry::observers::Observer;
+
+/// The settings, and the parts that only code can give. [`Postrider::from_env`] and [`Postrider::builder`] create one.
+#[must_use = "nothing runs before `start`"]
+pub struct Builder {
+    settings: Settings,
+    parts: HostParts,
+    listener: Option<TcpListener>,
+}
+
+impl Postrider {
+    /// Begins with `DATABASE_URL` and the `POSTRIDER_` variables of `postrider serve`. Errors name the variables.
+    ///
+    /// # Errors
+    /// A variable has a value that its setting cannot have.
+    pub fn from_env() -> Result<Builder, Failure> {
+        variables::read().map(Self::builder)
+    }
+
+    /// Begins with settings from code. Errors name their fields.
+    pub fn builder(settings: Settings) -> Builder {
+        Builder { settings, parts: HostParts::default(), listener: None }
+    }
+}
+
+impl Builder {
+    /// Uses the database of your pool, with the credentials that the pool has at each moment, in place of
+    /// [`Settings::database_url`]. Postrider opens connections of its own, and takes none from the pool.
+    pub fn database_of(mut self, pool: &PgPool) -> Self {
+        self.parts.pool = Some(pool.clone());
+        self
+    }
+
+    /// Uses the server that `primary` finds, in place of [`Settings::database_url`].
+    pub fn following(mut self, primary: &Primary) -> Self {
+        self.parts.primary = Some(primary.clone());
+        self
+    }
+
+    /// Lets logout and mail read your own tables when you [record](Postrider::recorder) events. Security events and SCIM need
+    /// further traits: for your own tables, add those [channels](Self::channel) yourself.
+    pub fn directory(mut self, directory: impl Directory + 'static) -> Self {
+        self.parts.directory = Some(Arc::new(directory));
+        self
+    }
+
+    /// Adds a channel. It replaces a built-in channel of the same name.
+    pub fn channel(mut self, channel: impl Channel) -> Self {
+        self.parts.channels.push(Arc::new(channel));
+        self
+    }
+
+    /// Adds an observer, which is told the outcome of each attempt.
+    pub fn observer(mut self, observer: impl Observer + 'static) -> Self {
+        self.parts.observers.push(Arc::new(observer));
+        self
+    }
+
+    /// Installs the process's recorder of metrics, which `/metrics` reads. Leave this out if you install your own before the
+    /// start: it gets Postrider's metrics too.
+    pub fn install_metrics(mut self) -> Self {
+        self.parts.installs_metrics = true;
+        self
+    }
+
+    /// Serves all routes on a port that you have bound, in place of [`Settings::listen`].
+    pub fn listener(self, listener: TcpListener) -> Self {
+        Self { listener: Some(listener), ..self }
+    }
+
+    /// Opens the admin page to everyone on this machine, under this name, if no logins are set.
+    #[doc(hidden)]
+    pub fn local_operator(mut self, operator: Option<Operator>) -> Self {
+        self.parts.local_operator = operator;
+        self
+    }
+
+    /// Adds pages to the listener.
+    #[doc(hidden)]
+    pub fn pages(mut self, pages: Router) -> Self {
+        self.parts.pages = pages;
+        self
+    }
+
+    /// Checks the settings, migrates the database, checks it, and starts the actors. Any number of replicas may do so at once.
+    ///
+    /// # Errors
+    /// A setting cannot be used, or the database is unreachable or unfit. Nothing is left running.
+    pub async fn start(self) -> Result<Postrider, Failure> {
+        let naming = self.settings.naming;
+        let starting = async {
+            let prepared = self.prepare().await?;
+            let port = prepared.server.as_ref().map(Server::ended);
+            let started = async move {
+                let database = Database::of(&prepared.settings, prepared.parts.primary()).await?;
+                prepared.start_on(&database).await
+            };
+            let started = started.await;
+            match (&started, port) {
+                (Ok(post), _) => post.description().iter().for_each(|line| tracing::info!("{}", naming.reword(line))),
+                // A host may try again at once, so the port must be free.
+                (Err(_), Some(port)) => drop(tokio::time::timeout(LAST_ANSWERS, port).await),
+                (Err(_), None) => {}
+            }
+            started
+        };
+        Box::pin(starting).await.map_err(|failure| naming.failure(failure))
+    }
+
+    /// The part of the start that needs no database. The program starts its private PostgreSQL only after it.
+    #[doc(hidden)]
+    pub async fn prepare(self) -> Result<Prepared, Failure> {
+        let Self { settings, parts, listener } = self;
+        let plan = Plan::new(&settings, &parts)?;
+        let listener = match (listener, settings.listen) {
+            (None, Some(address)) => Some(bind(address).await?.0),
+            (given, _) => given,
+        };
+        let switch = Switch::starting();
+        let server = listener.map(|listener| Server::start(listener, switch.everything())).transpose()?;
+        Ok(Prepared { settings, parts, plan, switch, server })
+    }
+}
+
+/// Checked settings, and a listener that answers health probes already.
+pub struct Prepared {
+    settings: Settings,
+    parts: HostParts,
+    plan: Plan,
+    switch: Switch,
+    server: Option<Server>,
+}
+
+impl Prepared {
+    /// The rest of the start.
+    pub async fn start_on(self, database: &Database) -> Result<Postrider, Failure> {
+        let Self { settings, mut parts, plan, switch, server } = self;
+        if settings.migrate || database.is_private() {
+            migrate(database, settings.without_identity).await.map_err(|failure| match failure.exit() {
+                Exit::Failed if settings.naming != Naming::Flags => {
+                    failure.advise("if another role migrates, set --migrate to false")
+                }
+                _ => failure,
+            })?;
+        }
+        if database.is_private() {
+            parts.primary = Some(database.primary.clone());
+        }
+        super::checks::start::check(database, &settings, parts.needs_identity(&settings)).await?;
+        if parts.installs_metrics {
+            metrics::install()?;
+        }
+        let first = Generation::start(database, &settings, &parts, plan).await?;
+        Ok(Postrider::new(first, parts, settings.listen, switch, server))
+    }
+}
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,10 @@
+//! Checks of the settings and the database. The start runs the quick ones, and `postrider doctor` all of them.
+
+pub mod activity;
+pub mod check;
+mod published_keys;
+pub mod queue;
+pub mod receivers;
+pub mod server;
+pub mod settings;
+pub(super) mod start;

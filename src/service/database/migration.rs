@@ -1,0 +1,64 @@
+//! Migrates the database, and logs the progress.
+
+use sqlx::{Connection, PgConnection};
+
+use super::index_builds::log_index_builds;
+use super::{Database, Patience, connect, schema_failure};
+use crate::queue::{MigrateError, has_identity_schema};
+use crate::service::failure::{Exit, Failure, exit_of, is_denied};
+
+const AS_OWNER: &str = "migrate as the role that owns Postrider's tables; the first time, it needs `create` on the database, or schemas that an administrator has prepared (docs/install.md)";
+const WHEN_FREE: &str =
+    "wait for that transaction or end it, then migrate again; it goes on where it stopped (docs/upgrading.md)";
+
+/// Returns the newest migration of each schema, in words.
+pub async fn migrate(database: &Database, without_identity: bool) -> Result<String, Failure> {
+    let mut connection = connect(database, Patience::UntilTimeout).await?;
+    let backend = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut connection).await.ok();
+    let migrating = async {
+        match without_identity {
+            true => crate::migrate_without_identity(&mut connection).await,
+            false => crate::migrate(&mut connection).await,
+        }
+    };
+    let migrated = tokio::select! {
+        migrated = migrating => migrated,
+        never = log_index_builds(&database.options, backend) => match never {},
+    };
+    migrated.map_err(|error| match &error {
+        MigrateError::Schema(error) => schema_failure(database, error),
+        MigrateError::Migration(source) => {
+            use sqlx::migrate::MigrateError::{Execute, ExecuteMigration};
+            let exit = match source {
+                Execute(sqlx::Error::Configuration(_)) => Exit::Usage,
+                Execute(error) => exit_of(error),
+                _ => Exit::Failed,
+            };
+            let failure = Failure::new(exit, format!("cannot migrate {}", database.shown())).because(&error);
+            match source {
+                Execute(error) | ExecuteMigration(error, _) if is_denied(error) => failure.advise(AS_OWNER),
+                Execute(error) | ExecuteMigration(error, _) if is_locked(error) => failure.advise(WHEN_FREE),
+                _ => failure,
+            }
+        }
+    })?;
+    let versions = versions(&mut connection).await;
+    // The migrations are committed, so an error while closing does not matter.
+    let _ = connection.close().await;
+    versions.map_err(|error| Failure::new(exit_of(&error), "migrated, but cannot read the versions").because(&error))
+}
+
+fn is_locked(error: &sqlx::Error) -> bool {
+    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "55P03")
+}
+
+async fn versions(connection: &mut PgConnection) -> Result<String, sqlx::Error> {
+    let queue = sqlx::query_scalar("select max(abs(version)) from postrider.queue_migrations");
+    let queue: i64 = queue.fetch_one(&mut *connection).await?;
+    if !has_identity_schema(connection).await? {
+        return Ok(format!("queue {queue}, no identity schema"));
+    }
+    let identity = sqlx::query_scalar("select max(abs(version)) from postrider.identity_migrations");
+    let identity: i64 = identity.fetch_one(connection).await?;
+    Ok(format!("queue {queue}, identity {identity}"))
+}

@@ -1,0 +1,106 @@
+//! Finds, opens and migrates the database, with failures that name the setting to change.
+
+mod connection;
+mod index_builds;
+mod migration;
+
+use std::error::Error as _;
+use std::time::Duration;
+
+use sqlx::PgConnection;
+use sqlx::postgres::PgConnectOptions;
+
+pub use self::connection::*;
+pub use self::migration::migrate;
+use super::failure::{Exit, Failure, is_denied};
+use super::settings::{Settings, duration};
+use crate::primary::{Primary, UrlError};
+use crate::queue::{SchemaError, check_rights};
+
+/// A database, and the time that connecting to it may take.
+pub struct Database {
+    /// The server that was the primary at first.
+    pub options: PgConnectOptions,
+    pub primary: Primary,
+    pub(super) timeout: Duration,
+    is_private: bool,
+}
+
+impl Database {
+    /// The one that the host has `given` in code, or else the one that the settings name.
+    pub(super) async fn of(settings: &Settings, given: Option<Primary>) -> Result<Self, Failure> {
+        match (given, settings.database_url.as_deref().filter(|url| !url.is_empty())) {
+            (Some(primary), _) => Ok(Self::new(primary, settings.database_timeout)),
+            (None, Some(url)) => Self::at(url, settings.database_timeout).await,
+            (None, None) => Err(Failure::new(Exit::Usage, "no database: --database-url (DATABASE_URL) is not set")
+                .advise("set it to the database of your own transactions, such as postgresql://app@db.internal/app")),
+        }
+    }
+
+    pub async fn at(url: &str, timeout: Duration) -> Result<Self, Failure> {
+        let url = url.parse().map_err(|error| url_failure(&error))?;
+        let primary = Primary::find(url, timeout).await.map_err(|error| {
+            let what = "cannot connect to a primary among the hosts of --database-url (DATABASE_URL)";
+            Failure::new(Exit::Unreachable, what)
+                .because(&error)
+                .advise("check that the primary runs and is in the list")
+        })?;
+        Ok(Self::new(primary, timeout))
+    }
+
+    /// The program's private PostgreSQL.
+    pub fn private(options: PgConnectOptions, timeout: Duration) -> Self {
+        Self { is_private: true, ..Self::new(options.into(), timeout) }
+    }
+
+    fn new(primary: Primary, timeout: Duration) -> Self {
+        Self { options: primary.options(), primary, timeout: timeout.min(duration::LONGEST), is_private: false }
+    }
+
+    /// True for a private PostgreSQL, also if another process runs it. The start always migrates it, because no operator does.
+    pub const fn is_private(&self) -> bool {
+        self.is_private
+    }
+
+    pub fn no_answer(&self, within: Duration) -> Failure {
+        Failure::new(Exit::Unreachable, format!("the {} did not answer", self.shown())).because(&NoAnswer(within))
+    }
+
+    /// Describes the database for people, without the password.
+    pub fn shown(&self) -> String {
+        let (user, port) = (self.options.get_username(), self.options.get_port());
+        let host = match self.options.get_socket() {
+            Some(socket) => socket.display().to_string(),
+            None => self.options.get_host().to_owned(),
+        };
+        let database = self.options.get_database().unwrap_or(user);
+        format!("database {database} on {host}:{port} as {user}")
+    }
+}
+
+/// Checks that the schema fits this release. If the role may not read it, the error says what to grant.
+pub async fn check_schema(connection: &mut PgConnection) -> Result<(), SchemaError> {
+    let checked = crate::queue::check_schema(&mut *connection).await;
+    if matches!(&checked, Err(SchemaError::Database(error)) if is_denied(error)) {
+        check_table_privileges(connection).await?;
+    }
+    checked
+}
+
+/// Checks the role's privileges on the tables of the queue, and on those of the identity schema if the database has it.
+pub async fn check_table_privileges(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+    // Unlike `has_identity_schema`, this needs no privilege.
+    let has_identity = sqlx::query_scalar("select pg_catalog.to_regnamespace('postrider_identity') is not null");
+    let schemas: &[&str] = if has_identity.fetch_one(&mut *connection).await? {
+        &["postrider", "postrider_identity"]
+    } else {
+        &["postrider"]
+    };
+    check_rights(connection, schemas).await
+}
+
+fn url_failure(error: &UrlError) -> Failure {
+    let failure = Failure::new(Exit::Usage, format!("--database-url (DATABASE_URL) {}", error.problem()));
+    let failure = error.source().into_iter().fold(failure, Failure::because);
+    error.advice().iter().fold(failure, Failure::advise)
+}

@@ -1,0 +1,77 @@
+//! The process's recorder of metrics, and /metrics.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::StatusCode;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::routing::get;
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+
+use crate::service::failure::{Exit, Failure};
+use crate::telemetry::metrics::HISTOGRAM_BUCKETS;
+
+/// How often the recorder sorts its new samples into histograms.
+const UPKEEP: Duration = Duration::from_secs(5);
+
+/// A process has one recorder, however often it starts Postrider.
+static INSTALLED: OnceLock<Result<PrometheusHandle, Failure>> = OnceLock::new();
+
+pub(crate) fn install() -> Result<(), Failure> {
+    let installed = INSTALLED.get_or_init(|| {
+        let with_buckets = HISTOGRAM_BUCKETS.iter().try_fold(PrometheusBuilder::new(), |builder, (metric, buckets)| {
+            builder.set_buckets_for_metric(Matcher::Full((*metric).to_owned()), buckets)
+        });
+        let recorder = with_buckets.map_err(|error| Failure::of(Exit::Failed, &error))?.build_recorder();
+        let handle = recorder.handle();
+        metrics::set_global_recorder(recorder).map(|()| handle).map_err(|_| {
+            Failure::new(Exit::Usage, "cannot install a recorder of metrics, because this process has one")
+                .advise("leave out `install_metrics`: your own recorder gets Postrider's metrics too")
+        })
+    });
+    installed.clone().map(drop)
+}
+
+fn installed() -> Option<&'static PrometheusHandle> {
+    INSTALLED.get()?.as_ref().ok()
+}
+
+/// Runs until it is dropped.
+pub(crate) async fn keep_up() {
+    while let Some(metrics) = installed() {
+        tokio::time::sleep(UPKEEP).await;
+        metrics.run_upkeep();
+    }
+}
+
+pub(crate) fn router(is_wanted: bool) -> Router {
+    let render = async move || match installed().filter(|_| is_wanted) {
+        Some(metrics) => {
+            let headers = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8"), (CACHE_CONTROL, "no-store")];
+            Ok((headers, without_nan(&metrics.render())))
+        }
+        None => Err((StatusCode::NOT_FOUND, "no metrics here, because the host has not called install_metrics\n")),
+    };
+    Router::new().route("/metrics", get(render))
+}
+
+/// Removes gauges without a number, so that dashboards show no value instead of a wrong one.
+fn without_nan(rendered: &str) -> String {
+    rendered
+        .lines()
+        .filter(|line| line.starts_with('#') || !line.ends_with(" NaN"))
+        .flat_map(|line| [line, "\n"])
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_nan;
+
+    #[test]
+    fn gauges_without_a_number_are_left_out() {
+        let rendered = "# TYPE a gauge\na{channel=\"x\"} NaN\na{channel=\"y\"} 1\n";
+        assert_eq!(without_nan(rendered), "# TYPE a gauge\na{channel=\"y\"} 1\n");
+    }
+}

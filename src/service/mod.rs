@@ -1,0 +1,37 @@
+//! All of Postrider inside your process: its [`Settings`], its start, its routes and its end.
+//!
+//! ```no_run
+//! # async fn host(app: axum::Router) -> Result<(), postrider::Failure> {
+//! let post = postrider::Postrider::from_env()?.start().await?;
+//! let app = app.merge(post.health_routes());
+//! // Serve the application, and at its end:
+//! post.shut_down().await;
+//! # Ok(()) }
+//! ```
+//!
+//! `postrider serve` is a host of this module too. The module installs no signal handler and no logger, and a recorder of
+//! metrics only [on request](Builder::install_metrics).
+
+// The hidden modules are for the program's other commands. They are not promised to hosts.
+mod builder;
+#[doc(hidden)]
+pub mod checks;
+#[doc(hidden)]
+pub mod database;
+#[doc(hidden)]
+pub mod failure;
+mod generation;
+#[doc(hidden)]
+pub mod http;
+#[doc(hidden)]
+pub mod plan;
+mod running;
+#[doc(hidden)]
+pub mod settings;
+
+pub use self::builder::Builder;
+pub use self::failure::Failure;
+pub use self::running::Postrider;
+pub use self::settings::Settings;
+pub use self::settings::given_keys::Key;
+pub use self::settings::networks::Networks;

@@ -1,0 +1,251 @@
+//! The handle of a running Postrider: it sends, hands out routes, reloads and drains.
+
+use std::fmt;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use postrider_actors::{DeliveryId, ShutdownReport};
+use sqlx::PgConnection;
+use tokio::sync::{Mutex, watch};
+use tokio_util::task::TaskTracker;
+
+use super::database::Database;
+use super::failure::{Exit, Failure};
+use super::generation::Generation;
+use super::http::server::Server;
+use super::http::switch::Switch;
+use super::plan::{HostParts, Plan};
+use super::settings::Settings;
+use crate::host::recorder::Recorder;
+use crate::host::subsystem::{Health, Subsystem};
+use crate::send::{Message, Refusal, SendError, Statement};
+
+/// Postrider, running in this process. Cheap to clone, so keep one in your application's state.
+///
+/// End it with [`shut_down`](Self::shut_down). If it is only dropped, it runs until the process ends.
+#[derive(Clone)]
+pub struct Postrider(Arc<Shared>);
+
+struct Shared {
+    current: watch::Sender<Arc<Generation>>,
+    /// Earlier generations, which finish their attempts. Closed when the shutdown begins.
+    retired: TaskTracker,
+    /// Keeps reloads in the order of their calls.
+    reloading: Mutex<()>,
+    parts: Arc<HostParts>,
+    /// The setting at the start. A reload cannot change it.
+    listen: Option<SocketAddr>,
+    switch: Switch,
+    server: Option<Server>,
+}
+
+impl Postrider {
+    pub(super) fn new(
+        first: Generation,
+        parts: HostParts,
+        listen: Option<SocketAddr>,
+        switch: Switch,
+        server: Option<Server>,
+    ) -> Self {
+        switch.set(first.router.clone());
+        let (current, server) = (watch::Sender::new(Arc::new(first)), server.map(Server::detached));
+        Self(Arc::new(Shared {
+            current,
+            retired: TaskTracker::new(),
+            reloading: Mutex::default(),
+            parts: Arc::new(parts),
+            listen,
+            switch,
+            server,
+        }))
+    }
+
+    fn current(&self) -> Arc<Generation> {
+        Arc::clone(&self.0.current.borrow())
+    }
+
+    /// Records a mail, a webhook or a logout in your transaction, and returns the ids of its deliveries. They are sent after
+    /// the commit. A mail is sealed if there is a seal key.
+    ///
+    /// # Errors
+    /// The message was refused, which leaves your transaction usable, or the database failed.
+    pub async fn send(
+        &self,
+        connection: &mut PgConnection,
+        message: impl Message,
+    ) -> Result<Vec<DeliveryId>, SendError> {
+        self.current().outbox.send(connection, message).await
+    }
+
+    /// Like [`send`](Self::send), for any other driver than sqlx 0.9: run the statement in your transaction.
+    ///
+    /// # Errors
+    /// The message was refused.
+    pub fn statement(&self, message: impl Message) -> Result<Statement, Refusal> {
+        self.current().outbox.statement(message)
+    }
+
+    /// Records events, which each channel turns into deliveries. Get a new one after a [reload](Self::reload).
+    pub fn recorder(&self) -> Recorder {
+        self.current().subsystem.recorder()
+    }
+
+    /// The state of every actor, as `/health/actors` reports it.
+    pub fn health(&self) -> Health {
+        self.current().subsystem.health()
+    }
+
+    /// The actors that run now. A [reload](Self::reload) replaces them.
+    pub fn subsystem(&self) -> Subsystem {
+        self.current().subsystem.clone()
+    }
+
+    /// The address of Postrider's own [listener](Settings::listen), if it has one.
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.0.server.as_ref().map(Server::address)
+    }
+
+    /// `/health/live`, `/health/ready` and `/health/actors`. They need no login, and name no receiver and no person.
+    pub fn health_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
+        self.0.switch.only(&["/health/live", "/health/ready", "/health/actors"])
+    }
+
+    /// `/metrics`, without a login. It needs [`Builder::install_metrics`](super::Builder::install_metrics).
+    pub fn metrics_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
+        self.0.switch.only(&["/metrics"])
+    }
+
+    /// The admin page at `/admin`. It answers 404 unless [`Settings::admin_credentials`] is set. For your own logins, use
+    /// [`Admin`](crate::web::admin::Admin).
+    pub fn admin_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
+        self.0.switch.only(&["/admin", "/admin/", "/admin/{*rest}"])
+    }
+
+    /// The HTTP API at `/api/v1`. It needs a token from `postrider tokens add NAME`.
+    pub fn api_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
+        self.0.switch.only(&["/api/v1", "/api/v1/", "/api/v1/{*rest}"])
+    }
+
+    /// The routes that receivers call: `/jwks.json`, `/unsubscribe`, and those of security events below `/ssf` and
+    /// `/.well-known/ssf-configuration`.
+    pub fn receiver_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
+        self.0.switch.only(&[
+            "/jwks.json",
+            "/unsubscribe",
+            "/unsubscribe/{*rest}",
+            "/ssf/{*rest}",
+            "/.well-known/ssf-configuration",
+            "/.well-known/ssf-configuration/{*rest}",
+        ])
+    }
+
+    /// Goes on with these settings, and reads their keys and templates again. No attempt is dropped: new actors start, and
+    /// the old ones finish beside them. Routes that you have mounted follow.
+    ///
+    /// # Errors
+    /// The settings cannot be used, so the old ones stay. Or the shutdown has begun.
+    pub async fn reload(&self, settings: Settings) -> Result<(), Failure> {
+        let Shared { current, retired, parts, listen, switch, .. } = &*self.0;
+        let _turn = self.0.reloading.lock().await;
+        let too_late = || Failure::new(Exit::Failed, "cannot reload, because Postrider has been shut down");
+        if retired.is_closed() {
+            return Err(too_late());
+        }
+        if settings.listen != *listen {
+            let flag = settings.naming.reword("--listen");
+            tracing::warn!(flag, "this setting has changed, but the change needs a restart");
+        }
+        let starting = async {
+            // Reading keys, templates and roots would keep a thread from the host's requests.
+            let given = (settings.clone(), Arc::clone(parts));
+            let planning = tokio::task::spawn_blocking(move || Plan::new(&given.0, &given.1));
+            let plan = planning.await.map_err(|error| Failure::of(Exit::Failed, &error))??;
+            // The password or the hosts may have changed.
+            let database = Database::of(&settings, parts.primary()).await?;
+            super::checks::start::check(&database, &settings, parts.needs_identity(&settings)).await?;
+            Generation::start(&database, &settings, parts, plan).await
+        };
+        // With this token, a shutdown that begins meanwhile also waits for the new actors.
+        let _under_way = retired.token();
+        let mut other = Arc::new(Box::pin(starting).await.map_err(|failure| settings.naming.failure(failure))?);
+        let is_replaced = current.send_if_modified(|current| {
+            let is_running = !retired.is_closed();
+            if is_running {
+                switch.set(other.router.clone());
+                std::mem::swap(current, &mut other);
+            }
+            is_running
+        });
+        retired.spawn(async move { other.subsystem.shut_down().await });
+        if !is_replaced {
+            return Err(too_late());
+        }
+        tracing::info!("settings, keys and secrets were read again");
+        Ok(())
+    }
+
+    /// Drains: turns readiness off, lets the attempts under way finish, and ends the actors and the listener. It takes no
+    /// longer than [`Settings::shutdown_deadline`] and a few seconds, and may be called more than once.
+    pub async fn shut_down(&self) -> ShutdownReport {
+        self.0.retired.close();
+        let last = self.current();
+        last.readiness.drain();
+        let report = last.subsystem.shut_down().await;
+        if report.aborted_attempts > 0 {
+            tracing::warn!(
+                attempts = report.aborted_attempts,
+                "aborted attempts at the shutdown deadline; they are repeated when their leases expire"
+            );
+        }
+        self.0.retired.wait().await;
+        if let Some(server) = &self.0.server {
+            server.stop().await;
+        }
+        report
+    }
+
+    /// Waits until the actors or the listener end without a [shutdown](Self::shut_down), which may be never. `serve` exits
+    /// then, so that it is restarted.
+    pub async fn failed(&self) -> Failure {
+        let server = async {
+            match &self.0.server {
+                Some(server) => server.ended().await,
+                None => pending().await,
+            }
+        };
+        let cause = tokio::select! {
+            () = self.actors_ended() => "the actors stopped; the log says why",
+            () = server => "the HTTP server stopped",
+        };
+        if self.0.retired.is_closed() {
+            return pending().await;
+        }
+        Failure::stopped(&std::io::Error::other(cause))
+    }
+
+    /// Does not count the actors that a reload has replaced.
+    async fn actors_ended(&self) {
+        let mut current = self.0.current.subscribe();
+        loop {
+            let subsystem = current.borrow_and_update().subsystem.clone();
+            subsystem.ended().await;
+            if !current.has_changed().unwrap_or_default() {
+                return;
+            }
+        }
+    }
+
+    /// Lines for people about the channels, the keys and the relays.
+    #[doc(hidden)]
+    pub fn description(&self) -> Vec<String> {
+        self.current().description.clone()
+    }
+}
+
+impl fmt::Debug for Postrider {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Postrider").field("replica", &self.current().subsystem.replica()).finish_non_exhaustive()
+    }
+}

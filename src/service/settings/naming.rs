@@ -1,0 +1,82 @@
+//! Names each setting in a message as the host wrote it: as a flag, a variable or a field.
+//!
+//! Messages are written once, for the program: `--lease` or `--lease (POSTRIDER_LEASE)`.
+
+use clap::{Arg, Args, Command};
+
+use super::networks::Networks;
+use super::{secrecy, variables};
+use crate::service::failure::Failure;
+
+/// The source of the settings.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Naming {
+    #[default]
+    Flags,
+    Variables,
+    Fields,
+    /// Variables, which the host's code may have changed afterwards.
+    VariablesOrFields,
+}
+
+impl Naming {
+    pub(crate) fn failure(self, failure: Failure) -> Failure {
+        failure.reworded(|text| self.reword(text))
+    }
+
+    /// Also hides secrets. Commands in backticks stay as they are.
+    pub(crate) fn reword(self, text: &str) -> String {
+        if self == Self::Flags {
+            return secrecy::hide(text);
+        }
+        let command = variables::of_hosts();
+        let (mut done, mut rest) = (String::new(), text);
+        while let Some((before, after)) = rest.split_once("--") {
+            done.push_str(before);
+            let (flag, tail) =
+                after.split_at(after.find(|c: char| !c.is_ascii_lowercase() && c != '-').unwrap_or(after.len()));
+            let is_free =
+                (done.is_empty() || done.ends_with([' ', '('])) && done.matches('`').count().is_multiple_of(2);
+            rest = tail;
+            match command.get_arguments().find(|setting| is_free && setting.get_long() == Some(flag)) {
+                Some(setting) => {
+                    done.push_str(&self.name(setting));
+                    let variable = setting.get_env().unwrap_or_default().display();
+                    rest = tail.strip_prefix(&format!(" ({variable})")).unwrap_or(tail);
+                }
+                None => done.extend(["--", flag]),
+            }
+        }
+        secrecy::hide(&(done + rest))
+    }
+
+    fn name(self, setting: &Arg) -> String {
+        let id = setting.get_id();
+        let is_network = Networks::augment_args(Command::default()).get_arguments().any(|one| one.get_id() == id);
+        let field = format!("Settings.{}{id}", if is_network { "networks." } else { "" });
+        match (self, setting.get_env()) {
+            (Self::Variables, Some(variable)) => variable.display().to_string(),
+            (Self::VariablesOrFields, Some(variable)) => format!("{} ({field})", variable.display()),
+            _ => field,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_flags_outside_commands_are_renamed() {
+        let text = "--ssf-key (POSTRIDER_SSF_KEYS) needs --ssf: run `x --ssf`, a--ssf, --other or --private-network";
+        assert_eq!(Naming::Flags.reword(text), text);
+        assert_eq!(
+            Naming::Variables.reword(text),
+            "POSTRIDER_SSF_KEYS needs POSTRIDER_SSF: run `x --ssf`, a--ssf, --other or POSTRIDER_PRIVATE_NETWORKS"
+        );
+        assert_eq!(
+            Naming::Fields.reword(text),
+            "Settings.ssf_keys needs Settings.ssf: run `x --ssf`, a--ssf, --other or Settings.networks.private_networks"
+        );
+    }
+}

@@ -1,0 +1,68 @@
+//! Parses switches, signing keys, and settings of single channels.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use clap::builder::{EnumValueParser, OsStringValueParser, TypedValueParser};
+use postrider_actors::{Backoff, ChannelName};
+
+use super::duration;
+use super::given_keys::Key;
+use crate::channels::built_in;
+use crate::keys::signing::KeyFile;
+
+/// The value of an on/off flag.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Switch {
+    #[value(aliases = ["true", "yes", "1"])]
+    On,
+    #[value(aliases = ["false", "no", "0"])]
+    Off,
+}
+
+pub(super) fn switch() -> impl TypedValueParser<Value = bool> {
+    EnumValueParser::<Switch>::new().map(|switch| switch == Switch::On)
+}
+
+pub(super) fn signing_key() -> impl TypedValueParser<Value = Key> {
+    OsStringValueParser::new().try_map(|name| KeyFile::parse(&name).map(|_| Key::from(name)))
+}
+
+/// Parses `CHANNEL=VALUE`; `read` parses the value.
+fn of_channel<T>(
+    text: &str,
+    example: &str,
+    read: impl FnOnce(&str) -> Result<T, String>,
+) -> Result<(ChannelName, T), String> {
+    let Some((channel, value)) = text.split_once('=') else {
+        return Err(format!("expected CHANNEL=VALUE, such as {example}"));
+    };
+    let names: Vec<ChannelName> = built_in().into_iter().map(|policy| policy.name).collect();
+    match names.iter().find(|name| name.as_str().eq_ignore_ascii_case(channel.trim())) {
+        Some(name) => Ok((name.clone(), read(value)?)),
+        None => {
+            let names = names.iter().map(ChannelName::as_str).collect::<Vec<_>>().join(", ");
+            Err(format!("there is no channel {channel:?}: use one of {names}"))
+        }
+    }
+}
+
+fn time(text: &str) -> Result<Duration, String> {
+    duration::parse(text).map_err(|error| error.to_string())
+}
+
+pub(super) fn max_age(text: &str) -> Result<(ChannelName, Duration), String> {
+    of_channel(text, "email=12h", time)
+}
+
+pub(super) fn backoff(text: &str) -> Result<(ChannelName, Backoff), String> {
+    of_channel(text, "email=30s..2h", |bounds| {
+        let (first, cap) =
+            bounds.split_once("..").ok_or("expected the first and the largest limit, such as 30s..2h")?;
+        let backoff = Backoff { first: time(first)?, cap: time(cap)? };
+        if backoff.first.is_zero() || backoff.first > backoff.cap {
+            return Err("the first limit must be longer than zero and not longer than the largest".to_owned());
+        }
+        Ok(backoff)
+    })
+}

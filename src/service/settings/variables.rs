@@ -1,0 +1,60 @@
+//! The settings of a host: their defaults, and their values in the environment.
+
+use std::collections::HashMap;
+
+use clap::builder::Resettable;
+use clap::{Arg, Args, Command, FromArgMatches};
+
+use super::clean::with_clean_variables;
+use super::naming::Naming;
+use super::{Settings, duration, guarded, key_variables, refusal};
+use crate::service::failure::{Exit, Failure};
+
+/// The flags of `serve`. A host differs in two defaults: it migrates, and it opens no port.
+pub(super) fn of_hosts() -> Command {
+    let timeout = Arg::new("database_timeout").long("database-timeout").env("POSTRIDER_DATABASE_TIMEOUT");
+    Settings::augment_args(Command::new("host"))
+        .mut_arg("listen", |listen| listen.default_value(Resettable::Reset))
+        .mut_arg("migrate", |migrate| migrate.default_value("true"))
+        .arg(Arg::new("database_url").long("database-url").env("DATABASE_URL"))
+        .arg(timeout.value_parser(duration::parse))
+}
+
+pub(crate) fn read() -> Result<Settings, Failure> {
+    let command = with_clean_variables(key_variables::with_keys(of_hosts(), &HashMap::new()));
+    parse(command, Naming::Variables).map_err(|error| {
+        let explained = refusal::explain(&of_hosts(), &[], &error);
+        Naming::Variables.failure(explained.unwrap_or_else(|| Failure::of(Exit::Usage, &guarded::error(error))))
+    })
+}
+
+fn parse(command: Command, naming: Naming) -> Result<Settings, clap::Error> {
+    let matches = command.try_get_matches_from(["host"])?;
+    guarded::values(&of_hosts(), &matches);
+    let settings = Settings::from_arg_matches(&matches)?;
+    Ok(Settings {
+        database_url: matches.get_one("database_url").cloned(),
+        database_timeout: matches.get_one("database_timeout").copied().unwrap_or(settings.database_timeout),
+        naming,
+        ..settings
+    })
+}
+
+impl Settings {
+    /// Reads the variables of [`Postrider::from_env`](super::super::Postrider::from_env), for a host that then changes some
+    /// settings in code.
+    ///
+    /// # Errors
+    /// A variable has a value that its setting cannot have.
+    pub fn from_env() -> Result<Self, Failure> {
+        Ok(Self { naming: Naming::VariablesOrFields, ..read()? })
+    }
+}
+
+/// Reads no variable, and switches no channel on.
+impl Default for Settings {
+    fn default() -> Self {
+        let defaults = parse(of_hosts().mut_args(|setting| setting.env(Resettable::Reset)), Naming::Fields);
+        defaults.unwrap_or_else(|error| unreachable!("the defaults are constants: {error}"))
+    }
+}
