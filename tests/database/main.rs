@@ -7,6 +7,7 @@ mod pooler;
 mod private_postgres;
 mod queue;
 mod schema;
+mod service;
 mod surroundings;
 mod telemetry;
 mod test_support;

@@ -1,0 +1,106 @@
+//! The routes that a host mounts: closed by default, and current after a reload.
+
+use argon2::password_hash::{PasswordHasher, SaltString};
+use axum::Router;
+use postrider::{Key, Postrider};
+use postrider_actors::laws::wishes;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::{no_channel, secret, sign, with_own_channel};
+use crate::queue::harness::Wished;
+use support::eventually;
+use support::program::{PATIENCE, Scratch, Serve, run};
+
+const PREFIXES: [&str; 3] = ["", "/post", "/tenants/7"];
+
+/// Serves all routes below each of [`PREFIXES`], and returns the address.
+async fn mounted(post: &Postrider) -> String {
+    let groups = [post.metrics_routes(), post.admin_routes(), post.api_routes(), post.receiver_routes()];
+    let all: Router = groups.into_iter().fold(post.health_routes(), Router::merge);
+    let app = Router::new().fallback(async || "the host's page").merge(all.clone());
+    let app = app.nest("/post", all.clone()).nest("/tenants/{tenant}", all);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(axum::serve(listener, app).into_future());
+    address
+}
+
+async fn get(address: &str, path: &str) -> (u16, String, String) {
+    Serve::get_from(address, path).await.unwrap()
+}
+
+#[tokio::test]
+async fn the_admin_page_and_the_api_are_closed_until_they_have_logins() {
+    let (database, scratch, (mut settings, _dns)) = (support::database().await, Scratch::new(), no_channel().await);
+    settings.listen = Some("127.0.0.1:0".parse().unwrap());
+    let post = with_own_channel(&settings, &database).start().await.unwrap();
+    let (host, own) = (mounted(&post).await, post.address().unwrap().to_string());
+    for address in [&host, &own] {
+        assert_eq!(get(address, "/health/live").await.0, 200);
+        for path in ["/admin", "/admin/", "/admin/login", "/api/v1/deliveries", "/metrics"] {
+            assert_eq!(get(address, path).await.0, 404, "{path}");
+        }
+    }
+    assert_eq!(get(&host, "/elsewhere").await.2, "the host's page");
+
+    let salt = SaltString::encode_b64(&[7; 16]).unwrap();
+    let hash = argon2::Argon2::default().hash_password(b"a long password", &salt).unwrap();
+    std::fs::write(scratch.path("logins"), format!("ada:operator:{hash}\n")).unwrap();
+    settings.admin_credentials = Some(scratch.path("logins"));
+    run(&["tokens", "add", "portal", "--database-url", &database.url()]).await.ok();
+    post.reload(settings).await.unwrap();
+    for (address, prefix) in [(&own, ""), (&host, ""), (&host, "/post")] {
+        assert_eq!(get(address, &format!("{prefix}/api/v1/deliveries")).await.0, 401);
+        let (_, head, _) = get(address, &format!("{prefix}/admin")).await;
+        assert!(head.contains(&format!("location: {prefix}/admin/login?")), "{head}");
+        assert_eq!(get(address, &format!("{prefix}/admin/login")).await.0, 200);
+    }
+    post.shut_down().await;
+    assert!(Serve::get_from(&own, "/health/live").await.is_none());
+}
+
+#[tokio::test]
+async fn mounted_routes_follow_a_reload_and_a_failed_one_changes_nothing() {
+    let (database, (mut settings, _dns)) = (support::database().await, no_channel().await);
+    let post = with_own_channel(&settings, &database).start().await.unwrap();
+    let (host, first_actors) = (mounted(&post).await, post.subsystem());
+    assert_eq!(post.address(), None);
+    assert_eq!(get(&host, "/jwks.json").await.2, r#"{"keys":[]}"#);
+    assert_eq!(get(&host, "/unsubscribe/token").await.0, 404);
+
+    let kid = sign(&mut settings);
+    settings.link_keys = vec![Key::text(secret())];
+    post.reload(settings.clone()).await.unwrap();
+    tokio::time::timeout(PATIENCE, first_actors.ended()).await.unwrap();
+
+    sign(&mut settings);
+    settings.webhook_key = vec![Key::text("short")];
+    let failure = post.reload(settings).await.unwrap_err().to_string();
+    assert!(failure.contains("Settings.webhook_key"), "{failure}");
+
+    for prefix in PREFIXES {
+        assert!(get(&host, &format!("{prefix}/jwks.json")).await.2.contains(&kid));
+        assert_eq!(get(&host, &format!("{prefix}/unsubscribe/token")).await.0, 200, "{prefix}");
+        eventually(PATIENCE, "ready", async || get(&host, &format!("{prefix}/health/ready")).await.0 == 200).await;
+    }
+    post.shut_down().await;
+    assert_eq!(get(&host, "/health/ready").await.0, 503);
+}
+
+#[tokio::test]
+async fn a_path_parameter_is_read_below_any_prefix() {
+    let (database, (settings, _dns)) = (support::database().await, no_channel().await);
+    let token = run(&["tokens", "add", "portal", "--database-url", &database.url()]).await.ok();
+    let post = with_own_channel(&settings, &database).start().await.unwrap();
+    let recorded = post.recorder().record(&mut database.connect().await, &Wished(wishes(1, None))).await.unwrap();
+    let (host, id, token) = (mounted(&post).await, recorded.deliveries[0], token.trim());
+    for prefix in PREFIXES {
+        let request = format!("GET {prefix}/api/v1/deliveries/{id} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n\r\n");
+        let (mut stream, mut answer) = (TcpStream::connect(&host).await.unwrap(), String::new());
+        stream.write_all(request.as_bytes()).await.unwrap();
+        tokio::time::timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
+        assert!(answer.starts_with("HTTP/1.0 200") && answer.contains(&id.to_string()), "{prefix}: {answer}");
+    }
+    post.shut_down().await;
+}
