@@ -1,9 +1,56 @@
-#![doc = include_str!("../README.md")]
-//! # Where to look
+//! Postrider delivers the mail, webhooks and logout tokens of your service. You record them in your own PostgreSQL
+//! transaction, and supervised actors in your process send them after the commit, at least once.
 //!
-//! A request calls [`Recorder::record`], and a [`Subsystem`] delivers. A host implements [`Channel`], [`Event`] and
-//! [`identity::directory::Directory`]. Operators' commands are in [`queue`]. [`actors`] is the supervised engine, without
-//! SQL and HTTP.
+//! ```no_run
+//! # #[cfg(feature = "service")]
+//! # async fn host(app: axum::Router, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
+//! use postrider::{Logout, Mail, Postrider, WebhookEvent};
+//!
+//! // First in `main`. Otherwise rustls can panic if another dependency turns on its feature `ring`.
+//! let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+//!
+//! let post = Postrider::from_env()?.start().await?;
+//! let app = app.merge(post.health_routes());
+//!
+//! // In a request, beside your own changes:
+//! let mut transaction = pool.begin().await?;
+//! post.send(&mut transaction, Mail::new("Your code", "It is 493 817.").to("ada@example.com")).await?;
+//! post.send(&mut transaction, WebhookEvent::new("acme", "user.locked", &serde_json::json!({ "user": 7 }))).await?;
+//! post.send(&mut transaction, Logout::client("shop", "https://shop.example/logout").subject(7)).await?;
+//! transaction.commit().await?;
+//!
+//! // At the end:
+//! post.shut_down().await;
+//! # Ok(()) }
+//! ```
+//!
+//! # The items that a host needs
+//!
+//! | to | use |
+//! | --- | --- |
+//! | start, send, mount routes, reload and shut down | [`Postrider`], from a [`Builder`](service::Builder) |
+//! | set it up in code | [`Settings`], [`Key`] |
+//! | write a message | [`Mail`], [`WebhookEvent`], [`Logout`] |
+//! | record with another driver than sqlx 0.9 | [`Statement`] |
+//! | only record, and let another process send | [`Outbox`](send::Outbox) |
+//! | handle errors | [`Failure`] at the start; [`SendError`] and [`Refusal`] in a request |
+//!
+//! The guide is `docs/embedding.md`, and `cargo run --example axum_service` runs a whole host.
+//!
+//! # Features
+//!
+//! | feature | adds |
+//! | --- | --- |
+//! | none | recording, the channels and the actors |
+//! | `http` | the admin page, the API and the receivers' pages, as axum routers |
+//! | `service` | `http`, and `Postrider` with its settings. **Most hosts want this,** with `default-features = false` |
+//! | `cli` (default) | `service`, the program, and local servers for tests |
+//!
+//! # Further
+//!
+//! A [`Recorder`] records an [`Event`], and each [`Channel`] derives its deliveries, if need be from your
+//! [`Directory`](identity::directory::Directory). A [`Subsystem`] runs only the actors. Operators' commands are in [`queue`].
+//! [`actors`] is the supervised engine, without SQL and HTTP.
 
 pub mod channels;
 mod compat;
@@ -43,3 +90,7 @@ pub use service::{Failure, Key, Postrider, Settings};
 pub use telemetry::metrics::HISTOGRAM_BUCKETS;
 
 pub use postrider_actors as actors;
+
+#[cfg(all(doctest, feature = "service"))]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -2,29 +2,22 @@
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    use postrider::outbound::AddressPolicy;
-
     let variable = std::env::var;
-    let pool = PgPool::connect(&variable("DATABASE_URL")?).await?;
-    let policy = AddressPolicy::allowing_networks_for_tests_and_demos(vec!["127.0.0.0/8".parse()?]);
-    let https = HttpsConfig {
-        policy,
-        extra_roots: Some(variable("POSTRIDER_EXTRA_ROOTS")?.into()),
-        name_server: Some(variable("POSTRIDER_NAME_SERVER")?.parse()?),
-        ..HttpsConfig::default()
-    };
-    let postrider = start(&pool, https).await?;
-    let _routes = health(postrider.clone());
+    let (post, _app) = start(axum::Router::new()).await?;
+    // No variable allows a receiver on this machine.
+    let mut settings = postrider::Settings::from_env()?;
+    settings.networks.allow_network_for_tests_and_demos = vec!["127.0.0.0/8".parse()?];
+    let first_actors = post.subsystem();
+    post.reload(settings).await?;
+    first_actors.ended().await;
 
-    let tables = "create table sessions as select gen_random_uuid() as id, gen_random_uuid() as account, null::timestamptz as ended_at;
-                  create table grants (session uuid, client text, logout_uri text, sub text, sid text)";
-    sqlx::raw_sql(tables).execute(&pool).await?;
-    let grant = sqlx::query_scalar("insert into grants select id, 'shop', $1, 'ada', 's1' from sessions returning session");
-    let session = grant.bind(variable("LOGOUT_URI")?).fetch_one(&pool).await?;
-    sign_out(&pool, &postrider, session).await?;
+    let pool = sqlx::PgPool::connect(&variable("DATABASE_URL")?).await?;
+    let grants = sqlx::query("create table grants as select 7::bigint as user_id, 'shop' as client, $1 as logout_uri");
+    grants.bind(variable("LOGOUT_URI")?).execute(&pool).await?;
+    sign_out(&pool, &post, 7, "ada@example.com").await?;
 
     // `run.py` closes the input when the token has arrived.
     tokio::task::spawn_blocking(|| std::io::stdin().lines().count()).await?;
-    postrider.shut_down().await;
+    post.shut_down().await;
     Ok(())
 }

@@ -110,6 +110,7 @@ def try_library(way, folder, receiver, source, patch=""):
     shutil.copy(folder / "signing.pem", host)
     run("cargo", "build", "--quiet", cwd=host)
     variables = os.environ | {"DATABASE_URL": new_database(f"host_{way}"), "LOGOUT_URI": receiver.uri}
+    variables |= {"POSTRIDER_ISSUER": ISSUER, "POSTRIDER_SIGNING_KEYS": "signing.pem"}
     with subprocess.Popen([TARGET / "debug" / "host"], cwd=host, env=variables, stdin=subprocess.PIPE) as process:
         receiver.expect_logout(f"the README's example from {way}")
     assert process.returncode == 0

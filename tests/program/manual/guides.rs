@@ -15,7 +15,7 @@ use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use postrider::queue::Operator;
 use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::webhooks::{self, NewEndpoint, WebhookKey};
-use postrider::{Channels, Event, RecordError, Recorder, Subsystem};
+use postrider::{Channels, Event, Postrider, RecordError, Recorder, Subsystem, WebhookEvent};
 use serde_json::json;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{PgConnection, PgPool};
@@ -152,16 +152,14 @@ async fn in_a_stricter_transaction(pool: PgPool, recorder: Recorder, event: impl
 
 #[allow(dead_code)] // sends to the world
 async fn a_host_that_sends_webhooks(pool: PgPool) -> Anything<()> {
-    let client = HttpsClient::new(HttpsConfig::default())?;
-    let webhook = Webhook::new(client, WebhookKey::from_file("webhook.key".as_ref())?);
-    let postrider = Subsystem::builder(&pool).channel(webhook).start().await?;
+    let post = Postrider::from_env()?.start().await?; // with POSTRIDER_WEBHOOK_KEY
 
     let mut transaction = pool.begin().await?;
     // your own changes
-    postrider::channels::webhook::send(&mut transaction, "acme", "invoice.paid", &json!({ "invoice": 7 })).await?;
+    post.send(&mut transaction, WebhookEvent::new("acme", "invoice.paid", &json!({ "invoice": 7 }))).await?;
     transaction.commit().await?;
 
-    postrider.shut_down().await; // at the end
+    post.shut_down().await; // at the end
     Ok(())
 }
 
@@ -220,7 +218,7 @@ async fn within_a_trace(
 }
 
 #[allow(dead_code)]
-async fn following_the_primary(database_url: &str, webhook: postrider::channels::Webhook) -> Anything<Subsystem> {
+async fn following_the_primary(database_url: &str) -> Anything<(PgPool, Postrider)> {
     use sqlx::postgres::PgPoolOptions;
     use std::time::Duration;
 
@@ -228,8 +226,8 @@ async fn following_the_primary(database_url: &str, webhook: postrider::channels:
 
     let primary = Primary::find(database_url.parse()?, Duration::from_secs(5)).await?;
     let pool = primary.pool(PgPoolOptions::new().max_connections(20));
-    let postrider = Subsystem::builder(&pool).following(&primary).channel(webhook).start().await?;
-    Ok(postrider)
+    let post = Postrider::from_env()?.following(&primary).start().await?;
+    Ok((pool, post))
 }
 
 /// Removes the layout, because a page and rustfmt may break lines differently.
@@ -241,9 +239,9 @@ fn bare(code: &str) -> String {
 fn the_code_of_each_page_is_compiled() {
     let read = |path: &str| std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     // The code of pages with `rust,no_run` is compiled as documentation tests.
-    let sources = bare(
-        &["tests/program/manual/guides.rs", "examples/audit_witness.rs", "examples/first_mail.rs"].map(read).concat(),
-    );
+    let tests = ["guides", "embedding"].map(|name| read(&format!("tests/program/manual/{name}.rs")));
+    let examples = ["audit_witness", "first_mail", "axum_service/host", "axum_service/main"];
+    let sources = bare(&(tests.concat() + &examples.map(|name| read(&format!("examples/{name}.rs"))).concat()));
     let mut snippets = 0;
     for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap() {
         let name = page.unwrap().file_name().into_string().unwrap();

@@ -1,7 +1,8 @@
 //! `docs`, `examples` and `packaging` work as printed.
 
 mod docs;
-mod examples;
+mod embedding;
+pub mod examples;
 mod guides;
 mod hosts;
 mod packages;
