@@ -2,7 +2,9 @@
 
 mod causes;
 mod dev;
+mod either;
 mod ends;
+mod failover;
 mod monitoring;
 mod parts;
 mod reload;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::either::{Process, in_serve_and_host};
 use crate::world::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status};
 use support::outbound::receiver::Step;
 use support::program::{PATIENCE, Scratch, Serve, command, key, run};
@@ -67,11 +68,11 @@ async fn no_log_however_loud_tells_where_a_delivery_goes_or_what_it_holds() {
     }
 }
 
-#[tokio::test]
-async fn the_health_of_every_actor_is_told() {
+in_serve_and_host!(the_health_of_every_actor_is_told);
+async fn the_health_of_every_actor_is_told(process: Process) {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
-    let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
+    let serve = process.start(&scratch, &receiving, &["--database-url", &database.url()]).await;
     let report = async || -> Value { serde_json::from_str(&serve.get("/health/actors").await.2).unwrap() };
     eventually(PATIENCE, "all is well", async || {
         let report = report().await;
@@ -101,11 +102,12 @@ async fn the_health_of_every_actor_is_told() {
     serve.terminate().await;
 }
 
-#[tokio::test]
-async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_after() {
+in_serve_and_host!(it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_after);
+async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_after(process: Process) {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
-    let serve = receiving.serve(&scratch, &["--database-url", &database.url(), "--poll-interval", "100ms"]).await;
+    let serve =
+        process.start(&scratch, &receiving, &["--database-url", &database.url(), "--poll-interval", "100ms"]).await;
     eventually(PATIENCE, "ready", async || serve.get("/health/ready").await.0 == 200).await;
     set_reachable(&database, false).await;
     let name = database.name();
