@@ -5,7 +5,7 @@ CARGO ?= cargo
 # .ci/run adds --locked.
 CARGO_FLAGS ?=
 # SIZE=full runs the tests with their full volumes, seeds and timers: tests/README.md.
-SIZE ?= small
+SIZE := $(or $(SIZE),$(POSTRIDER_TEST_SIZE),small)
 export POSTRIDER_TEST_SIZE = $(SIZE)
 export NEXTEST_PROFILE = $(if $(filter full,$(SIZE)),full,default)
 chaos failovers progress simulate upgrades: SIZE = full
