@@ -19,7 +19,11 @@ use support::{TestDatabase, eventually, sized};
 const READER: &str = "begin; select from postrider.deliveries limit 1";
 /// A transaction that uses none of Postrider's tables. A concurrent build still waits for it.
 const OLD_SNAPSHOT: &str = "begin isolation level repeatable read; select 1";
-const LOGIN: &str = "set lock_timeout = '60s'; select postrider.log_out('ada')";
+
+/// Only the full size allows no more than the promised second.
+fn log_in() -> String {
+    format!("set lock_timeout = '{}'; select postrider.log_out('ada')", sized("60s", "1s"))
+}
 
 /// The upgrade of this release builds indexes, replaces one, and changes tables that logins use.
 async fn older() -> TestDatabase {
@@ -118,7 +122,7 @@ async fn an_interrupted_build_is_finished_by_the_next_run() {
     let database = older().await;
     let (mut old, _) = session(&database, OLD_SNAPSHOT).await;
     let (migrating, pid) = migrate_until(&database, "virtualxid").await;
-    let (mut other, _) = session(&database, LOGIN).await;
+    let (mut other, _) = session(&database, &log_in()).await;
     sqlx::query("select pg_cancel_backend($1)").bind(pid).execute(database.pool()).await.unwrap();
     migrating.await.unwrap().unwrap_err();
     run(&mut old, "commit").await.unwrap();
