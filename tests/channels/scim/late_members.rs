@@ -41,7 +41,8 @@ async fn retry_the_failed_one(world: &World) {
 /// Without another new member, the group needs no request at all.
 #[tokio::test]
 async fn a_refused_account_joins_a_group_that_the_destination_has_already() {
-    for (profile, with_ben) in [(PLAIN, false), (PLAIN, true), (WITHOUT_PATCH, false), (WITHOUT_PATCH, true)] {
+    let cases = [(PLAIN, false), (WITHOUT_PATCH, true), (PLAIN, true), (WITHOUT_PATCH, false)];
+    for (profile, with_ben) in cases.into_iter().take(support::sized(2, 4)) {
         let (world, mock) = (World::new().await, Mock::new(Profile { longest_user_name: 8, ..profile }));
         let (_front, ben, staff) = with_staff(&world, mock.behind()).await;
         let ada = world.account("ada-lovelace").await;

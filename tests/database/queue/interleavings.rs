@@ -240,8 +240,7 @@ impl World {
 fn order_within_a_key_holds_under_any_interleaving_of_hosts_workers_and_operators() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let postgres = runtime.block_on(postgres());
-    let config =
-        Config { cases: sized(12, 100), max_shrink_iters: 200, failure_persistence: None, ..Config::default() };
+    let config = Config { cases: sized(6, 100), max_shrink_iters: 200, failure_persistence: None, ..Config::default() };
     let case = std::cell::Cell::new(0);
     TestRunner::new(config)
         .run(&steps(), |steps| {

@@ -46,7 +46,7 @@ it_works! {
     with_another_encoding_of_clients: ["client_encoding = 'latin1'"];
     with_other_forms_of_values: ["extra_float_digits = -15", "bytea_output = 'escape'", "standard_conforming_strings = off", "escape_string_warning = on"];
     with_another_locale: ["lc_messages = 'de_DE.UTF-8'", "lc_time = 'de_DE.UTF-8'", "lc_numeric = 'de_DE.UTF-8'", "lc_monetary = 'de_DE.UTF-8'"];
-    with_plans_of_its_own: ["plan_cache_mode = force_generic_plan", "enable_indexscan = off", "jit_above_cost = 0"];
+    with_plans_of_its_own: ["plan_cache_mode = force_generic_plan", "enable_indexscan = off", sized("jit = off", "jit_above_cost = 0")];
     with_commits_that_wait_for_no_disk: ["synchronous_commit = off"];
     with_every_statement_logged: ["log_min_duration_statement = 0", "track_activities = off"];
 }

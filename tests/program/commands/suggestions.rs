@@ -71,6 +71,8 @@ impl Operator {
             shell.current_dir(folder.path(".")).stdin(Stdio::null()).kill_on_drop(true).env_clear();
             // A command that lost the flag must not find the database of this machine.
             shell.envs([("POSTRIDER_DATA", "/dev/null/none"), ("USER", "kim")]);
+            // Otherwise a command with a TLS client parses all of the machine's roots.
+            shell.env("SSL_CERT_FILE", support::repository("tests/data/keys/refused_certificate.pem"));
             shell
         };
         let done = run_command(shell("")).await;

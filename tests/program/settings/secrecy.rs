@@ -125,10 +125,14 @@ async fn a_secret_in_place_of_any_file_is_not_repeated_and_the_setting_is_named(
         takes_one && !creates_it && seen.insert(name)
     });
     assert!(files.len() >= 17, "{files:#?}");
-    for flag in &files {
-        stage.keeps(flag, Source::Flag, PEM).await;
+    for (nth, flag) in files.iter().enumerate() {
+        // In the small size, only every fourth flag also gets a PEM text and a line in the settings file.
+        let gets_all = support::is_full() || nth.is_multiple_of(4);
+        if gets_all {
+            stage.keeps(flag, Source::Flag, PEM).await;
+        }
         for (source, secret) in [(Source::Flag, PASSWORD), (Source::Variable, KEY), (Source::SettingsFile, KEY)] {
-            if flag.variable.is_none() && matches!(source, Source::SettingsFile) {
+            if (flag.variable.is_none() || !gets_all) && matches!(source, Source::SettingsFile) {
                 continue;
             }
             // This variable may hold a key, so give it one that is cut off.

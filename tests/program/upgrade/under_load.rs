@@ -1,6 +1,6 @@
 //! Upgrades each release's database while a host logs in without pause. `make upgrades ROWS=5000000` does it at full size.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use async_trait::async_trait;
@@ -14,6 +14,13 @@ use support::{TestDatabase, role, sized};
 /// Enough for concurrent builds of the indexes.
 pub fn many_rows() -> u32 {
     sized(800, 5000)
+}
+
+/// The small size leaves out two releases in the middle. The first release passes through their migrations too.
+fn dumps() -> Vec<(String, PathBuf)> {
+    let mut dumps = released(".sql");
+    dumps.retain(|(release, _)| support::is_full() || !["8fe1c16", "07036b7"].contains(&release.as_str()));
+    dumps
 }
 
 /// The dump of a release, with `rows` more deliveries and a fifth as many events, but enough for concurrent builds.
@@ -99,7 +106,7 @@ async fn upgraded(release: &str, database: &TestDatabase, upgrade: impl AsyncFnO
 #[tokio::test]
 async fn no_login_notices_an_upgrade() {
     let rows = std::env::var("POSTRIDER_UPGRADE_ROWS").map_or(many_rows(), |rows| rows.parse().unwrap());
-    for (release, file) in released(".sql") {
+    for (release, file) in dumps() {
         let database = large_database(&file, rows).await;
         let verdict = upgraded(&release, &database, support::migrate).await;
         assert!(verdict.is_clean(), "{release}: {verdict}");
@@ -109,7 +116,7 @@ async fn no_login_notices_an_upgrade() {
 /// Logins wait for the whole of it, so only the other two rules hold.
 #[tokio::test]
 async fn the_printed_sql_fails_no_login() {
-    for (release, file) in released(".sql") {
+    for (release, file) in dumps() {
         let printed = async |connection: &mut PgConnection| {
             sqlx::raw_sql(AssertSqlSafe(migration_sql(true))).execute(connection).await.unwrap();
         };
