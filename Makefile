@@ -60,6 +60,7 @@ test: prerequisites
 # Every TLS client would parse all of the machine's roots. The tests bring their own, so any one certificate will do here.
 test-statements: export SSL_CERT_FILE = $(CURDIR)/tests/data/keys/refused_certificate.pem
 test-statements: export SSL_CERT_DIR =
+test-statements test-postgres test-postgres-18: export POSTRIDER_TEST_EXAMPLES_BUILT = yes
 test-statements:
 	@$(RUN_TESTS) $(WITHOUT_PEERS)
 	@if command -v python3 >/dev/null; then scripts/check-statements.py; else echo "without Python: statements not checked"; fi
@@ -80,6 +81,7 @@ test-drivers: prerequisites
 # Runs the suites that use a database on another release of PostgreSQL: make test-postgres VERSION=14
 test-postgres-18: VERSION = 18
 test-postgres test-postgres-18: prerequisites peers
+	$(if $(NEXTEST),,$(CARGO) build $(CARGO_FLAGS) --workspace --examples)
 	binaries=$$(scripts/postgres-of-version.sh $(VERSION)) && \
 		POSTRIDER_PG_BIN="$$binaries" scripts/with-postgres.sh $(RUN_TESTS) $(ON_POSTGRES)
 
@@ -235,9 +237,10 @@ lint-source: prerequisites
 lint-builds: peers
 	@target/peers/bin/mdbook build
 	scripts/check-packages.sh
-	@# What a host compiles that embeds the library alone, and with the pages.
+	@# What a host compiles that embeds the library alone, with the pages, and as a service.
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features -- -D warnings
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features http -- -D warnings
+	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features service -- -D warnings
 	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
 	RUSTFLAGS="--cfg fuzzing" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
 	$(CARGO) clippy $(DRIVERS) -- -D warnings

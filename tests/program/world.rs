@@ -19,8 +19,8 @@ use serde_json::Value;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use support::outbound::dns::{Dns, Found};
 use support::outbound::receiver::{Receiver, Step, http};
+use support::outbound::without_names;
 use support::program::{Scratch, Serve, key};
 use support::{TestDatabase, is_full};
 
@@ -41,18 +41,7 @@ pub const RSA_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/keys/
 
 /// A name server that says at once that a name has no address. `doctor` waits for seconds if none answers.
 pub fn name_server() -> &'static str {
-    static ADDRESS: LazyLock<String> = LazyLock::new(|| {
-        let (started, address) = mpsc::channel();
-        // It has its own runtime, because the runtime of a test ends with that test.
-        std::thread::spawn(move || {
-            tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-                let dns = Dns::saying(Found::at(&[])).await;
-                started.send(dns.address().to_string()).unwrap();
-                std::future::pending::<()>().await;
-            });
-        });
-        address.recv().unwrap()
-    });
+    static ADDRESS: LazyLock<String> = LazyLock::new(|| without_names().to_string());
     &ADDRESS
 }
 

@@ -2,7 +2,7 @@
 //!
 //! PostgreSQL's auto_explain sends the plan of each statement as it ran.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use postrider::queue::{self, Cursor, Filter, Listing, PgQueue};
@@ -11,12 +11,10 @@ use postrider_actors::{AuditPolicy, Queue, Retention, Search, Status, Verdict};
 use serde_json::Value;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, PgConnection};
-use tracing::Dispatch;
 use tracing::field::{Field, Visit};
-use tracing::subscriber::{DefaultGuard, NoSubscriber};
+use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::Registry;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
-use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::queue::asked::delivery;
 use crate::queue::harness::{Postgres, operator, pool, postgres};
@@ -24,11 +22,7 @@ use support::sized;
 
 /// Gives `layer` the events of this thread.
 pub fn subscribe(layer: impl Layer<Registry> + Send + Sync) -> DefaultGuard {
-    // While a process has only one subscriber, tracing asks the first thread that reaches an event whether it is wanted,
-    // and keeps the answer. That may be the thread of another test.
-    static SECOND: OnceLock<Dispatch> = OnceLock::new();
-    SECOND.get_or_init(|| Dispatch::new(NoSubscriber::new()));
-    tracing_subscriber::registry().with(layer).set_default()
+    support::outbound::capture_with(tracing_subscriber::registry().with(layer))
 }
 
 /// Plans as the server sent them.

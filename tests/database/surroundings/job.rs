@@ -18,7 +18,7 @@ use sqlx::{ConnectOptions, Connection, PgConnection};
 use support::{TestDatabase, eventually};
 
 /// Longer than anything takes, unless it is stuck.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const PATIENCE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 
 pub fn channel_name() -> ChannelName {

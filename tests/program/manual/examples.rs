@@ -8,12 +8,14 @@ use tokio::time::timeout;
 
 use support::program::{Done, PATIENCE, Scratch, run_command};
 
-/// Builds an example, and returns its program. The tests' own build has done that, as a rule, and `--workspace` selects the
-/// same features. There is no deadline, because a build takes as long as the machine needs.
+/// Returns the program of an example. `make` has built them all, and Cargo may be busy with other work there. Otherwise this
+/// builds it, without a deadline, because a build takes as long as the machine needs.
 pub async fn built(example: &str) -> PathBuf {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.current_dir(env!("CARGO_MANIFEST_DIR")).args(["build", "--quiet", "--workspace", "--example", example]);
-    Done::of(cargo.kill_on_drop(true).output().await.unwrap()).ok();
+    if std::env::var_os("POSTRIDER_TEST_EXAMPLES_BUILT").is_none() {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.current_dir(env!("CARGO_MANIFEST_DIR")).args(["build", "--quiet", "--workspace", "--example", example]);
+        Done::of(cargo.kill_on_drop(true).output().await.unwrap()).ok();
+    }
     Path::new(env!("CARGO_BIN_EXE_postrider")).with_file_name("examples").join(example)
 }
 

@@ -10,7 +10,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::world::{Receiving, sign_out, status, waiting};
+use crate::world::{NO_RETRIES, Receiving, sign_out, status, waiting};
 use support::outbound::receiver::{Step, http};
 use support::program::{PATIENCE, Scratch, Serve, command, run};
 use support::{TestDatabase, eventually};
@@ -375,7 +375,7 @@ async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_a
     let others = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
                   select gen_random_uuid(), 'Shop ' || n, 'https://shop.example/?key=s3cret', '{*}' from generate_series(11, 70) n";
     sqlx::query(others).execute(pool).await.unwrap();
-    let flags = ["--database-url", &url, "--webhook-key", &key, "--backoff", "webhook=23h..23h"];
+    let flags = [&["--database-url", &url, "--webhook-key", &key][..], &NO_RETRIES].concat();
     let serve = receiving.serve(&scratch, &flags).await;
     let (cookie, token) = token(&serve, &[]).await;
     let (cookie, form) = ([("Cookie", cookie.as_str())], format!("token={token}"));

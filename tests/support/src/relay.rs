@@ -146,22 +146,22 @@ impl Connection {
                 Line::Swallows | Line::Passes => {}
             }
             let on = tokio::select! {
-                            changed = self.lines.changed() => changed.is_ok(),
-                            read = client.read(&mut from_client) => {
-                                let sent = &from_client[..read.unwrap_or(0)];
-                                if sent.windows(6).any(|bytes| bytes == b"LISTEN") {
-                                    self.listens = true;
-                                    let is_unlisten = sent.windows(8).any(|bytes| bytes == b"UNLISTEN");
-            self.counts.listens.fetch_add(usize::from(!is_unlisten), Ordering::SeqCst);
-                                }
-                                self.counts.loses(sent) || (!sent.is_empty() && self.forward(sent, &mut server).await)
-                            }
-                            read = server.read(&mut from_server), if !self.dead => {
-                                let sent = &from_server[..read.unwrap_or(0)];
-                                // A dead connection also swallows the end that the server sends.
-                                self.forward(sent, &mut client).await && (self.dead || !sent.is_empty())
-                            }
-                        };
+                changed = self.lines.changed() => changed.is_ok(),
+                read = client.read(&mut from_client) => {
+                    let sent = &from_client[..read.unwrap_or(0)];
+                    if sent.windows(6).any(|bytes| bytes == b"LISTEN") {
+                        self.listens = true;
+                        let is_unlisten = sent.windows(8).any(|bytes| bytes == b"UNLISTEN");
+                        self.counts.listens.fetch_add(usize::from(!is_unlisten), Ordering::SeqCst);
+                    }
+                    self.counts.loses(sent) || (!sent.is_empty() && self.forward(sent, &mut server).await)
+                }
+                read = server.read(&mut from_server), if !self.dead => {
+                    let sent = &from_server[..read.unwrap_or(0)];
+                    // A dead connection also swallows the end that the server sends.
+                    self.forward(sent, &mut client).await && (self.dead || !sent.is_empty())
+                }
+            };
             if !on {
                 return;
             }

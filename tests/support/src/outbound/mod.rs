@@ -13,7 +13,7 @@ use postrider::outbound::{AddressPolicy, Bytes, Destination, HeaderMap, HttpsCli
 use postrider_actors::Reason;
 
 pub use captured::{Captured, capture_with};
-pub use dns::{Dns, Found};
+pub use dns::{Dns, Found, without_names};
 pub use files::Files;
 pub use postrider::local::ca::Ca;
 pub use receiver::{Receiver, Step, http};
@@ -36,7 +36,7 @@ pub fn config(ca: &Ca) -> HttpsConfig {
     HttpsConfig {
         policy: loopback(),
         extra_roots: Some(ca.path().to_owned()),
-        name_server: Some(dns::without_names()),
+        name_server: Some(without_names()),
         connect_timeout: NEVER,
         total_timeout: NEVER,
         keep_for: NEVER,
