@@ -30,7 +30,7 @@ pub use self::error::{PoolerError, SessionError};
 pub use self::statement::record_through_transaction_pool;
 
 /// The number of rounds. Each opens a new second connection, because several poolers may share an address and only one
-/// of them serves the first connection.
+/// of them serves the first connection. They cannot share a Unix socket, so there the second connection stays.
 const ROUNDS: usize = 4;
 /// The time limit for the first connection. An address that drops packets never answers, and a suspended database takes
 /// a while to start.
@@ -97,9 +97,13 @@ impl Lasting {
         let mut first = connecting.map_err(|_| no_answer(CONNECT_TIMEOUT))??;
         let mark = Uuid::new_v4().simple().to_string();
         let own = look(&mut first, format!("set postrider.session = '{mark}'; {LOOK}")).await?;
-        for _ in 0..ROUNDS {
+        let mut kept = None;
+        for round in 1..=ROUNDS {
             same(&mut first, &own).await?;
-            let mut second = second(&options).await?;
+            let mut second = match kept.take() {
+                Some(second) => second,
+                None => second(&options).await?,
+            };
             // Query the first connection once or twice between queries of the second. No other client's rhythm matches
             // this.
             for looks in [1, 2, 1, 2] {
@@ -111,6 +115,10 @@ impl Lasting {
             // Check again while the second connection holds its backend in a transaction.
             differs(&ask_second(&mut second, format!("begin read only; {LOOK}")).await?, &own)?;
             let asked = still_same(&mut first, &mut second, &own).await;
+            if asked.is_ok() && round < ROUNDS && options.get_socket().is_some() && ends_locally(&mut second).await? {
+                kept = Some(second);
+                continue;
+            }
             // The transaction only reads, so closing the connection is enough to end it.
             let _ = timeout(ANSWER_TIMEOUT, second.close()).await;
             asked?;
@@ -189,6 +197,12 @@ async fn second(options: &PgConnectOptions) -> Result<PgConnection, SessionError
         Ok(connected) => Ok(connected?),
         Err(_) => Err(SessionError::NoSecondConnection(ANSWER_TIMEOUT)),
     }
+}
+
+/// Ends the transaction, and returns whether the server is reached by a socket too, and not by a proxy to other machines.
+async fn ends_locally(second: &mut PgConnection) -> Result<bool, SessionError> {
+    let ask = sqlx::raw_sql("rollback; select pg_catalog.inet_client_addr() is null");
+    Ok(in_time(ask.fetch_one(second)).await?.try_get(0)?)
 }
 
 async fn ask_second(second: &mut PgConnection, query: String) -> Result<SessionIdentity, SessionError> {
