@@ -28,7 +28,7 @@ endif
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX = $(CURDIR)/target/pycache
 
-.PHONY: test-statements lint-source lint-builds
+.PHONY: test-docs test-statements lint-source lint-builds
 .PHONY: demo deb image packages test test-peers test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
@@ -54,7 +54,9 @@ WITHOUT_PEERS = -- $(addprefix --skip ,$(PEER_TESTS))
 test: export POSTRIDER_TEST_WITHOUT_PEERS = yes
 test: prerequisites
 	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
-	@POSTRIDER_PG_STATEMENTS=yes scripts/with-postgres.sh $(MAKE) --no-print-directory test-statements
+	@POSTRIDER_PG_STATEMENTS=yes scripts/with-postgres.sh scripts/meanwhile.sh 0 test-docs $(MAKE) --no-print-directory test-statements
+
+test-docs:
 	$(CARGO) test $(CARGO_FLAGS) --workspace --doc
 
 # Every TLS client would parse all of the machine's roots. The tests bring their own, so any one certificate will do here.
