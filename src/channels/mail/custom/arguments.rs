@@ -26,7 +26,7 @@ const SEND: &str = "select postrider.try_call(parameters => array[$1::pg_catalog
 
 /// The function's arguments, by their names. It has no `Debug`, because any of them may be secret.
 #[derive(Clone, Default, Serialize)]
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     #[serde(flatten)]
     pub(super) parts: Parts,
     #[serde(serialize_with = "in_base64")]
@@ -58,7 +58,7 @@ impl Arguments {
 
     /// Calls the function with binary parameters, so a refusal aborts the transaction.
     #[cfg(feature = "http")]
-    pub(super) async fn call(self, connection: &mut sqlx::PgConnection) -> Result<Vec<uuid::Uuid>, sqlx::Error> {
+    pub(crate) async fn call(self, connection: &mut sqlx::PgConnection) -> Result<Vec<uuid::Uuid>, sqlx::Error> {
         use sqlx::types::Json;
 
         use crate::queue::interval;

@@ -168,11 +168,10 @@ impl<'a> Mail<'a> {
         run_or_raise(connection, statement).await
     }
 
-    /// For a transaction that ends at any error. A large mail needs less memory this way than in a [`Statement`].
+    /// Seals it for a transaction that ends at any error. A large mail needs less memory this way than in a [`Statement`].
     #[cfg(feature = "http")]
-    pub(crate) async fn send_or_abort(self, connection: &mut PgConnection) -> Result<Vec<uuid::Uuid>, sqlx::Error> {
-        let arguments = self.into_arguments(None).map_err(invalid)?;
-        arguments.call(connection).await
+    pub(crate) fn prepared(self, key: Option<&SealKey>) -> Result<Arguments, sqlx::Error> {
+        self.into_arguments(key).map_err(invalid)
     }
 
     pub(crate) fn into_statement(self, default_key: Option<&SealKey>) -> Result<Statement, Refusal> {

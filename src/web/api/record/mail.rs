@@ -181,7 +181,7 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMa
     let lacks_key = new.seal == Some(true) && key.is_none();
     // Megabytes take a while, so no transaction is open yet. A repeat gets its earlier answer, whatever this replica finds.
     let fits = new.fields.iter().try_for_each(|fields| fields.check_size(key.is_some()));
-    let mail = fits.and_then(|()| new.into_mail());
+    let mail = fits.and_then(|()| new.into_mail()).map(|mail| mail.within(traceparent(&headers)).prepared(key));
     let mut recording = Recording::begin(&call).await?;
     if let Some(answer) = recording.earlier().await? {
         return Ok(answer);
@@ -191,10 +191,6 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMa
             "this replica has no key to seal the mail with; give every replica a --seal-key (Settings.seal_keys)",
         ));
     }
-    let mut mail = mail?.within(traceparent(&headers));
-    if let Some(key) = key {
-        mail = mail.sealed(key);
-    }
-    let deliveries = mail.send_or_abort(&mut recording.transaction).await?;
+    let deliveries = mail??.call(&mut recording.transaction).await?;
     recording.commit(RecordedMail { deliveries, is_sealed: key.is_some() }).await
 }
