@@ -9,6 +9,7 @@ use axum::Router;
 use postrider_actors::{DeliveryId, ShutdownReport};
 use sqlx::PgConnection;
 use tokio::sync::{Mutex, watch};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::database::Database;
@@ -32,6 +33,8 @@ struct Shared {
     current: watch::Sender<Arc<Generation>>,
     /// Earlier generations, which finish their attempts. Closed when the shutdown begins.
     retired: TaskTracker,
+    /// Cancelled when the shutdown begins, which ends a reload that waits for the database.
+    ending: CancellationToken,
     /// Keeps reloads in the order of their calls.
     reloading: Mutex<()>,
     parts: Arc<HostParts>,
@@ -54,6 +57,7 @@ impl Postrider {
         Self(Arc::new(Shared {
             current,
             retired: TaskTracker::new(),
+            ending: CancellationToken::new(),
             reloading: Mutex::default(),
             parts: Arc::new(parts),
             listen,
@@ -141,12 +145,12 @@ impl Postrider {
         ])
     }
 
-    /// Goes on with these settings, and reads their keys and templates again. No attempt is dropped: new actors start, and
+    /// Replaces all settings with these, and reads their keys and templates again. No attempt is dropped: new actors start, and
     /// the old ones finish beside them. Routes that you have mounted follow.
     ///
     /// # Errors
     /// The settings cannot be used, so the old ones stay. Or the shutdown has begun.
-    pub async fn reload(&self, settings: Settings) -> Result<(), Failure> {
+    pub async fn reload(&self, mut settings: Settings) -> Result<(), Failure> {
         let Shared { current, retired, parts, listen, switch, .. } = &*self.0;
         let _turn = self.0.reloading.lock().await;
         let too_late = || Failure::new(Exit::Failed, "cannot reload, because Postrider has been shut down");
@@ -156,6 +160,8 @@ impl Postrider {
         if settings.listen != *listen {
             let flag = settings.naming.reword("--listen");
             tracing::warn!(flag, "this setting has changed, but the change needs a restart");
+            // The address that is really open decides whether the admin page needs logins.
+            settings.listen = *listen;
         }
         let starting = async {
             // Reading keys, templates and roots would keep a thread from the host's requests.
@@ -169,7 +175,8 @@ impl Postrider {
         };
         // With this token, a shutdown that begins meanwhile also waits for the new actors.
         let _under_way = retired.token();
-        let mut other = Arc::new(Box::pin(starting).await.map_err(|failure| settings.naming.failure(failure))?);
+        let started = self.0.ending.run_until_cancelled(Box::pin(starting)).await.ok_or_else(too_late)?;
+        let mut other = Arc::new(started.map_err(|failure| settings.naming.failure(failure))?);
         let is_replaced = current.send_if_modified(|current| {
             let is_running = !retired.is_closed();
             if is_running {
@@ -190,6 +197,7 @@ impl Postrider {
     /// longer than [`Settings::shutdown_deadline`] and a few seconds, and may be called more than once.
     pub async fn shut_down(&self) -> ShutdownReport {
         self.0.retired.close();
+        self.0.ending.cancel();
         let last = self.current();
         last.readiness.drain();
         let report = last.subsystem.shut_down().await;

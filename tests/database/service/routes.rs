@@ -104,3 +104,16 @@ async fn a_path_parameter_is_read_below_any_prefix() {
     }
     post.shut_down().await;
 }
+
+/// As in `serve`, but the port is on this machine whatever the setting says.
+#[tokio::test]
+async fn a_reload_judges_the_admin_page_by_the_address_of_the_start() {
+    let (database, (mut settings, _dns)) = (support::database().await, no_channel().await);
+    (settings.listen, settings.admin_page) = (Some("0.0.0.0:0".parse().unwrap()), false);
+    let builder = with_own_channel(&settings, &database).listener(TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let post = builder.local_operator(postrider::queue::Operator::new("ada")).start().await.unwrap();
+    (settings.listen, settings.admin_page) = (Some("127.0.0.1:0".parse().unwrap()), true);
+    let failure = post.reload(settings).await.unwrap_err().to_string();
+    assert!(failure.contains("without a login"), "{failure}");
+    post.shut_down().await;
+}

@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 use tokio::process::Command;
 
 use super::{no_channel, secret, with_own_channel};
-use support::program::{Serve, run_command};
+use support::program::{PATIENCE, Serve, run_command};
 
 /// Runs the calling test again in a process of its own, with `variables`. Returns true in that process.
 async fn is_alone_with(variables: &[(&str, &str)]) -> bool {
@@ -110,4 +110,20 @@ async fn a_spawned_task_can_start_reload_and_shut_down() {
         post.reload(settings).await.unwrap_err()
     });
     assert!(task.await.unwrap().to_string().contains("has been shut down"));
+}
+
+#[tokio::test]
+async fn a_shutdown_ends_a_reload_that_waits_for_the_database() {
+    let (database, (mut settings, _dns)) = (support::database().await, no_channel().await);
+    (settings.scim, settings.database_url) = (true, Some(database.url()));
+    let post = Postrider::builder(settings.clone()).start().await.unwrap();
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    settings.database_url = Some(format!("postgresql://app@{}/app", silent.local_addr().unwrap()));
+    settings.database_timeout = Duration::from_secs(3600);
+    let ending = async {
+        let _unanswered = silent.accept().await.unwrap();
+        post.shut_down().await;
+    };
+    let both = tokio::time::timeout(PATIENCE, async { tokio::join!(post.reload(settings), ending) });
+    assert!(both.await.unwrap().0.unwrap_err().to_string().contains("has been shut down"));
 }

@@ -35,12 +35,16 @@ pub(super) async fn run(global: &Global, settings: &Settings, signals: &mut Sign
     };
     let running = unless_interrupted(signals, Box::pin(start)).await?;
     running.announce(settings);
-    loop {
-        tokio::select! {
-            () = signals.next() => break,
-            failure = running.failed() => return Err(failure),
-            () = hangups.next() => reload(&running.post, global).await,
+    let reloading = async {
+        loop {
+            hangups.next().await;
+            reload(&running.post, global).await;
         }
+    };
+    tokio::select! {
+        () = signals.next() => {}
+        failure = running.failed() => return Err(failure),
+        () = reloading => {}
     }
     running.drain(signals).await
 }
