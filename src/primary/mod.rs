@@ -44,6 +44,8 @@ pub struct Primary {
     server: Server,
     /// `None` if there is nothing to choose.
     following: Option<Arc<Following>>,
+    /// The pools that this value creates follow for as long as a clone of it lives.
+    keeper: Arc<()>,
 }
 
 #[derive(Default)]
@@ -61,20 +63,26 @@ impl Primary {
     /// No host was a primary in time. The error has the reason of each.
     pub async fn find(url: DatabaseUrl, timeout: Duration) -> Result<Self, NoPrimary> {
         if !url.needs_judging() {
-            return Ok(Self { server: Server::new(url, 0), following: None });
+            return Ok(Self { server: Server::new(url, 0), following: None, keeper: Arc::default() });
         }
         let mut none = NoPrimary::among(&url);
         let searching = search::search(&url, None, |so_far| none = so_far.clone());
         let Ok(place) = tokio::time::timeout(timeout, searching).await else { return Err(none) };
         let (server, pools) = (Server::new(url, place), Pools::default());
         let task = AbortOnDropHandle::new(tokio::spawn(server.clone().follow(pools.clone())));
-        Ok(Self { server, following: Some(Arc::new(Following { pools, task: task.into() })) })
+        Ok(Self { server, following: Some(Arc::new(Following { pools, task: task.into() })), keeper: Arc::default() })
     }
 
     /// The server of a host's pool, with the options that the pool has at each moment, such as a new password. It takes no
     /// connection from the pool.
     pub(crate) fn of_pool(pool: &PgPool) -> Self {
-        Self { server: Server::of_pool(pool), following: Some(Arc::default()) }
+        Self { server: Server::of_pool(pool), following: Some(Arc::default()), keeper: Arc::default() }
+    }
+
+    /// The same primary, for pools that end sooner than it does. Otherwise it would keep their connections open.
+    #[cfg(feature = "service")]
+    pub(crate) fn apart(&self) -> Self {
+        Self { keeper: Arc::default(), ..self.clone() }
     }
 
     /// The options that lead to the server that was last found to be the primary.
@@ -100,7 +108,7 @@ impl Primary {
     pub(crate) fn adopt(&self, options: PgPoolOptions, adapt: Adapt, release_timeout: Duration) -> PgPool {
         let pool = self.server.tested(options, release_timeout).connect_lazy_with(adapt(self.options()));
         if let Some(following) = &self.following {
-            following.pools.add(&pool, adapt, &self.server);
+            following.pools.add(&pool, adapt, &self.server, &self.keeper);
             let follow = || tokio::spawn(self.server.clone().follow_origin(following.pools.clone()));
             following.task.get_or_init(|| AbortOnDropHandle::new(follow()));
         }
@@ -115,7 +123,7 @@ impl Primary {
 /// One address, which must lead to the primary by itself.
 impl From<PgConnectOptions> for Primary {
     fn from(options: PgConnectOptions) -> Self {
-        Self { server: Server::new(options.into(), 0), following: None }
+        Self { server: Server::new(options.into(), 0), following: None, keeper: Arc::default() }
     }
 }
 

@@ -5,7 +5,7 @@
 //! for ever. The test on return cannot be turned off, so one with a deadline precedes it. A server that vanishes between
 //! the two still costs a place.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
@@ -35,35 +35,38 @@ async fn answers_within(deadline: Duration, connection: &mut PgConnection) -> bo
     matches!(timeout(deadline, connection.ping()).await, Ok(Ok(())))
 }
 
+/// A pool, and the keeper of the [`Primary`](super::Primary) that created it.
+type Follower = (PgPool, Adapt, Weak<()>);
+
 /// The pools that follow one primary.
 #[derive(Clone, Default)]
-pub(super) struct Pools(Arc<Mutex<Vec<(PgPool, Adapt)>>>);
+pub(super) struct Pools(Arc<Mutex<Vec<Follower>>>);
 
 impl Pools {
-    fn open(&self) -> MutexGuard<'_, Vec<(PgPool, Adapt)>> {
+    fn open(&self) -> MutexGuard<'_, Vec<Follower>> {
         let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        pools.retain(|(pool, _)| !pool.is_closed());
+        pools.retain(|(pool, _, keeper)| !pool.is_closed() && keeper.strong_count() > 0);
         pools
     }
 
-    pub(super) fn add(&self, pool: &PgPool, adapt: Adapt, server: &Server) {
+    pub(super) fn add(&self, pool: &PgPool, adapt: Adapt, server: &Server, keeper: &Arc<()>) {
         let mut pools = self.open();
         // The primary may have moved since the pool was created.
         pool.set_connect_options(adapt(server.options()));
-        pools.push((pool.clone(), adapt));
+        pools.push((pool.clone(), adapt, Arc::downgrade(keeper)));
     }
 
     /// Gives new connections the current options of `server`.
     pub(super) fn renew(&self, server: &Server) {
-        self.open().iter().for_each(|(pool, adapt)| pool.set_connect_options(adapt(server.options())));
+        self.open().iter().for_each(|(pool, adapt, _)| pool.set_connect_options(adapt(server.options())));
     }
 
     /// Leads new connections to `host`, calls `publish`, and closes the idle connections.
     pub(super) fn move_to(&self, host: &PgConnectOptions, publish: impl FnOnce()) {
         let pools = self.open();
-        pools.iter().for_each(|(pool, adapt)| pool.set_connect_options(adapt(host.clone())));
+        pools.iter().for_each(|(pool, adapt, _)| pool.set_connect_options(adapt(host.clone())));
         publish();
-        for (pool, _) in pools.iter() {
+        for (pool, ..) in pools.iter() {
             (0..pool.num_idle()).filter_map(|_| pool.try_acquire()).for_each(|mut idle| idle.close_on_drop());
         }
     }

@@ -49,7 +49,7 @@ pub(super) struct HostParts {
 impl HostParts {
     /// That of a pool is new for each generation, because it keeps the generation's pools alive.
     pub(super) fn primary(&self) -> Option<Primary> {
-        self.primary.clone().or_else(|| self.pool.as_ref().map(Primary::of_pool))
+        self.primary.as_ref().map(Primary::apart).or_else(|| self.pool.as_ref().map(Primary::of_pool))
     }
 
     pub(super) fn directory(&self) -> Arc<dyn Directory> {
