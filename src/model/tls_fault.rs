@@ -35,13 +35,14 @@ impl TlsFault {
             Self::NotYetValid => "the receiver's certificate is not valid yet; check the clock of this machine",
             Self::Untrusted => {
                 "the receiver's certificate is not trusted; pass it or its authority to `serve` with --extra-roots, or have \
-                 the receiver send its whole chain"
+                 the receiver send its whole chain; in Rust, the setting is extra_roots"
             }
             Self::WrongName => {
                 "the receiver's certificate is for another name; correct the host in the URL, or have its owner add the name"
             }
             Self::NoStartTls => {
-                "the relay does not offer STARTTLS; use its smtps:// port in --smtp-url, or smtp+plain:// on this machine"
+                "the relay does not offer STARTTLS; use its smtps:// port in --smtp-url (Settings.smtp_urls), or \
+                 smtp+plain:// on this machine"
             }
         }
     }

@@ -133,7 +133,7 @@ pub fn schema_failure(database: &Database, error: &SchemaError) -> Failure {
         SchemaError::Older { .. } => {
             Failure::new(Exit::Usage, format!("the {} does not fit this release of postrider", database.shown()))
                 .because(error)
-                .advise("run `postrider migrate`, or start with --migrate")
+                .advise("run `postrider migrate`, or start the service with --migrate")
         }
     }
 }
