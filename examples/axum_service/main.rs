@@ -21,6 +21,7 @@ async fn main() -> host::Fallible {
 
     let mut arguments = std::env::args().skip(1);
     let Some(address) = arguments.next() else { return tour::run().await };
+    tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let database_url = std::env::var("DATABASE_URL").map_err(|_| "set DATABASE_URL, or give no argument")?;
     let mut settings = Settings::from_env()?;
     for network in arguments {

@@ -26,13 +26,13 @@ async fn from_code(pool: PgPool) -> Anything<Postrider> {
     Ok(post)
 }
 
-async fn listening_and_reloading() -> Anything<()> {
+async fn listening_and_reloading(your_settings: fn() -> Anything<Settings>) -> Anything<()> {
     let mut settings = Settings::from_env()?;
     settings.listen = Some("127.0.0.1:8642".parse()?); // or POSTRIDER_LISTEN
     let post = Postrider::builder(settings).install_metrics().start().await?;
     let mut hangups = signal(SignalKind::hangup())?;
     while hangups.recv().await.is_some() {
-        if let Err(failure) = post.reload(Settings::from_env()?).await {
+        if let Err(failure) = post.reload(your_settings()?).await {
             tracing::error!(%failure, "the old settings stay");
         }
     }
