@@ -3,25 +3,14 @@
 // The parser belongs to the program, so its files are compiled here again, with parts that this target does not call.
 #![allow(dead_code)]
 
-#[path = "../../src/bin/postrider/failure.rs"]
-mod failure;
-#[path = "../../src/bin/postrider/given_keys.rs"]
-mod given_keys;
-#[path = "../../src/bin/postrider/secrecy.rs"]
-mod secrecy;
 #[path = "../../src/bin/postrider/settings/mod.rs"]
 mod settings;
-#[path = "../../src/bin/postrider/shell.rs"]
-mod shell;
-#[path = "../../src/bin/postrider/suggestions.rs"]
-mod suggestions;
 #[path = "../../src/bin/postrider/systemd.rs"]
 mod systemd;
-#[path = "../../src/bin/postrider/tell.rs"]
-mod tell;
 
 use clap::{Arg, ArgAction, Command};
 use libfuzzer_sys::fuzz_target;
+use postrider::service::failure;
 
 /// Has one setting of each kind.
 fn command() -> Command {
