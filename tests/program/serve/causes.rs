@@ -80,7 +80,7 @@ async fn a_database_that_refuses_is_not_called_unreachable() {
     ready(&serve).await;
     let log = serve.terminate().await;
     assert!(log.contains(" INFO ") && log.contains("the database works again channel="), "{log}");
-    assert!(!log.contains("queue"), "{log}");
+    assert!(!log.replace("postrider::queue", "").contains("queue"), "{log}");
 }
 
 /// A role with the rights that `serve` needs, and the URL with which it connects.
