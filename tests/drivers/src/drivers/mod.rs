@@ -7,8 +7,8 @@ pub mod with_sqlx08;
 pub mod with_sqlx09;
 pub mod with_tokio_postgres;
 
-use postrider::send::{DeliveryId, Outbox};
-use postrider::{Logout, Mail, Refusal, Statement, WebhookEvent};
+use postrider::send::DeliveryId;
+use postrider::{Logout, Mail, Postrider, Refusal, Statement, WebhookEvent};
 
 use crate::Any;
 
@@ -25,7 +25,7 @@ pub trait Driver: Sized {
 pub type Answers = Vec<Any<Vec<DeliveryId>>>;
 
 pub struct SignUp {
-    pub outbox: Outbox,
+    pub post: Postrider,
     pub user: usize,
     pub messages: Vec<AnyMessage>,
     pub commits: bool,
@@ -45,9 +45,9 @@ impl SignUp {
 
     fn statements(&self) -> Result<Vec<Statement>, Refusal> {
         let statement = |message| match message {
-            AnyMessage::Mail(mail) => self.outbox.statement(*mail),
-            AnyMessage::Webhook(event) => self.outbox.statement(event),
-            AnyMessage::Logout(logout) => self.outbox.statement(logout),
+            AnyMessage::Mail(mail) => self.post.statement(*mail),
+            AnyMessage::Webhook(event) => self.post.statement(event),
+            AnyMessage::Logout(logout) => self.post.statement(logout),
         };
         self.messages.iter().cloned().map(statement).collect()
     }
