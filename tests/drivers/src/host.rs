@@ -23,8 +23,7 @@ pub struct Host {
 
 impl Host {
     pub async fn start() -> Any<Self> {
-        let url = env::var("POSTRIDER_TEST_DATABASE_URL")
-            .map_err(|_| "no database: run `make test-drivers`")?;
+        let url = env::var("POSTRIDER_TEST_DATABASE_URL").map_err(|_| "no database: run `make test-drivers`")?;
         let (pool, receivers) = (PgPool::connect(&url).await?, Receivers::start()?);
         let name_server = UdpSocket::bind("127.0.0.1:0")?;
         let key = SigningKey::generate(SigningAlgorithm::Rs256)?;
@@ -46,23 +45,11 @@ impl Host {
         fs::remove_file(roots)?;
         let post = started?;
 
-        sqlx::query("create table users (id bigint primary key)")
-            .execute(&pool)
-            .await?;
+        sqlx::query("create table users (id bigint primary key)").execute(&pool).await?;
         let endpoint = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
                         values (gen_random_uuid(), 'acme', $1, '{*}')";
-        sqlx::query(endpoint)
-            .bind(receivers.url("webhook"))
-            .execute(&pool)
-            .await?;
-        Ok(Self {
-            post,
-            receivers,
-            jwk: key.jwk(),
-            url,
-            pool,
-            _name_server: name_server,
-        })
+        sqlx::query(endpoint).bind(receivers.url("webhook")).execute(&pool).await?;
+        Ok(Self { post, receivers, jwk: key.jwk(), url, pool, _name_server: name_server })
     }
 
     /// Makes a role that may only record, and to which the server refuses a third connection.
@@ -74,19 +61,13 @@ impl Host {
              grant usage on schema postrider to {role};
              grant execute on function postrider.send_mail, postrider.send_webhook, postrider.log_out_client to {role}"
         );
-        sqlx::raw_sql(AssertSqlSafe(create))
-            .execute(&self.pool)
-            .await?;
-        assert!(
-            self.url.contains("user=postgres"),
-            "the URL must name its user as with-postgres.sh does"
-        );
+        sqlx::raw_sql(AssertSqlSafe(create)).execute(&self.pool).await?;
+        assert!(self.url.contains("user=postgres"), "the URL must name its user as with-postgres.sh does");
         Ok(self.url.replace("user=postgres", &format!("user={role}")))
     }
 
     pub async fn users_and_deliveries(&self) -> Any<(i64, i64)> {
-        let counts =
-            "select (select count(*) from users), (select count(*) from postrider.deliveries)";
+        let counts = "select (select count(*) from users), (select count(*) from postrider.deliveries)";
         Ok(sqlx::query_as(counts).fetch_one(&self.pool).await?)
     }
 }

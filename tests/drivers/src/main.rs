@@ -10,8 +10,7 @@ mod rules;
 use std::time::Duration;
 
 use self::drivers::{
-    Driver, with_diesel, with_diesel_async, with_sea_orm, with_sqlx08, with_sqlx09,
-    with_tokio_postgres,
+    Driver, with_diesel, with_diesel_async, with_sea_orm, with_sqlx08, with_sqlx09, with_tokio_postgres,
 };
 use self::host::Host;
 
@@ -21,9 +20,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 #[tokio::main]
 async fn main() -> Any<()> {
-    rustls::crypto::ring::default_provider()
-        .install_default()
-        .expect("no provider is installed yet");
+    rustls::crypto::ring::default_provider().install_default().expect("no provider is installed yet");
     let host = Host::start().await?;
     the_host_keeps_its_own_cryptography()?;
     println!(
@@ -47,17 +44,9 @@ async fn main() -> Any<()> {
 
 /// Both libraries panic here if they cannot tell which backend to use.
 fn the_host_keeps_its_own_cryptography() -> Any<()> {
-    drop(
-        rustls::ClientConfig::builder()
-            .with_root_certificates(rustls::RootCertStore::empty())
-            .with_no_client_auth(),
-    );
+    drop(rustls::ClientConfig::builder().with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth());
     let key = jsonwebtoken::EncodingKey::from_secret(&[7; 32])?;
-    jsonwebtoken::encode(
-        &Default::default(),
-        &serde_json::json!({ "sub": "7" }),
-        &key,
-    )?;
+    jsonwebtoken::encode(&Default::default(), &serde_json::json!({ "sub": "7" }), &key)?;
     Ok(())
 }
 
@@ -67,22 +56,13 @@ async fn row<D: Driver>(host: &Host) -> Any<usize> {
     let cells = [
         cell(rules::a_commit_sends(host, &driver)).await,
         cell(rules::a_rollback_sends_nothing(host, &driver)).await,
-        cell(rules::a_refusal_records_nothing_and_keeps_the_rest(
-            host, &driver,
-        ))
-        .await,
+        cell(rules::a_refusal_records_nothing_and_keeps_the_rest(host, &driver)).await,
         // Each function in the manual takes a transaction or a connection, so there is nothing to run.
         "by type".to_owned(),
-        cell(rules::fifty_transactions_finish_on_two_connections(
-            host, &driver,
-        ))
-        .await,
+        cell(rules::fifty_transactions_finish_on_two_connections(host, &driver)).await,
     ];
     println!("| {} | {} |", D::NAME, cells.join(" | "));
-    Ok(cells
-        .iter()
-        .filter(|cell| cell.starts_with("FAILED"))
-        .count())
+    Ok(cells.iter().filter(|cell| cell.starts_with("FAILED")).count())
 }
 
 async fn cell(rule: impl Future<Output = Any<()>>) -> String {

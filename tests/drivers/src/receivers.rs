@@ -29,17 +29,10 @@ impl Receivers {
     pub fn start() -> Any<Self> {
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
         let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-        let tls = ServerConfig::builder()
-            .with_no_client_auth()
-            .with_single_cert(vec![own.cert.der().clone()], key)?;
+        let tls = ServerConfig::builder().with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key)?;
         let (tls, received) = (Arc::new(tls), Received::default());
         let smtp = listen(tls.clone(), received.clone(), answer_smtp)?;
-        Ok(Self {
-            certificate: own.cert.pem(),
-            smtp,
-            https: listen(tls, received.clone(), answer_http)?,
-            received,
-        })
+        Ok(Self { certificate: own.cert.pem(), smtp, https: listen(tls, received.clone(), answer_http)?, received })
     }
 
     pub fn url(&self, path: &str) -> String {
@@ -50,11 +43,7 @@ impl Receivers {
     pub async fn body_under(&self, text: &str) -> Any<String> {
         let mut received = self.received.subscribe();
         loop {
-            if let Some((_, body)) = received
-                .borrow_and_update()
-                .iter()
-                .find(|(head, _)| head.contains(text))
-            {
+            if let Some((_, body)) = received.borrow_and_update().iter().find(|(head, _)| head.contains(text)) {
                 return Ok(body.clone());
             }
             received.changed().await?;
@@ -62,19 +51,13 @@ impl Receivers {
     }
 }
 
-fn listen(
-    tls: Arc<ServerConfig>,
-    received: Received,
-    answer: fn(Stream, Received) -> Any<()>,
-) -> Any<SocketAddr> {
+fn listen(tls: Arc<ServerConfig>, received: Received, answer: fn(Stream, Received) -> Any<()>) -> Any<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
     thread::spawn(move || {
         for socket in listener.incoming() {
             let (tls, received) = (ServerConnection::new(tls.clone()), received.clone());
-            thread::spawn(move || {
-                answer(BufReader::new(StreamOwned::new(tls?, socket?)), received)
-            });
+            thread::spawn(move || answer(BufReader::new(StreamOwned::new(tls?, socket?)), received));
         }
     });
     Ok(address)
@@ -83,11 +66,7 @@ fn listen(
 fn answer_http(mut stream: Stream, received: Received) -> Any<()> {
     loop {
         let head = read_until(&mut stream, END_OF_HEAD)?.to_lowercase();
-        let length = head
-            .lines()
-            .find_map(|line| line.strip_prefix("content-length: "))
-            .ok_or("no length")?
-            .parse()?;
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).ok_or("no length")?.parse()?;
         let body = std::io::read_to_string(stream.by_ref().take(length))?;
         received.send_modify(|all| all.push((head, body)));
         say(&mut stream, "HTTP/1.1 204 No Content\r\n")?;
@@ -101,10 +80,7 @@ fn answer_smtp(mut stream: Stream, received: Received) -> Any<()> {
             "QUIT" => return say(&mut stream, "221 bye"),
             "DATA" => {
                 say(&mut stream, "354 go on")?;
-                let mail = (
-                    read_until(&mut stream, END_OF_HEAD)?,
-                    read_until(&mut stream, "\r\n.\r\n")?,
-                );
+                let mail = (read_until(&mut stream, END_OF_HEAD)?, read_until(&mut stream, "\r\n.\r\n")?);
                 received.send_modify(|all| all.push(mail));
             }
             _ => {}
@@ -124,8 +100,6 @@ fn read_until(stream: &mut Stream, end: &str) -> Any<String> {
 }
 
 fn say(stream: &mut Stream, line: &str) -> Any<()> {
-    stream
-        .get_mut()
-        .write_all(format!("{line}\r\n").as_bytes())?;
+    stream.get_mut().write_all(format!("{line}\r\n").as_bytes())?;
     Ok(stream.get_mut().flush()?)
 }

@@ -27,40 +27,21 @@ fn sign_up(host: &Host) -> SignUp {
     let messages = vec![
         AnyMessage::Mail(welcome().into()),
         AnyMessage::Webhook(WebhookEvent::new("acme", "user.created", &DATA)),
-        AnyMessage::Logout(
-            Logout::client("shop", host.receivers.url(&format!("logout/{user}"))).subject(user),
-        ),
+        AnyMessage::Logout(Logout::client("shop", host.receivers.url(&format!("logout/{user}"))).subject(user)),
     ];
-    SignUp {
-        post: host.post.clone(),
-        user,
-        messages,
-        commits: true,
-    }
+    SignUp { post: host.post.clone(), user, messages, commits: true }
 }
 
 fn same<T: PartialEq + Debug>(name: &str, found: T, expected: T) -> Any<()> {
-    if found == expected {
-        Ok(())
-    } else {
-        Err(format!("{name}: {found:?} instead of {expected:?}").into())
-    }
+    if found == expected { Ok(()) } else { Err(format!("{name}: {found:?} instead of {expected:?}").into()) }
 }
 
 /// Checks that `work` adds this many users and deliveries.
-async fn adding<T>(
-    host: &Host,
-    expected: (i64, i64),
-    work: impl Future<Output = Any<T>>,
-) -> Any<T> {
+async fn adding<T>(host: &Host, expected: (i64, i64), work: impl Future<Output = Any<T>>) -> Any<T> {
     let before = host.users_and_deliveries().await?;
     let value = work.await?;
     let after = host.users_and_deliveries().await?;
-    same(
-        "new users and deliveries",
-        (after.0 - before.0, after.1 - before.1),
-        expected,
-    )?;
+    same("new users and deliveries", (after.0 - before.0, after.1 - before.1), expected)?;
     Ok(value)
 }
 
@@ -70,92 +51,36 @@ pub async fn a_commit_sends(host: &Host, driver: &impl Driver) -> Any<()> {
     let answers = adding(host, (1, 3), driver.sign_up(sign_up)).await?;
     let ids = answers.into_iter().collect::<Any<Vec<_>>>()?.concat();
 
-    same(
-        "the mail has its code",
-        host.receivers
-            .body_under(&ids[0].to_string())
-            .await?
-            .contains("493817"),
-        true,
-    )?;
-    let webhook: Value =
-        serde_json::from_str(&host.receivers.body_under(&ids[1].to_string()).await?)?;
+    same("the mail has its code", host.receivers.body_under(&ids[0].to_string()).await?.contains("493817"), true)?;
+    let webhook: Value = serde_json::from_str(&host.receivers.body_under(&ids[1].to_string()).await?)?;
     same("the webhook's data", &webhook["data"], &*DATA)?;
 
-    let form = host
-        .receivers
-        .body_under(&format!("/logout/{user} "))
-        .await?;
+    let form = host.receivers.body_under(&format!("/logout/{user} ")).await?;
     let key = DecodingKey::from_jwk(&serde_json::from_value(host.jwk.clone())?)?;
     let mut validation = Validation::new(Algorithm::RS256);
     validation.set_audience(&["shop"]);
-    let claims =
-        jsonwebtoken::decode::<Value>(form.trim_start_matches("logout_token="), &key, &validation)?
-            .claims;
-    same(
-        "sub and jti",
-        json!([claims["sub"], claims["jti"]]),
-        json!([user.to_string(), ids[2].to_string()]),
-    )
+    let claims = jsonwebtoken::decode::<Value>(form.trim_start_matches("logout_token="), &key, &validation)?.claims;
+    same("sub and jti", json!([claims["sub"], claims["jti"]]), json!([user.to_string(), ids[2].to_string()]))
 }
 
 pub async fn a_rollback_sends_nothing(host: &Host, driver: &impl Driver) -> Any<()> {
-    let answers = adding(
-        host,
-        (0, 0),
-        driver.sign_up(SignUp {
-            commits: false,
-            ..sign_up(host)
-        }),
-    )
-    .await?;
-    same(
-        "ids before the rollback",
-        answers.into_iter().collect::<Any<Vec<_>>>()?.concat().len(),
-        3,
-    )
+    let answers = adding(host, (0, 0), driver.sign_up(SignUp { commits: false, ..sign_up(host) })).await?;
+    same("ids before the rollback", answers.into_iter().collect::<Any<Vec<_>>>()?.concat().len(), 3)
 }
 
-pub async fn a_refusal_records_nothing_and_keeps_the_rest(
-    host: &Host,
-    driver: &impl Driver,
-) -> Any<()> {
+pub async fn a_refusal_records_nothing_and_keeps_the_rest(host: &Host, driver: &impl Driver) -> Any<()> {
     let messages = vec![
         AnyMessage::Mail(welcome().to("bob@rcpt,example").into()),
         AnyMessage::Webhook(WebhookEvent::new("acme", "user.created", &WITH_NUL)),
         AnyMessage::Logout(Logout::client("shop", host.receivers.url("logout"))),
         AnyMessage::Mail(welcome().into()),
     ];
-    let answers = adding(
-        host,
-        (1, 1),
-        driver.sign_up(SignUp {
-            messages,
-            ..sign_up(host)
-        }),
-    )
-    .await?;
-    let codes = answers
-        .iter()
-        .map(|answer| answer.as_ref().err()?.downcast_ref().map(Refusal::code));
-    same(
-        "refusals",
-        Vec::from_iter(codes),
-        vec![Some("22023"), Some("22P05"), Some("22004"), None],
-    )
+    let answers = adding(host, (1, 1), driver.sign_up(SignUp { messages, ..sign_up(host) })).await?;
+    let codes = answers.iter().map(|answer| answer.as_ref().err()?.downcast_ref().map(Refusal::code));
+    same("refusals", Vec::from_iter(codes), vec![Some("22023"), Some("22P05"), Some("22004"), None])
 }
 
-pub async fn fifty_transactions_finish_on_two_connections(
-    host: &Host,
-    driver: &impl Driver,
-) -> Any<()> {
-    let one = |_| {
-        driver.sign_up(SignUp {
-            messages: vec![AnyMessage::Mail(welcome().into())],
-            ..sign_up(host)
-        })
-    };
-    adding(host, (50, 50), try_join_all((0..50).map(one)))
-        .await
-        .map(drop)
+pub async fn fifty_transactions_finish_on_two_connections(host: &Host, driver: &impl Driver) -> Any<()> {
+    let one = |_| driver.sign_up(SignUp { messages: vec![AnyMessage::Mail(welcome().into())], ..sign_up(host) });
+    adding(host, (50, 50), try_join_all((0..50).map(one))).await.map(drop)
 }

@@ -17,9 +17,7 @@ impl Driver for Connections {
     const NAME: &str = "Diesel";
 
     async fn connect(url: &str) -> Any<Self> {
-        Ok(Self(Arc::new(
-            [PgConnection::establish(url)?, PgConnection::establish(url)?].map(Mutex::new),
-        )))
+        Ok(Self(Arc::new([PgConnection::establish(url)?, PgConnection::establish(url)?].map(Mutex::new))))
     }
 
     async fn sign_up(&self, sign_up: SignUp) -> Any<Answers> {
@@ -35,11 +33,7 @@ impl Driver for Connections {
 fn in_transaction(tx: &mut PgConnection, sign_up: &SignUp) -> Any<Answers> {
     AnsiTransactionManager::begin_transaction(&mut *tx)?;
     diesel::sql_query(sign_up.insert()).execute(&mut *tx)?;
-    let answers = sign_up
-        .statements()?
-        .into_iter()
-        .map(|statement| send(tx, statement))
-        .collect();
+    let answers = sign_up.statements()?.into_iter().map(|statement| send(tx, statement)).collect();
     if sign_up.commits {
         AnsiTransactionManager::commit_transaction(tx)?;
     } else {

@@ -1,8 +1,6 @@
 //! SeaORM with its own pool.
 
-use sea_orm::{
-    ConnectOptions, ConnectionTrait, Database, DatabaseConnection, DbBackend, TransactionTrait,
-};
+use sea_orm::{ConnectOptions, ConnectionTrait, Database, DatabaseConnection, DbBackend, TransactionTrait};
 
 use super::{Answers, Driver, SignUp};
 use crate::Any;

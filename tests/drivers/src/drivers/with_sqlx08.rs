@@ -13,12 +13,7 @@ impl Driver for Connections {
     const NAME: &str = "sqlx 0.8";
 
     async fn connect(url: &str) -> Any<Self> {
-        Ok(Self(
-            sqlx::postgres::PgPoolOptions::new()
-                .max_connections(2)
-                .connect(url)
-                .await?,
-        ))
+        Ok(Self(sqlx::postgres::PgPoolOptions::new().max_connections(2).connect(url).await?))
     }
 
     async fn sign_up(&self, sign_up: SignUp) -> Any<Answers> {

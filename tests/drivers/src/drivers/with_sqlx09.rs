@@ -11,19 +11,12 @@ impl Driver for Connections {
     const NAME: &str = "sqlx 0.9";
 
     async fn connect(url: &str) -> Any<Self> {
-        Ok(Self(
-            sqlx::postgres::PgPoolOptions::new()
-                .max_connections(2)
-                .connect(url)
-                .await?,
-        ))
+        Ok(Self(sqlx::postgres::PgPoolOptions::new().max_connections(2).connect(url).await?))
     }
 
     async fn sign_up(&self, sign_up: SignUp) -> Any<Answers> {
         let mut tx = self.0.begin().await?;
-        sqlx::query(sqlx::AssertSqlSafe(sign_up.insert()))
-            .execute(&mut *tx)
-            .await?;
+        sqlx::query(sqlx::AssertSqlSafe(sign_up.insert())).execute(&mut *tx).await?;
         let mut answers = Answers::new();
         for message in sign_up.messages {
             let sent = match message {
