@@ -10,7 +10,7 @@ select o.kind, o.name, n.oid as schema, o.holder::pg_catalog.regrole as holder, 
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and c.relname = any ('{{{relations}}}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{{{relations}}}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner

@@ -18,7 +18,7 @@ static MISPLACED: LazyLock<String> = LazyLock::new(|| {
         ["create", "table" | "type" | "view" | "sequence", name, ..] => Some(name),
         _ => None,
     });
-    let relations = created.chain([QUEUE.table, IDENTITY.table]).filter_map(|name| name.rsplit('.').next());
+    let relations = created.chain([QUEUE.table, IDENTITY.table]);
     let mut names = crate::model::functions::names();
     names.extend(functions::RENAMED.map(|(name, _)| name));
     format!(
@@ -55,6 +55,14 @@ pub(super) fn refusal() -> String {
                  raise exception 'postrider: % belongs to %, but the deliveries belong to %, as after an upgrade by an \
                      administrator. Migrate once as %, which gives everything to %',
                      one.name, one.holder, one.owner, one.holder, one.owner using errcode = 'object_not_in_prerequisite_state';
+             end loop;
+             for one in select n.nspname, d.relowner::regrole as owner from pg_class d, pg_namespace n
+                         where d.oid = to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
+                           and pg_get_userbyid(d.relowner) <> current_user and not current_setting('is_superuser')::boolean
+                           and has_schema_privilege(d.relowner, n.oid, 'usage')
+                           and not has_schema_privilege(d.relowner, n.oid, 'create') loop
+                 raise exception 'postrider: % owns the deliveries, but cannot be given new tables. Migrate again after: grant \
+                     create on schema % to %', one.owner, one.nspname, one.owner using errcode = 'object_not_in_prerequisite_state';
              end loop;
          end;",
         *MISPLACED
