@@ -69,9 +69,13 @@ fn split_address(address: &str) -> Result<(&str, &str), UrlError> {
     split.filter(is_valid).ok_or_else(|| malformed("is not a URL, because a host or a port is not valid"))
 }
 
-/// sqlx and earlier releases read `+` as a space. That still holds where libpq's reading cannot work, as in `-c+jit=off`.
+/// sqlx and earlier releases read `+` as a space. That still holds, except in a password, and in options that libpq can read.
 fn has_plus_for_space(key: &str, value: &str) -> bool {
-    key.starts_with("options[") || (key == "options" && (value.contains("-c+") || value.contains("+-")))
+    match key {
+        "password" => false,
+        "options" => value.contains("-c+") || value.contains("+-"),
+        _ => true,
+    }
 }
 
 fn decode(text: &str) -> Result<String, UrlError> {

@@ -20,7 +20,7 @@ const FORMS: [&str; 25] = [
     "postgresql://app:rye@[::ffff:127.0.0.1]:{port}/idp",
     "postgresql://app:rye@/idp?host=::ffff:127.0.0.1&port={port}",
     "postgresql://app:rye+oat@127.0.0.1:{port}/a+b",
-    "postgresql://127.0.0.1:{port}/idp?user=a+b&password=rye+oat",
+    "postgresql://127.0.0.1:{port}/idp?user=a%2Bb&password=rye+oat",
     "postgresql://127.0.0.1:{port}/idp?user=app@mill&password=rye#oat%20%26",
     "postgresql://app:r#y?e:[,]@127.0.0.1:{port}/idp",
     "postgresql://a%40b:%C3%BC%2F%25@127.0.0.1:{port}/i%20d%3Fp",
