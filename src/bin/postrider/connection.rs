@@ -45,6 +45,10 @@ impl Session<'_> {
                 ));
                 return Err(error);
             }
+            // A second stall means a slow link and not a lost one. With the same limit, the command would never finish.
+            if repeats > 0 {
+                self.limits.silence = (self.limits.silence * 2).min(ORDINARY_SILENCE);
+            }
             let Ok(next) = open(self.database, Patience::Once, self.limits).await else {
                 return Err(error);
             };

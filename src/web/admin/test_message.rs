@@ -31,11 +31,16 @@ pub(super) async fn send(acting: &Acting, kind: &dyn Receivers, receiver: &Recei
     transaction.commit().await?;
     // It waits without a connection, so that slow receivers cannot use up the pool.
     drop(connection);
+    // The message is committed, so no error may count as a lock, which would repeat the request.
     while is_served && receiver.url.is_some() && Instant::now() < until {
         sleep(RECHECK_DELAY).await;
         let mut connection = acting.visit.connection().await?;
-        if last_attempt(&mut connection, delivery).await?.is_some_and(|last| last.outcome != AttemptOutcome::Deferred) {
-            receivers::first_attempt(&mut connection, delivery, Duration::ZERO).await?;
+        if last_attempt(&mut connection, delivery)
+            .await
+            .map_err(Problem::Database)?
+            .is_some_and(|last| last.outcome != AttemptOutcome::Deferred)
+        {
+            receivers::first_attempt(&mut connection, delivery, Duration::ZERO).await.map_err(Problem::Database)?;
             break;
         }
     }

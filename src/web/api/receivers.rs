@@ -288,8 +288,14 @@ async fn test<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<Te
     note_event(&mut transaction, "receiver_tested", &act).await?;
     let is_served = queue::replicas(&mut transaction).await?.why_unserved(receiver.channel.as_str()).is_none();
     transaction.commit().await?;
-    let tested =
-        if is_served && receiver.url.is_some() { first_attempt(&call, delivery).await? } else { Tested::NotSent };
+    // The message is committed, so no error may make the guard repeat the request.
+    let tested = if is_served && receiver.url.is_some() {
+        first_attempt(&call, delivery)
+            .await
+            .map_err(|_| Refusal::unavailable("the test message was recorded, but its result could not be read"))?
+    } else {
+        Tested::NotSent
+    };
     let (accepted, error, meaning) = match tested {
         Tested::Accepted => (Some(true), None, None),
         Tested::NotAccepted { error, meaning } => {
