@@ -32,11 +32,21 @@ spec:
           {{- include "postrider.container" . | nindent 10 }}
           args: [migrate]
           env:
-            {{- include "postrider.env" (.ownerUrl | default .url) | nindent 12 }}
             {{- with ternary .migration.env .env (hasKey .migration "env") }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          volumeMounts: {{- include "postrider.volumeMounts" . | nindent 12 }}
-      volumes: {{- include "postrider.volumes" . | nindent 8 }}
+            {{- include "postrider.env" (.ownerUrl | default .url) | nindent 12 }}
+          {{- /* The pods' variables may name files on the pods' volumes. */}}
+          {{- $inherits := and .env (not (hasKey .migration "env")) }}
+          volumeMounts:
+            {{- include "postrider.volumeMounts" . | nindent 12 }}
+            {{- with and $inherits .volumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        {{- include "postrider.volumes" . | nindent 8 }}
+        {{- with and $inherits .volumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 {{- end }}
 {{- end }}
