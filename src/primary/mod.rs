@@ -80,6 +80,7 @@ impl Primary {
     }
 
     /// The same primary, for pools that end sooner than it does. Otherwise it would keep their connections open.
+    /// It lets go of them when the next pool is added, or at a failover.
     #[cfg(feature = "service")]
     pub(crate) fn apart(&self) -> Self {
         Self { keeper: Arc::default(), ..self.clone() }

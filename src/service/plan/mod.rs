@@ -47,7 +47,7 @@ pub(super) struct HostParts {
 }
 
 impl HostParts {
-    /// That of a pool is new for each generation, because it keeps the generation's pools alive.
+    /// It is new for each generation, because it keeps the generation's pools alive.
     pub(super) fn primary(&self) -> Option<Primary> {
         self.primary.as_ref().map(Primary::apart).or_else(|| self.pool.as_ref().map(Primary::of_pool))
     }

@@ -53,8 +53,10 @@ const TIMING: &str = "Timing and sizes";
 /// settings.seal_keys = vec![Key::file("seal.key")];
 /// ```
 ///
-/// A field's variable is its name in capitals after `POSTRIDER_`. The texts below are also the help of `postrider serve`, so
-/// they call the field `mail_from` --mail-from. The defaults are those of `serve`, with three exceptions: a host migrates,
+/// A field's variable is its name in capitals after `POSTRIDER_`; those that begin with `allow_` have none.
+/// The texts below are also the help of `postrider serve`, so they call the field `mail_from` --mail-from.
+///
+/// The defaults are those of `serve`, with three exceptions: a host migrates,
 /// has no listener, and has no admin page without `admin_credentials`. `Debug` shows no value.
 #[derive(Clone, Args)]
 #[command(about = None, long_about = None)]

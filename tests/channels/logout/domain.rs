@@ -124,7 +124,7 @@ async fn c53_a_destination_that_got_into_a_row_past_registration_is_refused_at_t
         "https://2130706433/",
         "https://[::ffff:127.200.0.1]/",
         "https://a@127.0.0.1/x",
-        "https://exa%6dple.com:0/",
+        "https://rp.exa%6dple:0/",
         "https://rp.example/#x",
     ];
     for uri in uris {

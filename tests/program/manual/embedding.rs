@@ -32,7 +32,11 @@ async fn listening_and_reloading(your_settings: fn() -> Anything<Settings>) -> A
     let post = Postrider::builder(settings).install_metrics().start().await?;
     let mut hangups = signal(SignalKind::hangup())?;
     while hangups.recv().await.is_some() {
-        if let Err(failure) = post.reload(your_settings()?).await {
+        let reloaded = match your_settings() {
+            Ok(settings) => post.reload(settings).await.map_err(Into::into),
+            Err(error) => Err(error),
+        };
+        if let Err(failure) = reloaded {
             tracing::error!(%failure, "the old settings stay");
         }
     }

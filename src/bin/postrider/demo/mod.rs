@@ -98,6 +98,8 @@ impl Drop for Demo {
 /// Each part adds the settings of its channel.
 fn settings(ca: &Ca) -> Settings {
     let mut settings = Settings::default();
+    // The command has migrated, to see whether the database is in use.
+    settings.migrate = false;
     (settings.lease, settings.shutdown_deadline, settings.send_timeout) = (LEASE, LEASE, SEND_TIMEOUT);
     (settings.recording_margin, settings.queue_timeout) = (RECORDING_MARGIN, RECORDING_MARGIN);
     (settings.backoff_first, settings.backoff_cap) = (BACKOFF.first, BACKOFF.cap);
