@@ -8,6 +8,7 @@ declare
     tokens uuid[];
     taken  uuid[];
     seen   uuid;
+    locks  integer := coalesce(nullif(current_setting('postrider.replaced_keys', true), ''), '0');
 begin
     if pg_collation_for(of_channel) <> '"default"' then
         select r.waiting, r.free_token into waiting, free_token
@@ -53,6 +54,12 @@ begin
             return;
         end if;
     end loop;
+    -- A login that replaces this key must wait before it has the lock of cancel_replaced. Otherwise it would deadlock with this
+    -- transaction, if that replaces the key later too.
+    if locks < 32 then
+        perform pg_try_advisory_xact_lock(hashtextextended('postrider ' || of_channel || ' ' || of_key, 0)),
+                set_config('postrider.replaced_keys', (locks + 1)::text, true);
+    end if;
     -- The first free token. There is always one: each delivery under way takes one and adds its own.
     free_token := '00000000-0000-0000-0000-000000000000';
     if free_token = any (taken) then

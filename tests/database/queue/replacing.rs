@@ -114,3 +114,20 @@ async fn a_transaction_that_replaces_many_codes_takes_few_of_the_servers_locks()
     let locks = "select count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()";
     assert_eq!(sqlx::query_scalar::<_, i64>(locks).fetch_one(&mut *import).await.unwrap(), 32);
 }
+
+#[tokio::test]
+async fn a_login_that_records_a_code_and_then_replaces_it_does_not_deadlock_with_another() {
+    let database = support::database().await;
+    let (mut first, mut second) = (database.pool().begin().await.unwrap(), database.connect().await);
+    code(&mut first, false).await;
+    let replace_too = async {
+        let waits = "select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')";
+        let second_waits = async || sqlx::query_scalar(waits).fetch_one(database.pool()).await.unwrap();
+        eventually(Duration::from_secs(60), "the second login waits", second_waits).await;
+        code(&mut first, true).await;
+        first.commit().await.unwrap();
+    };
+    let (newest, ()) = tokio::join!(code(&mut second, true), replace_too);
+    let pending = sqlx::query_scalar::<_, uuid::Uuid>("select id from postrider.deliveries where status = 'pending'");
+    assert_eq!(pending.fetch_all(&mut second).await.unwrap(), [newest.as_uuid()]);
+}
