@@ -3,11 +3,11 @@
 use postrider::directory::StreamDelivery;
 use postrider::identity::{
     ActError, NewStream, StreamError, StreamId, add_stream, remove_stream, request_stream_verification,
-    set_stream_status, streams,
+    set_stream_status, set_subject_claim, streams,
 };
 use postrider::outbound::{AddressPolicy, DestinationError};
 use postrider::signing::SigningAlgorithm;
-use postrider::ssf::{EventType, StreamStatus, SubjectFormat};
+use postrider::ssf::{EventType, StreamStatus, SubjectClaim, SubjectFormat};
 
 use crate::ssf::world::World;
 
@@ -50,7 +50,8 @@ async fn what_is_asked_of_a_stream_that_is_not_there_changes_nothing() {
     let (recorder, nowhere) = (world.recorder(), StreamId(uuid::Uuid::new_v4()));
     let set = set_stream_status(&mut connection, &recorder, nowhere, StreamStatus::Paused, None).await.map(drop);
     let verified = request_stream_verification(&mut connection, &recorder, nowhere, None).await.map(drop);
-    for asked in [set, verified, remove_stream(&mut connection, nowhere).await] {
+    let claimed = set_subject_claim(&mut connection, nowhere, SubjectClaim::Both).await;
+    for asked in [set, claimed, verified, remove_stream(&mut connection, nowhere).await] {
         assert!(matches!(asked, Err(ActError::NoSuch(_))));
     }
     let events: i64 =

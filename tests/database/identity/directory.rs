@@ -1,6 +1,6 @@
 //! The directory's answers about missing rows and about a row that it cannot read.
 
-use postrider::directory::{Directory, Notice};
+use postrider::directory::{Directory, Notice, ProvisioningDirectory};
 use postrider::identity::{
     AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, ReferenceDirectory, notify,
 };
@@ -35,4 +35,15 @@ async fn a_notification_of_a_kind_that_nobody_knows_is_an_error_and_shows_nothin
     world.execute("update postrider_identity.notifications set kind = 'secret_kind'".into()).await;
     let error = ReferenceDirectory.notification(&mut connection, id).await.unwrap_err();
     assert!(!format!("{error} {error:?}").contains("secret"), "{error:?}");
+}
+
+#[tokio::test]
+async fn an_id_of_the_host_leads_to_its_account_and_its_group() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    let put = "select postrider.put_account('7', 'ida'), postrider.put_group('7', 'millers')";
+    sqlx::raw_sql(put).execute(&mut *connection).await.unwrap();
+    let stored = "select a.id, g.id from postrider_identity.accounts a, postrider_identity.groups g";
+    let stored = sqlx::query_as(stored).fetch_one(&mut *connection).await.unwrap();
+    assert_eq!(ReferenceDirectory.ids_of(connection, "7").await.unwrap(), Some(stored));
 }

@@ -110,3 +110,15 @@ async fn an_administrator_adds_the_identity_schema_for_the_owner() {
         assert_usable(site).await;
     }
 }
+
+#[tokio::test]
+async fn an_upgrade_that_could_not_give_the_owner_its_tables_names_the_grant_and_changes_nothing() {
+    let mut site = site_of("07036b7").await;
+    site.run("none", "alter schema postrider owner to :member; grant usage on schema postrider to :owner").await;
+    for way in WAYS {
+        let refused = format!("{:?}", site.migrate(":member", way).await.unwrap_err());
+        assert!(refused.contains("grant create on schema postrider to"), "{refused}");
+        assert_eq!(site.texts("select count(*)::text from postrider.queue_migrations").await, ["30"]);
+    }
+    site.close().await;
+}
