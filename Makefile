@@ -9,8 +9,8 @@ SIZE := $(or $(SIZE),$(POSTRIDER_TEST_SIZE),small)
 export POSTRIDER_TEST_SIZE = $(SIZE)
 export NEXTEST_PROFILE = $(if $(filter full,$(SIZE)),full,default)
 chaos failovers progress simulate upgrades: SIZE = full
-# At any time, some four tests wait for a timer and use no core.
-THREADS := $(shell echo $$(($$(nproc) + 4)))
+# At any time, some six tests wait for a timer and use no core. The full size has bounds on time, so it runs fewer at once.
+THREADS := $(shell echo $$(($$(nproc) + $(if $(filter full,$(SIZE)),4,6))))
 export NEXTEST_TEST_THREADS ?= $(THREADS)
 export RUST_TEST_THREADS ?= $(THREADS)
 # With --workspace, the dependencies get the features that the tests need, so the tests compile none of them again.

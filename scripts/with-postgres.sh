@@ -72,7 +72,7 @@ fail() {
 cd "$folder"
 "${as_server[@]}" "$binaries/initdb" -D "$storage/data" -U postgres --auth=trust --encoding=UTF8 --locale=C --no-sync \
     --no-instructions </dev/null >"$folder/log" 2>&1 || fail "initdb failed"
-settings=(-c max_connections=300 -c listen_addresses= -c port=5432 -k "$folder/run")
+settings=(-c max_connections=400 -c listen_addresses= -c port=5432 -k "$folder/run")
 if [ -n "${POSTRIDER_PG_DURABLE:-}" ]; then
     settings+=(-c shared_preload_libraries=pg_stat_statements -c pg_stat_statements.track=none)
 else
