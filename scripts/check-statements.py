@@ -51,7 +51,7 @@ def statements(path: Path) -> Iterator[tuple[int, str]]:
 def have_run() -> str:
     binaries = subprocess.run(["scripts/find-postgres.sh"], capture_output=True, text=True, check=True).stdout.strip()
     create = "create extension if not exists pg_stat_statements"
-    select = "select json_agg(distinct query) from pg_stat_statements where query like '%postrider%'"
+    select = "select json_agg(distinct query) from pg_stat_statements"
     command = [f"{binaries}/psql", "-XAtq", os.environ["POSTRIDER_TEST_DATABASE_URL"], "-c", create, "-c", select]
     queries: list[str] = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout.strip() or "[]")
     return "\n".join({words(query) for query in queries})
