@@ -66,7 +66,9 @@ pub(crate) use self::connection::rights::check_privileges;
 pub use self::connection::rights::{MissingRights, check_function_privileges, check_rights};
 #[doc(hidden)]
 pub use self::connection::session::connect_command;
-pub(crate) use self::connection::session::{actors_pool, now, requests_pool};
+#[cfg(feature = "http")]
+pub(crate) use self::connection::session::requests_pool;
+pub(crate) use self::connection::session::{actors_pool, now};
 pub use self::connection::session::{connect, connect_options, pool, pool_options};
 #[doc(hidden)]
 pub use self::connection::silence::{LONGEST_SILENCE, was_cut_off};

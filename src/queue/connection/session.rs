@@ -65,6 +65,7 @@ pub(crate) fn actors_pool(primary: &Primary, queue_timeout: Duration, size: u32)
 }
 
 /// Like [`pool`], for the admin page and the API. Their transactions may be silent for [`LONGEST_SILENCE`].
+#[cfg(feature = "http")]
 pub(crate) fn requests_pool(primary: &Primary, timeout: Duration, size: u32) -> PgPool {
     let settings = Settings { silence: LONGEST_SILENCE, ..Settings::new(timeout) };
     primary.adopt(following(primary, settings, size), connect_options, LONGEST_RELEASE)
