@@ -59,9 +59,11 @@ def have_run() -> str:
 
 def main() -> None:
     ran = have_run()
-    paths = sorted(path for path in Path("src").rglob("*") if path.suffix in (".rs", ".sql") and path.name not in BLOCKS)
+    sources = (path for path in Path("src").rglob("*") if path.suffix in (".rs", ".sql"))
+    paths = sorted(path for path in sources if path.name not in BLOCKS)
     found = [(path, line, sql) for path in paths for line, sql in statements(path)]
-    missing = [f"{path}:{line}: no test runs this statement; add one" for path, line, sql in found if not has_run(sql, ran)]
+    places = [f"{path}:{line}" for path, line, sql in found if not has_run(sql, ran)]
+    missing = [f"{place}: no test runs this statement; add one" for place in places]
     print(f"{len(found) - len(missing)} of {len(found)} statements have run")
     sys.exit("\n".join(missing) or 0)
 
