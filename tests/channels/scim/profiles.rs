@@ -180,7 +180,7 @@ async fn does_the_main_job(profile: Profile) {
     assert!(mock.named("ada").get("password").is_none());
 
     let more = "insert into postrider_identity.email_addresses (id, account_id, address, verified_at)
-                values (gen_random_uuid(), $1, 'ada@work.example', now())";
+                values (postrider.new_id(), $1, 'ada@work.example', now())";
     world.change(ada, more).await;
     world.change(ada, "update postrider_identity.accounts set handle = 'ada2' where id = $1").await;
     world.act(async |connection, recorder| disable_account(connection, recorder, ben, None).await).await;
