@@ -1,4 +1,4 @@
-//! One law suite for every queue. The laws of the queue test the promises of [`Queue`](crate::Queue); the laws of the
+//! One law suite for every queue. The laws of the queue test the promises of [`Queue`]; the laws of the
 //! tree test the actors on such a queue.
 //!
 //! The laws are generic over a [`Harness`]. [`queue_laws!`](crate::queue_laws) and [`tree_laws!`](crate::tree_laws)
