@@ -9,6 +9,7 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row};
 
 use crate::primary::{LONGEST_RELEASE, Primary, answers};
+#[cfg(feature = "http")]
 use crate::queue::connection::silence::LONGEST_SILENCE;
 use crate::queue::pooler;
 use crate::queue::pooler::{Lasting, SessionError, WRITES, call_only_functions_of_postgres, in_time};
