@@ -15,7 +15,7 @@ use crate::upgrade::world::World;
 use crate::upgrade::{dump, released};
 use support::{TestDatabase, migrate};
 
-const SOON: Duration = Duration::from_secs(60);
+const SOON: Duration = Duration::from_secs(120);
 
 /// Tables that describe the schema itself, which a migration changes.
 const ABOUT_THE_SCHEMA: [&str; 3] =

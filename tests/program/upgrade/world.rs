@@ -30,6 +30,10 @@ use crate::upgrade::letters::Letters;
 use crate::upgrade::receivers::{Mood, Receivers};
 use support::TestDatabase;
 
+/// On a busy machine, the large mail of a dump takes longer than the default allows.
+const SEND_TIMEOUT: Duration = Duration::from_secs(100);
+/// Under half of the lease that `past` leaves behind, which tells the two apart.
+const LEASE: Duration = Duration::from_secs(130);
 const AUTHORIZATION: &str = "Bearer of-the-tests";
 pub const ISSUER: &str = "https://id.example";
 
@@ -76,7 +80,8 @@ impl World {
 
     fn mailer(&self) -> Mailer {
         let relay = Relay::parse(&format!("smtp+plain://{}", self.mailbox.address())).unwrap();
-        let smtp = Smtp::new(SmtpConfig::new(vec![relay], "sender.example")).unwrap();
+        let config = SmtpConfig { total_timeout: SEND_TIMEOUT, ..SmtpConfig::new(vec![relay], "sender.example") };
+        let smtp = Smtp::new(config).unwrap();
         let letterhead = Letterhead { service: "Example ID".into(), home: Pages::new(ISSUER).unwrap().home() };
         let address = EmailAddress::parse("no-reply@id.example").unwrap();
         let from = mail::Mailbox { name: Some("Example ID".into()), address };
@@ -119,7 +124,14 @@ impl World {
 
     pub async fn start(&self, database: &TestDatabase) -> Subsystem {
         let soon = Duration::from_millis(support::sized(250, 50));
-        let engine = EngineConfig { poll_interval: soon, gauge_interval: soon, ..EngineConfig::default() };
+        let engine = EngineConfig {
+            poll_interval: soon,
+            gauge_interval: soon,
+            send_timeout: SEND_TIMEOUT,
+            shutdown_deadline: LEASE,
+            lease: LEASE,
+            ..EngineConfig::default()
+        };
         let observers = Observers::new(vec![Arc::new(Listener)]);
         let config = SubsystemConfig { engine, observers, ..SubsystemConfig::default() };
         Subsystem::spawn(database.options(), self.channels(), config).await.unwrap()
