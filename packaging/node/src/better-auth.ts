@@ -62,7 +62,7 @@ export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHo
     const own = await options.customize?.({ kind, to, fields, headers });
     const recorded = recorder.sendMail({ to, account, maxAge, ...code, ...content, ...own });
     const mayBeSignUp = kind === "verify_email" || fields.type === "email-verification";
-    await (mayBeSignUp && !isResend(origin) && !commitsFirst() ? briefly(recorded) : recorded);
+    await (mayBeSignUp && !commitsFirst() ? briefly(recorded) : recorded);
   }
   const link = (kind: Kind) => (data: LinkForUser, request?: Origin) =>
     send(kind, data.user.email, { url: data.url, name: data.user.name }, request, data.user.id);
@@ -72,12 +72,6 @@ export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHo
     sendVerificationOTP: ({ email, otp, type }, context) => send("one_time_code", email, { code: otp, type }, context),
     sendMagicLink: ({ email, url }, context) => send("magic_link", email, { url }, context),
   };
-}
-
-/** These endpoints call the hook outside a transaction. A context has a `path`, and a request a `url`. */
-function isResend(origin?: Origin): boolean {
-  const endpoint = origin ? (Reflect.get(origin, "path") ?? Reflect.get(origin, "url")) : "";
-  return /^[^?#]*\/send-verification-(?:email|otp)(?:[?#]|$)/.test(String(endpoint));
 }
 
 /** Whether better-auth commits a sign-up before it calls the hook. Its early releases do not tell their version. */
