@@ -88,6 +88,18 @@ async fn a_quota_that_only_one_recipient_meets_does_not_stop_the_relay() {
 }
 
 #[tokio::test]
+async fn a_recipient_who_is_always_busy_is_tried_once_in_each_later_attempt() {
+    let (server, relay) = saying(Point::Rcpt, "451 4.7.500 Server busy. Please try again later").await;
+    let smtp = Smtp::new(SmtpConfig { total_timeout: Duration::from_secs(2), ..config(vec![relay]) }).unwrap();
+    let tries =
+        || server.log().connections().iter().flat_map(|seen| seen.verbs()).filter(|verb| verb == "RCPT").count();
+    smtp.send(&message()).await;
+    let first = tries();
+    smtp.send(&message()).await;
+    assert!(first == 0 || tries() <= first + 1, "{first} tries, then {}", tries() - first);
+}
+
+#[tokio::test]
 async fn after_too_many_logins_no_clone_logs_in() {
     let (server, relay) = saying(Point::Auth, "454 4.7.0 Too many login attempts").await;
     let smtp = Smtp::new(config(vec![relay])).unwrap();

@@ -155,8 +155,8 @@ impl Permit<'_> {
     pub(super) fn is_alone_with(&self, refused: Refused) -> bool {
         let least = match refused.limit() {
             Some(Limit::Quota) if refused.is_at_rcpt => FOR_A_QUOTA_AT_RCPT,
-            Some(Limit::Rate | Limit::Quota) => 1,
-            _ => return false,
+            Some(_) => 1,
+            None => return false,
         };
         !self.budget.law().believes(self.ticket, least)
     }
