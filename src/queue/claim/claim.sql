@@ -3,7 +3,7 @@
 -- $1: the channel   $2: the lease   $3, $4: the id and token of this process's last suspect
 -- $5: attempts are counted over all replicas
 -- Either $6, $7: the slots for the longest due, and the cursor
--- or $8 to $11: the shares of owners, as columns
+-- or $8 to $11: the shares of owners, as columns, and $16: the slots of all, if they are fewer than the shares
 -- $12: the mark that all new tokens begin with; see give_back.rs
 -- $13: test messages that pass the holds of their owners
 -- If the owners are people (people.rs), $14: the bytes above which a body is large   $15: a large one may begin
@@ -42,7 +42,7 @@ found as (
                for update skip locked) oldest
      union all
     -- Otherwise: the longest due of each owner that has a share, by the same rules.
-    select first.ctid, first.ready_at, first.event_id, first.is_suspect
+   (select first.ctid, first.ready_at, first.event_id, first.is_suspect
       from unnest($8::text[], $9::bigint[], $10::timestamptz[], $11::boolean[]) as s (owner, most, ready_from, is_allowed)
      cross join lateral (
            select d.ctid, d.ready_at, d.event_id, d.claim_token is not null and d.lapsed_leases > 0 as is_suspect
@@ -71,6 +71,7 @@ found as (
                                   (select l.stands or l.resumed_at > pg_catalog.statement_timestamp() - interval '20 s'
                                      from postrider.delivery_lanes l where l.channel = $1 and l.owner = s.owner),
                                   false) end
+     limit $16)
      union all
     select test.ctid, test.ready_at, test.event_id, false
       from (select d.ctid, d.ready_at, d.event_id

@@ -36,6 +36,8 @@ pub(super) enum Pick<'a> {
     /// The longest due of each owner. If they are `counted`, other replicas find the attempts in `deliveries_in_lanes`.
     /// The `tests` are taken too, although their owners are held.
     Shares { shares: &'a [Share], counted: bool, tests: &'a [Uuid] },
+    /// The shares in their order, until the slots are full.
+    FirstOf { shares: &'a [Share], slots: usize },
 }
 
 /// The result of one claim.
@@ -61,9 +63,10 @@ pub(super) async fn claim(
     last_suspect: Option<Suspect>,
     room_for_large: Option<bool>,
 ) -> Result<Claimed, sqlx::Error> {
-    let (oldest, begin, shares, counted, tests) = match pick {
-        Pick::LongestDue { slots, begin } => (slots, begin, &[][..], false, &[][..]),
-        Pick::Shares { shares, counted, tests } => (0, None, shares, counted, tests),
+    let (oldest, begin, shares, counted, tests, of_all) = match pick {
+        Pick::LongestDue { slots, begin } => (slots, begin, &[][..], false, &[][..], None),
+        Pick::Shares { shares, counted, tests } => (0, None, shares, counted, tests, None),
+        Pick::FirstOf { shares, slots } => (0, None, shares, false, &[][..], i64::try_from(slots).ok()),
     };
     let answer = sqlx::query(include_str!("claim.sql"))
         .bind(channel.as_str())
@@ -81,6 +84,7 @@ pub(super) async fn claim(
         .bind(tests)
         .bind(room_for_large.map(|_| LARGE))
         .bind(room_for_large)
+        .bind(of_all)
         .fetch_all(connection)
         .await?;
     let beside = answer.first().ok_or(sqlx::Error::RowNotFound)?;

@@ -175,8 +175,9 @@ impl Claiming<'_> {
             queue.cursors.forget(channel);
         }
         let rows = i64::try_from(slots.saturating_add(SPARE_ROWS)).unwrap_or(i64::MAX);
-        let shares = self.newest(&mut *connection, rows).await?.shares(slots);
-        let claimed = self.take(connection, Pick::Shares { shares: &shares, counted: false, tests: &[] }).await?;
+        let shares = self.newest(&mut *connection, rows).await?.shares();
+        // The very latest may have to wait for an earlier delivery, and must not keep the slots from the others.
+        let claimed = self.take(connection, Pick::FirstOf { shares: &shares, slots }).await?;
         queue.lanes.seen(channel, claimed.needs_turns);
         if claimed.rows.len() < slots {
             queue.lanes.look_in(channel, Duration::ZERO);

@@ -48,11 +48,11 @@ pub(in crate::queue) struct Newest {
 }
 
 impl Newest {
-    /// A slot for each of the owners whose deliveries were recorded last. An owner spends it on the longest due.
-    pub(in crate::queue) fn shares(mut self, slots: usize) -> Vec<Share> {
+    /// A slot for each owner, first for those whose deliveries were recorded last. An owner spends it on the longest due.
+    pub(in crate::queue) fn shares(mut self) -> Vec<Share> {
         self.found.sort_by_key(|found| std::cmp::Reverse(found.last));
         let share = |found: Found| Share { owner: found.owner.into(), most: 1, from: None, is_allowed: false };
-        self.found.into_iter().take(slots).map(share).collect()
+        self.found.into_iter().map(share).collect()
     }
 }
 

@@ -58,6 +58,33 @@ async fn a_mail_passes_a_batch_while_owners_take_turns() {
 }
 
 #[tokio::test]
+async fn a_mail_passes_a_batch_although_later_ones_must_wait_for_their_order() {
+    let post = start().await;
+    let (connection, email) = (&mut post.database.connect().await, "email".parse().unwrap());
+    let by = Operator::new("kim").unwrap();
+    post.mailbox.answer_after(Duration::from_millis(200));
+    queue::hold_channel(connection, &email, &by).await.unwrap();
+    // As many people as slots have a first mail that cannot be claimed.
+    let slots = sized(4, 32);
+    for (name, subject, count) in
+        [("to", "News", batch_size()), ("late", "First", slots), ("reset", "Reset", 1), ("late", "Second", slots)]
+    {
+        let record = format!(
+            "select count(postrider.send_mail(array['{name}' || n || '@rcpt.example'], '{subject}', 'Text'))::text
+               from generate_series(1, {count}) n"
+        );
+        text(&post.database, &record).await;
+    }
+    let mut locking = post.database.connect().await;
+    let lock = "begin; select from postrider.deliveries where payload #>> '{message,subject}' = 'First' for update";
+    sqlx::raw_sql(lock).execute(&mut locking).await.unwrap();
+    queue::release_channel(connection, &email, &by).await.unwrap();
+    post.arrived("reset1@rcpt.example").await;
+    let before = post.mailbox.received().iter().position(|one| one.header().contains("reset1@")).unwrap();
+    assert!(before < batch_size() / 3, "{before} arrived first");
+}
+
+#[tokio::test]
 async fn each_person_gets_her_mails_in_order_after_a_hold() {
     let post = start().await;
     let (connection, email) = (&mut post.database.connect().await, "email".parse().unwrap());
