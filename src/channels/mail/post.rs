@@ -24,6 +24,7 @@ const UNTIL_SET: (Duration, Duration) = (Duration::from_secs(1), Duration::from_
 const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(60));
 /// A younger mail goes ahead of older ones at a relay with limits.
 const FRESH: Duration = Duration::from_secs(2);
+const RECENT: Duration = Duration::from_secs(15);
 
 /// The time that a message gets again and again while the relay takes it (RFC 5321 4.5.3.2.5).
 const FOR_BLOCKS: Duration = Duration::from_secs(180);
@@ -96,8 +97,10 @@ impl Patience for Attempt<'_> {
             if bytes > LARGE { Priority::LargeBulk } else { Priority::Bulk }
         } else if bytes > LARGE {
             Priority::Large
-        } else if self.lease.age > FRESH {
+        } else if self.lease.age > RECENT {
             Priority::Backlog
+        } else if self.lease.age > FRESH {
+            Priority::Recent
         } else {
             Priority::Fresh
         }

@@ -12,6 +12,8 @@ use crate::queue::Reads;
 pub(crate) enum Priority {
     /// Mail that was recorded just now, so a person may be waiting for it.
     Fresh,
+    /// Mail that may have waited for a slot, or for an earlier mail to its person.
+    Recent,
     /// Older mail. It may be an unmarked batch.
     Backlog,
     /// Mail that keeps a connection busy for long.

@@ -25,7 +25,7 @@ const UNTIL_ONE_MORE_SOON: Duration = Duration::from_secs(2);
 /// The pause after the second refused login in a row. It doubles with each further one. The first may be an expired token.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(120);
-/// So many urgent messages in line keep to the learned rate. Fewer go at once.
+/// So many urgent messages in line keep to a confirmed rate. Fewer go at once.
 const BACKLOG: usize = 8;
 /// Urgent mail that has waited for this long is held up.
 const HELD_UP_AFTER: Duration = Duration::from_secs(1);
@@ -96,16 +96,22 @@ struct Ceiling {
 }
 
 impl Law {
-    /// A message does not pass an earlier urgent one to the same recipient.
     pub(super) fn ticket(&mut self, priority: Priority, recipient: u64, now: Instant) -> Ticket {
         self.tickets += 1;
-        let earlier = self.urgent().filter(|other| other.recipient == recipient);
-        let priority = earlier.map(|other| other.priority).fold(priority, Priority::max);
         Ticket { priority, number: self.tickets, since: now, recipient }
     }
 
     fn urgent(&self) -> impl Iterator<Item = &Ticket> {
         self.line.keys().take_while(|ticket| ticket.priority.is_urgent())
+    }
+
+    /// The attempt whose turn is next. An earlier urgent message to the same recipient takes the place of a later one.
+    fn first(&self) -> Option<&Ticket> {
+        let least = self.line.keys().next()?;
+        self.urgent()
+            .filter(|other| other.recipient == least.recipient)
+            .min_by_key(|other| other.number)
+            .or(Some(least))
     }
 
     /// Puts the attempt in line until it [leaves](Self::leave). After [`Decision::Go`], it counts as opening a connection.
@@ -119,13 +125,14 @@ impl Law {
         if let Some((_, reason, fault)) = self.failure.filter(|(at, ..)| *at > joined) {
             return Decision::Failed(reason, fault);
         }
-        if self.line.keys().next() != Some(&ticket) {
+        if self.first() != Some(&ticket) {
             return Decision::Wait(None);
         }
         let has_backlog = self.urgent().count() >= BACKLOG;
         let is_held_up = has_backlog || (ticket.priority.is_urgent() && now - ticket.since >= HELD_UP_AFTER);
         let one_more = self.one_more_at(is_held_up);
-        let paced = self.pacer.next().filter(|_| has_backlog || !ticket.priority.is_urgent());
+        let paced =
+            self.pacer.next().filter(|_| !ticket.priority.is_urgent() || (has_backlog && self.pacer.is_confirmed()));
         let paused = self.paused(ticket.priority, now).map(|(until, _)| until);
         if let Some(at) = one_more.max(paced).max(paused).max(no_login.map(|(until, _)| until)).filter(|at| *at > now) {
             if is_held_up {

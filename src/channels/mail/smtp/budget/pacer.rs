@@ -49,6 +49,7 @@ struct Rate {
     measured_at: Instant,
     span: Duration,
     accepted_since: f64,
+    is_confirmed: bool,
     next: Instant,
 }
 
@@ -83,6 +84,11 @@ impl Pacer {
     /// The time of the next message, if the relay has shown a rate.
     pub(super) fn next(&self) -> Option<Instant> {
         self.rate.as_ref().map(|rate| rate.next)
+    }
+
+    /// Whether the relay has named a limit again. After only one, the rate may just show how little there was to send.
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.rate.as_ref().is_some_and(|rate| rate.is_confirmed)
     }
 
     pub(super) fn begin(&mut self, now: Instant) {
@@ -121,11 +127,12 @@ impl Pacer {
 
     fn measure(&mut self, span: Duration, now: Instant) {
         let older_than = |age: Duration| self.accepted.partition_point(|at| now - *at > age);
+        let is_confirmed = self.rate.is_some();
         // Before the first limit, earlier messages only show how little there was to send.
-        let at_least = if self.rate.is_some() { MEASURED_BY } else { 0 };
+        let at_least = if is_confirmed { MEASURED_BY } else { 0 };
         let older = self.accepted.len().saturating_sub(at_least).clamp(older_than(SPAN.1), older_than(span));
         let Some(first) = self.accepted.get(older) else { return };
         let per_second = ((self.accepted.len() - older) as f64 / (now - *first).max(SLACK).as_secs_f64()).max(SLOWEST);
-        self.rate = Some(Rate { per_second, measured_at: now, span, accepted_since: 0.0, next: now });
+        self.rate = Some(Rate { per_second, measured_at: now, span, accepted_since: 0.0, is_confirmed, next: now });
     }
 }

@@ -66,6 +66,7 @@ impl SharedBudget {
         let interval = Duration::from_secs(1) / per_second.get();
         let ahead = Duration::from_millis(match priority {
             Priority::Fresh => 1500,
+            Priority::Recent => 1000,
             Priority::Backlog => 500,
             Priority::Large => 300,
             Priority::Bulk | Priority::LargeBulk => 150,

@@ -187,13 +187,19 @@ fn a_relay_without_limits_keeps_every_slot_busy() {
 }
 
 #[test]
-fn a_new_mail_does_not_pass_an_earlier_one_to_the_same_person() {
-    let (mut law, now) = (Law::default(), Instant::now());
+fn a_reset_takes_the_earlier_mail_of_its_person_along_past_a_batch() {
+    let (mut law, mut now) = (Law::default(), Instant::now());
     law.stop(Limit::Rate, Priority::Bulk, now);
-    let earlier = law.ticket(Priority::Backlog, 1, now);
-    assert_ne!(law.ask(earlier, 1, now), Decision::Go);
-    assert!(law.ticket(Priority::Fresh, 1, now) > earlier);
-    assert!(law.ticket(Priority::Fresh, 2, now) < earlier);
+    let [batch, earlier, reset] = [(Priority::Backlog, 1), (Priority::Backlog, 2), (Priority::Fresh, 2)]
+        .map(|(priority, recipient)| law.ticket(priority, recipient, now));
+    for ticket in [batch, earlier, reset] {
+        assert_ne!(law.ask(ticket, 3, now), Decision::Go);
+    }
+    let goes = [reset, batch, earlier, batch, reset, batch].map(|ticket| {
+        now += STEP * 2;
+        law.ask(ticket, 3, now) == Decision::Go
+    });
+    assert_eq!(goes, [false, false, true, false, true, true]);
 }
 
 #[test]
@@ -224,6 +230,23 @@ fn a_rate_that_was_measured_far_too_low_is_gone_within_a_minute() {
         sent += 1;
     }
     assert!(sent > 200, "{sent}");
+}
+
+#[test]
+fn urgent_mail_keeps_to_a_rate_only_after_a_second_limit() {
+    let (mut replica, mut now) = (Replica { idle: 99, ..Replica::default() }, Instant::now());
+    let sent = replica.law.ticket(Priority::Fresh, 0, now);
+    for is_paced in [false, true] {
+        // Little was sent before the relay refused everything for 20 s.
+        replica.law.accepted(sent, now, now);
+        replica.law.stop(Limit::Rate, Priority::Fresh, now);
+        (0..16).for_each(|_| replica.add(Priority::Backlog, now));
+        replica.begin(now);
+        now += Duration::from_secs(20);
+        replica.law.accepted(sent, now, now);
+        replica.begin(now);
+        assert_eq!(!replica.waiting.is_empty(), is_paced);
+    }
 }
 
 #[test]
