@@ -64,6 +64,13 @@ impl FailureLog {
         }
     }
 
+    /// Counts deliveries that the queue has failed by their age, without an attempt.
+    pub(crate) fn note_expired(&self, channel: &ChannelName, expired: &[DeliveryId]) {
+        for delivery in expired {
+            self.count(Kind { channel: channel.clone(), reason: Some(Reason::Expired), is_final: true }, *delivery);
+        }
+    }
+
     fn count(&self, mut kind: Kind, latest: DeliveryId) {
         let mut kinds = self.kinds();
         if kinds.is_empty() {

@@ -261,7 +261,8 @@ impl Claiming<'_> {
             return Ok((shares, rows));
         }
         let mut transaction = connection.begin().await?;
-        let lanes = Lanes::ask(&mut transaction, channel, &paced, &limits, owners.max_age(channel)).await?;
+        let lanes = Lanes::ask(&mut transaction, channel, &paced, &limits).await?;
+        let expired = lanes.expire(&mut transaction, channel, owners.max_age(channel)).await?;
         let tests = lanes.tests(slots);
         let shares = owners.turns(channel, |turns| {
             for owner in &paced {
@@ -274,6 +275,7 @@ impl Claiming<'_> {
         let rows = self.take(&mut transaction, Pick::Shares { shares: &shares, counted, tests: &tests }).await?.rows;
         lanes.write_down(&mut transaction, channel, &taken(&rows)).await?;
         transaction.commit().await?;
+        self.queue.observers.failures.note_expired(channel, &expired);
         Ok((shares, rows))
     }
 

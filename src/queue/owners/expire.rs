@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use postrider_actors::{ChannelName, Reason};
+use postrider_actors::{ChannelName, DeliveryId, Reason};
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
@@ -12,14 +12,14 @@ use crate::queue::sql::is_ready;
 /// The most deliveries that one call fails.
 const ROWS: i64 = 1000;
 
-/// Fails them without a send, the longest ready first.
+/// Fails them without a send, the longest ready first, and returns them.
 pub(super) async fn expire(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owners: &[&str],
     max_age: Duration,
-) -> Result<(), sqlx::Error> {
-    sqlx::query(concat!(
+) -> Result<Vec<DeliveryId>, sqlx::Error> {
+    let expired = sqlx::query_scalar(concat!(
         "update postrider.deliveries
             set status = 'failed', status_since = statement_timestamp(), last_error = $4, claim_token = null
           where ctid = any (array(
@@ -37,14 +37,15 @@ pub(super) async fn expire(
                                   (select l.released_at from postrider.delivery_lanes l where l.channel = $1 and l.owner = o.owner)))
                         order by d.ready_at
                         limit $5
-                          for update skip locked) old))",
+                          for update skip locked) old))
+      returning id",
     ))
     .bind(channel.as_str())
     .bind(owners)
     .bind(interval(max_age))
     .bind(Reason::Expired.to_string())
     .bind(ROWS)
-    .execute(connection)
+    .fetch_all(connection)
     .await?;
-    Ok(())
+    Ok(expired.into_iter().map(DeliveryId::from_uuid).collect())
 }

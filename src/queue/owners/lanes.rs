@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider_actors::ChannelName;
+use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -93,7 +93,6 @@ impl Lanes {
         channel: &ChannelName,
         owners: &[Arc<str>],
         limits: &Limits,
-        max_age: Option<Duration>,
     ) -> Result<Self, sqlx::Error> {
         // A statement of its own, so that the next one sees the attempts of the last holder.
         let lock = "select pg_try_advisory_xact_lock(hashtextextended('postrider lanes ' || $1, 0))";
@@ -101,13 +100,20 @@ impl Lanes {
             return Ok(Self(HashMap::new()));
         }
         let rows = read(&mut *transaction, channel, owners, limits).await?;
-        let lanes = Self(rows.into_iter().map(|row| (row.owner.clone(), row.asked(limits))).collect());
-        let probed = lanes.0.iter().filter(|(_, lane)| lane.is_probed && lane.turn.is_some());
+        Ok(Self(rows.into_iter().map(|row| (row.owner.clone(), row.asked(limits))).collect()))
+    }
+
+    /// Fails the deliveries past `max_age` of each owner whose probe is due, and returns them.
+    pub(in crate::queue) async fn expire(
+        &self,
+        transaction: &mut PgConnection,
+        channel: &ChannelName,
+        max_age: Option<Duration>,
+    ) -> Result<Vec<DeliveryId>, sqlx::Error> {
+        let probed = self.0.iter().filter(|(_, lane)| lane.is_probed && lane.turn.is_some());
         let dead: Vec<&str> = probed.map(|(owner, _)| owner.as_str()).collect();
-        if let Some(max_age) = max_age.filter(|_| !dead.is_empty()) {
-            expire(transaction, channel, &dead, max_age).await?;
-        }
-        Ok(lanes)
+        let Some(max_age) = max_age.filter(|_| !dead.is_empty()) else { return Ok(Vec::new()) };
+        expire(transaction, channel, &dead, max_age).await
     }
 
     /// The attempts of an owner that may begin, or how long to wait before asking again.
