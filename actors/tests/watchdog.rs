@@ -27,6 +27,8 @@ const SOON: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Call {
     Claim,
+    /// A claim that has taken its leases.
+    FruitfulClaim,
     Record,
 }
 
@@ -58,7 +60,11 @@ impl Queue for Blocking {
         search: Search,
     ) -> Result<Vec<Lease>, QueueError> {
         self.block(Call::Claim, channel_name);
-        self.queue.claim(channel_name, slots, lease, search).await
+        let leases = self.queue.claim(channel_name, slots, lease, search).await?;
+        if !leases.is_empty() {
+            self.block(Call::FruitfulClaim, channel_name);
+        }
+        Ok(leases)
     }
 
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
@@ -117,17 +123,17 @@ async fn succeed(model: &Model, ids: &[DeliveryId]) {
     }
 }
 
-/// One test covers both calls, because the log is shared by the whole process.
+/// One test covers all calls, because the log is shared by the whole process.
 #[tokio::test(flavor = "multi_thread", worker_threads = 6)]
 async fn a_claimer_with_a_stuck_call_is_replaced_and_nothing_is_sent_twice() {
     let loud = Loud::default();
     tracing_subscriber::registry().with(loud.clone()).init();
-    tokio::join!(blocked(Call::Claim), blocked(Call::Record));
+    tokio::join!(blocked(Call::Claim), blocked(Call::Record), blocked_with_a_lease());
     let said = loud.said();
-    assert_eq!(said.iter().filter(|message| message.contains("hangs")).count(), 2, "once for each: {said:?}");
+    assert_eq!(said.iter().filter(|message| message.contains("hangs")).count(), 3, "once for each: {said:?}");
 }
 
-async fn blocked(call: Call) {
+async fn start() -> (Model, Arc<Blocking>, Arc<Gated>, Engine) {
     let model = Model(ModelQueue::new());
     let queue = Arc::new(Blocking { queue: model.queue(), next_waits_for: Mutex::default() });
     let transport = Arc::new(Gated { gate: Semaphore::new(0), sent: Mutex::default() });
@@ -145,6 +151,38 @@ async fn blocked(call: Call) {
         ..EngineConfig::default()
     };
     let engine = Engine::start(Arc::clone(&queue), channels.into(), config, None).await.unwrap();
+    (model, queue, transport, engine)
+}
+
+/// The supervisor looks for stuck calls once a second. It allows a call the queue timeout and 5 s.
+async fn replaced(engine: &Engine) {
+    let claimer = ChildId::Claimer(channel().name);
+    eventually("its successor runs", async || {
+        let health = engine.health();
+        let actor = health.actor(&claimer).unwrap();
+        actor.state == ActorState::Running && (actor.restarts, actor.last_restart) == (1, Some(RestartReason::Stuck))
+    })
+    .await;
+}
+
+async fn blocked_with_a_lease() {
+    let (model, queue, transport, engine) = start().await;
+    let (let_go, wait) = mpsc::channel();
+    *queue.next_waits_for.lock().unwrap() = Some((Call::FruitfulClaim, wait));
+    transport.gate.add_permits(2);
+    let id = model.record(wishes(1, None)).await[0];
+    replaced(&engine).await;
+    // The successor claims this one only after it has given the stuck call up.
+    let next = model.record(wishes(1, None)).await[0];
+    succeed(&model, &[next]).await;
+    let_go.send(()).unwrap();
+    succeed(&model, &[id]).await;
+    assert_eq!(model.look(id).await.unwrap().attempts, 1, "its lease was given back");
+    engine.shut_down().await;
+}
+
+async fn blocked(call: Call) {
+    let (model, queue, transport, engine) = start().await;
     let id = model.record(wishes(1, None)).await[0];
     eventually("it is under way", async || transport.sent.lock().unwrap().contains(&id)).await;
 
@@ -161,14 +199,7 @@ async fn blocked(call: Call) {
     let others = model.record(vec![Wish { channel: channel_named("other").name, ordering_key: None }; 20]).await;
     succeed(&model, &others).await;
 
-    // The supervisor looks for stuck calls once a second. It allows a call the queue timeout and 5 s.
-    let claimer = ChildId::Claimer(channel().name);
-    eventually("its successor runs", async || {
-        let health = engine.health();
-        let actor = health.actor(&claimer).unwrap();
-        actor.state == ActorState::Running && (actor.restarts, actor.last_restart) == (1, Some(RestartReason::Stuck))
-    })
-    .await;
+    replaced(&engine).await;
     succeed(&model, &[id]).await;
     let next = model.record(wishes(1, None)).await[0];
     transport.gate.add_permits(1);
