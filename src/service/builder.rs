@@ -110,7 +110,7 @@ impl Builder {
     /// # Errors
     /// A setting cannot be used, or the database is unreachable or unfit. Nothing is left running.
     pub async fn start(self) -> Result<Postrider, Failure> {
-        let naming = self.settings.naming;
+        let (naming, given) = (self.settings.naming, self.parts.given_database());
         let starting = async {
             let prepared = self.prepare().await?;
             let port = prepared.server.as_ref().map(Server::ended);
@@ -127,7 +127,7 @@ impl Builder {
             }
             started
         };
-        Box::pin(starting).await.map_err(|failure| naming.failure(failure))
+        Box::pin(starting).await.map_err(|failure| naming.failure_on(given, failure))
     }
 
     /// The part of the start that needs no database. The program starts its private PostgreSQL only after it.

@@ -91,7 +91,7 @@ impl Failure {
         self.exit
     }
 
-    /// Whether the database could not be reached, so that a later try may succeed with the same settings.
+    /// Whether the database could not be reached, or refused the login. Limit your retries, because a wrong password stays wrong.
     pub fn is_unreachable(&self) -> bool {
         self.exit == Exit::Unreachable
     }

@@ -176,7 +176,8 @@ impl Postrider {
         // With this token, a shutdown that begins meanwhile also waits for the new actors.
         let _under_way = retired.token();
         let started = self.0.ending.run_until_cancelled(Box::pin(starting)).await.ok_or_else(too_late)?;
-        let mut other = Arc::new(started.map_err(|failure| settings.naming.failure(failure))?);
+        let mut other =
+            Arc::new(started.map_err(|failure| settings.naming.failure_on(parts.given_database(), failure))?);
         let is_replaced = current.send_if_modified(|current| {
             let is_running = !retired.is_closed();
             if is_running {

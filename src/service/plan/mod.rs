@@ -52,6 +52,12 @@ impl HostParts {
         self.primary.as_ref().map(Primary::apart).or_else(|| self.pool.as_ref().map(Primary::of_pool))
     }
 
+    /// The words for the part that stands in place of the database's URL.
+    pub(super) fn given_database(&self) -> Option<&'static str> {
+        let pool = self.pool.as_ref().map(|_| "the pool of `database_of`");
+        self.primary.as_ref().map(|_| "the URL of your `Primary`").or(pool)
+    }
+
     pub(super) fn directory(&self) -> Arc<dyn Directory> {
         self.directory.clone().unwrap_or_else(|| Arc::new(ReferenceDirectory))
     }

@@ -24,6 +24,12 @@ impl Naming {
         failure.reworded(|text| self.reword(text))
     }
 
+    /// Like [`Naming::failure`], if the host's code may have `given` the database. Its URL setting is not read then.
+    pub(crate) fn failure_on(self, given: Option<&str>, failure: Failure) -> Failure {
+        let Some(given) = given.filter(|_| self != Self::Flags) else { return self.failure(failure) };
+        self.failure(failure.reworded(|text| text.replace("--database-url (DATABASE_URL)", given)))
+    }
+
     /// Also hides secrets. Commands in backticks stay as they are.
     pub(crate) fn reword(self, text: &str) -> String {
         if self == Self::Flags {
