@@ -1,9 +1,10 @@
 //! Migrates the database, and logs the progress.
 
 use sqlx::{Connection, PgConnection};
+use tokio::time::timeout;
 
-use super::index_builds::log_index_builds;
-use super::{Database, Patience, connect, schema_failure};
+use super::watch::watch;
+use super::{ANSWER_TIMEOUT, Database, Patience, connect, schema_failure};
 use crate::queue::{MigrateError, has_identity_schema};
 use crate::service::failure::{Exit, Failure, exit_of, is_denied};
 
@@ -14,7 +15,11 @@ const WHEN_FREE: &str =
 /// Returns the newest migration of each schema, in words.
 pub async fn migrate(database: &Database, without_identity: bool) -> Result<String, Failure> {
     let mut connection = connect(database, Patience::UntilTimeout).await?;
-    let backend = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut connection).await.ok();
+    let cannot = |exit| Failure::new(exit, format!("cannot migrate {}", database.shown()));
+    let no_answer = |_| database.no_answer(ANSWER_TIMEOUT);
+    let backend = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut connection);
+    let backend = timeout(ANSWER_TIMEOUT, backend).await.map_err(no_answer)?;
+    let backend = backend.map_err(|error| cannot(exit_of(&error)).because(&error))?;
     let migrating = async {
         match without_identity {
             true => crate::migrate_without_identity(&mut connection).await,
@@ -22,8 +27,12 @@ pub async fn migrate(database: &Database, without_identity: bool) -> Result<Stri
         }
     };
     let migrated = tokio::select! {
+        biased;
         migrated = migrating => migrated,
-        never = log_index_builds(&database.options, backend) => match never {},
+        () = watch(&database.primary, backend) => {
+            let lost = std::io::Error::other("the server no longer has the migration's session");
+            return Err(cannot(Exit::Unreachable).because(&lost).advise("migrate again; it goes on where it stopped"));
+        }
     };
     migrated.map_err(|error| match &error {
         MigrateError::Schema(error) => schema_failure(database, error),
@@ -34,7 +43,7 @@ pub async fn migrate(database: &Database, without_identity: bool) -> Result<Stri
                 Execute(error) => exit_of(error),
                 _ => Exit::Failed,
             };
-            let failure = Failure::new(exit, format!("cannot migrate {}", database.shown())).because(&error);
+            let failure = cannot(exit).because(&error);
             match source {
                 Execute(error) | ExecuteMigration(error, _) if is_denied(error) => failure.advise(AS_OWNER),
                 Execute(error) | ExecuteMigration(error, _) if is_locked(error) => failure.advise(WHEN_FREE),
@@ -42,7 +51,7 @@ pub async fn migrate(database: &Database, without_identity: bool) -> Result<Stri
             }
         }
     })?;
-    let versions = versions(&mut connection).await;
+    let versions = timeout(ANSWER_TIMEOUT, versions(&mut connection)).await.map_err(no_answer)?;
     // The migrations are committed, so an error while closing does not matter.
     let _ = connection.close().await;
     versions.map_err(|error| Failure::new(exit_of(&error), "migrated, but cannot read the versions").because(&error))

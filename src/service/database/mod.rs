@@ -1,8 +1,8 @@
 //! Finds, opens and migrates the database, with failures that name the setting to change.
 
 mod connection;
-mod index_builds;
 mod migration;
+mod watch;
 
 use std::error::Error as _;
 use std::time::Duration;

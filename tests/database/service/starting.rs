@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use postrider::{Key, Postrider, Settings};
+use postrider_actors::ChildId;
 use tokio::net::TcpListener;
 use tokio::process::Command;
 
 use super::{no_channel, secret, with_own_channel};
+use support::eventually;
 use support::program::{PATIENCE, Serve, run_command};
+use support::relay::{Line, Relay};
 
 /// Runs the calling test again in a process of its own, with `variables`. Returns true in that process.
 async fn is_alone_with(variables: &[(&str, &str)]) -> bool {
@@ -57,6 +60,15 @@ async fn errors_name_the_variable_and_hide_secrets() {
             assert!(["s3cret", "--", "Settings"].iter().all(|word| !told.contains(word)), "{told}");
         }
     }
+}
+
+#[tokio::test]
+async fn errors_name_the_pool_that_stands_in_place_of_the_url() {
+    let (database, (mut settings, _dns)) = (support::database().await, no_channel().await);
+    settings.scim = true;
+    let missing = sqlx::PgPool::connect_lazy_with(database.options().database("missing"));
+    let told = Postrider::builder(settings).database_of(&missing).start().await.unwrap_err().to_string();
+    assert!(told.contains("check the pool of `database_of`") && !told.contains("database_url"), "{told}");
 }
 
 #[tokio::test]
@@ -126,4 +138,49 @@ async fn a_shutdown_ends_a_reload_that_waits_for_the_database() {
     };
     let both = tokio::time::timeout(PATIENCE, async { tokio::join!(post.reload(settings), ending) });
     assert!(both.await.unwrap().0.unwrap_err().to_string().contains("has been shut down"));
+}
+
+#[tokio::test]
+async fn only_the_end_of_the_current_actors_is_a_failure() {
+    let (database, (settings, _dns)) = (support::database().await, no_channel().await);
+    let post = with_own_channel(&settings, &database).start().await.unwrap();
+    let (mut failed, first) = (std::pin::pin!(post.failed()), post.subsystem());
+    let replacing = async {
+        post.reload(settings).await.unwrap();
+        first.ended().await;
+    };
+    tokio::select! {
+        biased;
+        failure = &mut failed => panic!("{failure}"),
+        replaced = tokio::time::timeout(PATIENCE, replacing) => replaced.unwrap(),
+    }
+    post.subsystem().kill(&ChildId::Supervisor);
+    assert!(tokio::time::timeout(PATIENCE, failed).await.unwrap().to_string().contains("the actors stopped"));
+    post.shut_down().await;
+}
+
+/// The start waits for the lock of migrations, and the network swallows the end of its session.
+#[tokio::test]
+async fn a_start_fails_if_its_migration_loses_its_session_in_silence() {
+    let (database, (mut settings, _dns)) = (support::empty_database().await, no_channel().await);
+    let (relay, mut other) = (Relay::start(&database.options()).await, database.connect().await);
+    let lock = sqlx::query("select pg_advisory_lock($1)").bind(i64::from_be_bytes(*b"postride"));
+    lock.execute(&mut other).await.unwrap();
+    (settings.scim, settings.database_url) = (true, Some(relay.url()));
+    let losing = async {
+        let waiting = "select pid from pg_stat_activity
+                        where datname = current_database() and query ~ '^select pg_catalog.pg_try_advisory_lock'";
+        let mut backend: Option<i32> = None;
+        eventually(PATIENCE, "the migration waits", async || {
+            backend = sqlx::query_scalar(waiting).fetch_optional(database.pool()).await.unwrap();
+            backend.is_some()
+        })
+        .await;
+        relay.set(Line::Swallows);
+        sqlx::query("select pg_terminate_backend($1, 60000)").bind(backend).execute(&mut other).await.unwrap();
+        relay.set(Line::Passes);
+    };
+    let both = tokio::time::timeout(PATIENCE, async { tokio::join!(Postrider::builder(settings).start(), losing) });
+    let failure = both.await.expect("the start still waits").0.unwrap_err();
+    assert!(failure.is_unreachable(), "{failure}");
 }
