@@ -24,7 +24,7 @@ impl Naming {
         failure.reworded(|text| self.reword(text))
     }
 
-    /// Like [`Naming::failure`], if the host's code may have `given` the database. Its URL setting is not read then.
+    /// Like [`Naming::failure`], if the host's code has `given` the database, so that the URL setting is not read.
     pub(crate) fn failure_on(self, given: Option<&str>, failure: Failure) -> Failure {
         let Some(given) = given.filter(|_| self != Self::Flags) else { return self.failure(failure) };
         self.failure(failure.reworded(|text| text.replace("--database-url (DATABASE_URL)", given)))
