@@ -23,8 +23,13 @@ def eventually(what: str, condition: Callable[[], T | None]) -> T:
 
 
 def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return int(server.getsockname()[1])
+    """The port stays bound, so the system gives it to no other socket. A server with SO_REUSEADDR can listen on it."""
+    with socket.socket() as reservation:
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        port = int(reservation.getsockname()[1])
+        reservation.detach()
+        return port
 
 
 def run(words: Words, env: Mapping[str, str] | None = None, cwd: Path | None = None, stdin: str = "") -> str:

@@ -11,8 +11,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
-use super::programs::{ETCD, HAPROXY, PYTHON, Process, Programs, free_port, signal_postgres};
+use super::programs::{ETCD, HAPROXY, PYTHON, Process, Programs, signal_postgres};
 use crate::processes::{Signal, send};
+use support::outbound::reserved;
 use support::program::Serve;
 
 /// Longer than anything takes that is not stuck, on a busy machine.
@@ -74,20 +75,20 @@ impl Members {
     pub async fn start(folder: &Path, is_synchronous: bool) -> Self {
         let binaries = Binaries::find(None).unwrap();
         let programs = Programs::new(folder, binaries.folder());
-        let [client, peer] = [free_port(), free_port()].map(|port| format!("http://127.0.0.1:{port}"));
+        let [client, peer] = [reserved(), reserved()].map(|port| format!("http://127.0.0.1:{port}"));
         let etcd = format!(
             "--data-dir etcd --unsafe-no-fsync --listen-client-urls {client} --advertise-client-urls {client} \
              --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} --initial-cluster default={peer}"
         );
         let etcd = programs.start(ETCD, &Vec::from_iter(etcd.split(' ')), "etcd.log");
         let members = [0, 1].map(|place| {
-            let (api, data) = (format!("127.0.0.1:{}", free_port()), folder.join(format!("data{place}")));
-            let member = Member { port: free_port(), api, data, patroni: None };
+            let (api, data) = (format!("127.0.0.1:{}", reserved()), folder.join(format!("data{place}")));
+            let member = Member { port: reserved(), api, data, patroni: None };
             let settings = patroni_settings(place, &member, &client, binaries.folder(), is_synchronous);
             std::fs::write(folder.join(format!("{place}.yml")), settings).unwrap();
             member
         });
-        let (for_the_host, for_postrider) = (free_port(), free_port());
+        let (for_the_host, for_postrider) = (reserved(), reserved());
         let mut cluster =
             Self { members, leader: 0, is_synchronous, for_the_host, for_postrider, programs, others: vec![etcd] };
         cluster.start_member(0);

@@ -21,10 +21,6 @@ fn installed(path: &str) -> PathBuf {
     path
 }
 
-pub fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
 /// PostgreSQL refuses to run as root.
 #[derive(Clone, Copy)]
 enum User {

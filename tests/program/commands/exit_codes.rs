@@ -67,7 +67,7 @@ async fn exit_5_is_a_status_that_does_not_allow_it() {
 
 #[tokio::test]
 async fn exit_7_is_a_database_out_of_reach_within_a_bounded_time_and_no_password_is_told() {
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let closed = ([127, 0, 0, 1], support::outbound::vacant().await).into();
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let scratch = Scratch::new();
     let key = key(&scratch).await;

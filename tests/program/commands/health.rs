@@ -35,7 +35,7 @@ async fn while_it_starts_it_is_alive_and_not_ready() {
     let key = key(&scratch).await;
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("postgresql://someone@{}/somewhere", mute.local_addr().unwrap());
-    let listen = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    let listen = format!("127.0.0.1:{}", support::outbound::reserved());
     let arguments = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", &listen];
     let mut serve = command(&[&arguments[..], &["--database-url", &url, "--database-timeout", "1h"]].concat());
     let _serve = serve.spawn().unwrap();

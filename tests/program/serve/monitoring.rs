@@ -145,8 +145,7 @@ impl Prometheus {
             serve.address()
         );
         std::fs::write(scratch.path("prometheus.yml"), config).unwrap();
-        // Free a moment ago, as Prometheus does not say which port it was given.
-        let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let address = format!("127.0.0.1:{}", support::outbound::reserved());
         let mut prometheus = support::peer::command("prometheus");
         prometheus.arg(format!("--config.file={}", scratch.arg("prometheus.yml")));
         prometheus.arg(format!("--storage.tsdb.path={}", scratch.arg("prometheus")));

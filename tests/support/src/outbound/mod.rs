@@ -17,7 +17,7 @@ pub use dns::{Dns, Found, without_names};
 pub use files::Files;
 pub use postrider::local::ca::Ca;
 pub use receiver::{Receiver, Step, http};
-pub use unanswering::{Unanswering, vacant};
+pub use unanswering::{Unanswering, reserved, vacant};
 pub use vectors::{Row, header_lines, now_of_vectors, rows, unescape};
 
 /// A time limit that is longer than any test waits.

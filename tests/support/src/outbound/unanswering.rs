@@ -12,6 +12,15 @@ pub async fn vacant() -> u16 {
     Box::leak(Box::new(socket)).local_addr().unwrap().port()
 }
 
+/// A port for a program that cannot choose its own. It stays bound until the process ends, so the system gives it to no other
+/// test, also while the program is down. The program must set SO_REUSEADDR, as servers do.
+pub fn reserved() -> u16 {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    Box::leak(Box::new(socket)).local_addr().unwrap().port()
+}
+
 /// A listener whose queue is full. The kernel drops further SYNs, as if the host were silent.
 pub struct Unanswering {
     full: TcpListener,
