@@ -76,15 +76,25 @@ pub async fn settle(
     owner: &str,
     said: &[(DeliveryId, Option<Reason>)],
 ) -> Result<(), sqlx::Error> {
+    settle_and_list_failed(connection, channel, owner, said).await.map(drop)
+}
+
+/// Like [`settle`], and returns the deliveries that have failed by it.
+pub(crate) async fn settle_and_list_failed(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+    said: &[(DeliveryId, Option<Reason>)],
+) -> Result<Vec<(DeliveryId, Reason)>, sqlx::Error> {
     if said.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let ids: Vec<Uuid> = said.iter().map(|(id, _)| id.as_uuid()).collect();
     let reasons: Vec<Option<String>> = said.iter().map(|(_, reason)| reason.map(|reason| reason.to_string())).collect();
-    let refused: Vec<bool> = sqlx::query_scalar(
+    let settled: Vec<i64> = sqlx::query_scalar(
         "with settled as materialized (
-             select d.id, said.reason
-               from unnest($3::uuid[], $4::text[]) as said (id, reason)
+             select d.id, said.reason, said.nth
+               from unnest($3::uuid[], $4::text[]) with ordinality as said (id, reason, nth)
                join postrider.deliveries d on d.id = said.id
               where d.channel = $1 and d.owner = $2 and d.status = 'pending' and d.ordering_key is null
               order by d.id
@@ -94,7 +104,7 @@ pub async fn settle(
                 status_since = pg_catalog.statement_timestamp(), claim_token = null, last_error = s.reason
            from settled s
           where d.id = s.id
-      returning d.status = 'failed'",
+      returning s.nth - 1",
     )
     .bind(channel.as_str())
     .bind(owner)
@@ -102,9 +112,10 @@ pub async fn settle(
     .bind(reasons)
     .fetch_all(connection)
     .await?;
-    let failed = refused.iter().filter(|refused| **refused).count();
-    crate::telemetry::metrics::count_fetched(channel, refused.len() - failed, failed);
-    Ok(())
+    let ended = settled.iter().filter_map(|nth| said.get(usize::try_from(*nth).ok()?));
+    let failed: Vec<_> = ended.filter_map(|(id, reason)| Some((*id, (*reason)?))).collect();
+    crate::telemetry::metrics::count_fetched(channel, settled.len() - failed.len(), failed.len());
+    Ok(failed)
 }
 
 /// Cancels all pending deliveries of an owner that no longer fetches, in the caller's transaction; returns how many.

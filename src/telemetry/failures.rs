@@ -3,13 +3,13 @@
 //! A line holds only a [`Reason`] and a delivery's id, so it cannot hold a peer's text or name a person.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use postrider_actors::{ChannelName, DeliveryId, Ended, Reason, Settled, Status, Verdict};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The wait before the first line of a kind, so that failures that come together share it.
 const GATHERING: Duration = Duration::from_secs(1);
@@ -108,7 +108,42 @@ impl FailureLog {
             }
         };
         end.run_until_cancelled(writing).await;
+        self.write_the_rest();
+    }
+
+    fn write_the_rest(&self) {
         self.take(Instant::now() + INTERVAL).into_iter().for_each(warn);
+    }
+}
+
+/// A log for code that a host may run without a subsystem. Its task starts at the first failure and ends with it.
+#[derive(Default)]
+#[cfg_attr(not(feature = "http"), allow(dead_code))]
+pub(crate) struct StandaloneFailureLog {
+    log: Arc<FailureLog>,
+    writing: OnceLock<DropGuard>,
+}
+
+#[cfg_attr(not(feature = "http"), allow(dead_code))]
+impl StandaloneFailureLog {
+    /// Counts deliveries that have failed for good.
+    pub(crate) fn note_failed(&self, channel: &ChannelName, failed: &[(DeliveryId, Reason)]) {
+        for (delivery, reason) in failed {
+            self.log.count(Kind { channel: channel.clone(), reason: Some(*reason), is_final: true }, *delivery);
+            self.writing.get_or_init(|| {
+                let (log, end) = (Arc::clone(&self.log), CancellationToken::new());
+                let guard = end.clone().drop_guard();
+                tokio::spawn(async move { log.write(end).await });
+                guard
+            });
+        }
+    }
+}
+
+impl Drop for StandaloneFailureLog {
+    fn drop(&mut self) {
+        // The runtime may end before the task runs again.
+        self.log.write_the_rest();
     }
 }
 

@@ -47,6 +47,7 @@ use crate::keys::secrets::Secrets;
 use crate::keys::signing::SigningKeys;
 use crate::model::names;
 use crate::queue::fetch::{self, Which};
+use crate::telemetry::failures::StandaloneFailureLog;
 
 /// The most tokens in one answer, even if `maxEvents` asks for more.
 const MOST: u32 = 100;
@@ -78,6 +79,7 @@ pub(super) struct Parts {
     pub(super) pool: PgPool,
     /// The number of waiting requests of each stream.
     kept_waiting: Mutex<HashMap<StreamId, usize>>,
+    failures: StandaloneFailureLog,
 }
 
 impl Poll {
@@ -90,7 +92,8 @@ impl Poll {
         secrets: Arc<dyn Secrets>,
         pool: PgPool,
     ) -> Self {
-        Self(Arc::new(Parts { directory, issuer, keys, secrets, pool, kept_waiting: Mutex::default() }), None)
+        let (kept_waiting, failures) = Default::default();
+        Self(Arc::new(Parts { directory, issuer, keys, secrets, pool, kept_waiting, failures }), None)
     }
 }
 
@@ -233,12 +236,13 @@ impl Parts {
         if said.is_empty() {
             return Ok(());
         }
-        let owner = stream.to_string();
+        let (channel, owner) = (names::named(names::SSF_POLL), stream.to_string());
         let settling = async {
             let mut connection = self.pool.acquire().await?;
-            fetch::settle(&mut connection, &names::named(names::SSF_POLL), &owner, &said).await
+            fetch::settle_and_list_failed(&mut connection, &channel, &owner, &said).await
         };
-        in_time(settling).await
+        self.failures.note_failed(&channel, &in_time(settling).await?);
+        Ok(())
     }
 
     /// Looks for a first token until the time is up or the stream is removed.

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::ssf::world::{ISSUER, SOON, World, joserfc};
 use support::eventually;
+use support::outbound::{Captured, capture_with};
 
 /// An identity provider that serves the polling endpoint to two receivers.
 struct Site {
@@ -227,4 +228,26 @@ async fn nothing_is_handed_out_while_the_stream_or_the_channel_is_held() {
     assert!(queue::release_channel(&mut connection, &channel, &by).await.unwrap());
     assert_eq!(handed().await, [1, 1]);
     subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn refused_tokens_are_counted_in_the_log_without_the_receivers_words() {
+    let log = Captured::default();
+    let _logging = capture_with(tracing_subscriber::fmt().with_ansi(false).with_writer(log.clone()).finish());
+    let site = Site::open().await;
+    for _ in 0..4 {
+        site.world.sign_out().await;
+    }
+    let rows: Vec<String> = site.world.rows(site.one).await.iter().map(|row| row.id.to_string()).collect();
+    let theirs = site.world.rows(site.other).await[0].id.to_string();
+    let error = json!({ "err": "invalid_audience", "description": "marker-of-the-peer" });
+    let refused = json!({ &rows[1]: error, &rows[2]: error, theirs: error });
+    site.fetch(site.one, json!({ "maxEvents": 0, "ack": [&rows[0]], "setErrs": refused })).await;
+    let has_line = |count| log.text().contains(&format!("channel=ssf_poll error=invalid_audience count={count} "));
+    eventually(SOON, "the log has a line", async || has_line(2)).await;
+
+    site.fetch(site.one, json!({ "maxEvents": 0, "setErrs": { &rows[3]: error } })).await;
+    drop(site);
+    eventually(SOON, "the rest is logged at the end", async || has_line(1)).await;
+    assert!(!log.text().contains("marker-of-the-peer"), "{}", log.text());
 }
