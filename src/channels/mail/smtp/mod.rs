@@ -23,6 +23,7 @@
 //! Not guaranteed: outside a channel, an idle connection past its limits stays open until the next send.
 
 mod budget;
+mod closing;
 mod config;
 mod connection;
 mod data;

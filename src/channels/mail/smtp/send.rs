@@ -33,8 +33,6 @@ const KEPT_FOR_THE_MESSAGE: u32 = 4;
 const WHILE_BUSY: Duration = Duration::from_secs(1);
 /// The wait of bulk mail above the day's limit, which is counted by the hour.
 const WHILE_CAPPED: Duration = Duration::from_secs(3600);
-/// The longest wait for the answer to QUIT.
-const FOR_QUIT: Duration = Duration::from_millis(500);
 
 /// Hands messages to relays. Make one, and give each channel a clone: clones share their connections and each relay's
 /// limits. Create and use it within one tokio runtime.
@@ -245,6 +243,9 @@ impl Smtp {
         for connection in self.sharing.pool.drain() {
             connection.quit().await;
         }
+        for closing in &self.sharing.closing {
+            while closing.one_has_ended().await {}
+        }
     }
 
     /// Tries the relay, unless bulk mail has reached its limit for a day there.
@@ -325,6 +326,9 @@ impl Smtp {
         let relay = visit.relay;
         let kept = if takes_kept { self.kept(relay).await } else { None };
         let was_kept = kept.is_some();
+        if !was_kept {
+            let _ = timeout_at(visit.admit_by, self.sharing.closing[relay].one_has_ended()).await;
+        }
         let lent = match kept {
             Some(kept) => kept,
             None => match self.opener.open(&self.relays[relay], visit.begin_by).await {
@@ -388,7 +392,7 @@ impl Smtp {
             let is_surplus = permit.is_surplus(self.sharing.pool.idle(relay));
             match if is_surplus { Some(lent.connection) } else { self.sharing.pool.give_back(relay, lent) } {
                 Some(done) if !is_surplus && permit.are_connections_limited() => {
-                    done.quit_by(deadline.min(Instant::now() + FOR_QUIT)).await
+                    self.sharing.closing[relay].begin(done);
                 }
                 Some(done) => done.quit().await,
                 None => {}

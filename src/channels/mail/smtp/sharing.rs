@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::budget::{Budget, LOOK_EVERY, SharedBudget};
+use super::closing::Closing;
 use super::config::ConnectionLimits;
 use super::connection::Connection;
 use super::pool::Pool;
@@ -24,6 +25,7 @@ pub(super) struct Sharing {
     pub(super) budgets: Vec<Budget>,
     pub(super) shared: Vec<SharedBudget>,
     pub(super) pool: Pool<Connection>,
+    pub(super) closing: Vec<Closing>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -39,6 +41,7 @@ impl Sharing {
             budgets: relays.iter().map(|_| Budget::default()).collect(),
             shared: shared.collect(),
             pool: Pool::new(limits, relays.len()),
+            closing: relays.iter().map(|_| Closing::default()).collect(),
             task: Mutex::default(),
         }
     }

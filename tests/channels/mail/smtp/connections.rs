@@ -90,6 +90,25 @@ async fn an_expired_connection_is_ended_and_not_used() {
     assert!(server.log().connections()[0].clear.ends_with(b".\r\nQUIT\r\n"));
 }
 
+/// A sender that died during a wait for that answer would repeat a message that the relay has accepted.
+#[tokio::test]
+async fn the_next_connection_waits_for_the_answer_to_quit_and_the_outcome_does_not() {
+    let after = |millis, line| [vec![Act::Pause(Duration::from_millis(millis))], say(line)].concat();
+    let slow = Script::clear()
+        .nth(Point::DataEnd, 0, after(200, "250 ok"))
+        .on(Point::Quit, [after(400, "221 bye"), vec![Act::Close]].concat());
+    let full = Script::clear().on(Point::Greeting, [say("421 too many connections"), vec![Act::Close]].concat());
+    let server = Server::start(vec![slow, full, Script::clear()]).await;
+    let mut settings = server.config();
+    settings.connections.messages = 2;
+    let (smtp, message) = (Smtp::new(settings).unwrap(), message());
+    assert_eq!(tokio::join!(smtp.send(&message), smtp.send(&message)), (Outcome::Succeeded, Outcome::Succeeded));
+    let first = || server.log().connections().remove(0);
+    assert_eq!((first().messages.len(), first().gone), (2, false), "the outcome is known before the answer");
+    assert_eq!(smtp.send(&message).await, Outcome::Succeeded);
+    assert!(first().gone, "the relay still counted the first connection");
+}
+
 /// A kept connection ends in many ways, at every step before the message. The attempt still succeeds over a new one.
 #[tokio::test]
 async fn a_kept_connection_that_is_gone_is_replaced_within_the_attempt() {
