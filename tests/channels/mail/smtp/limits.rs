@@ -5,6 +5,7 @@ use std::time::Duration;
 use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider_actors::Outcome;
 
+use crate::clock::patient_smtp;
 use crate::mail::smtp::mail::message;
 use crate::mail::smtp::script::{Point, Script, Server, config, say};
 use support::is_full;
@@ -33,6 +34,8 @@ async fn saying(point: Point, reply: &str) -> (Server, Relay) {
 
 #[tokio::test]
 async fn a_limit_defers_the_mail_at_every_step_and_a_refusal_that_looks_alike_does_not() {
+    // With another relay to try, an attempt does not wait at a limit. So no time limit has to end it.
+    let too_small = Server::like(Script::clear().offering(&["SIZE 10"])).await;
     for row in rows("smtp_limits.csv") {
         let expected = match &*row["meaning"] {
             "rate" | "connections" => Some("relay_busy"),
@@ -42,7 +45,7 @@ async fn a_limit_defers_the_mail_at_every_step_and_a_refusal_that_looks_alike_do
         };
         for (step, point) in STEPS.into_iter().filter(|(step, _)| is_full() || row["stage"] == *step) {
             let (_server, relay) = saying(point, &row["reply"]).await;
-            let settings = SmtpConfig { total_timeout: Duration::from_secs(1), ..config(vec![relay]) };
+            let settings = SmtpConfig { relays: vec![relay.clone(), too_small.relay()], ..patient_smtp(relay) };
             let deferred = match Smtp::new(settings).unwrap().send(&message()).await {
                 Outcome::Deferred { reason, .. } => Some(reason.to_string()),
                 _ => None,
@@ -96,7 +99,7 @@ async fn a_recipient_who_is_always_busy_is_tried_once_in_each_later_attempt() {
     smtp.send(&message()).await;
     let first = tries();
     smtp.send(&message()).await;
-    assert!(first == 0 || tries() <= first + 1, "{first} tries, then {}", tries() - first);
+    assert!(first > 0 && tries() <= first + 1, "{first} tries, then {}", tries() - first);
 }
 
 #[tokio::test]
