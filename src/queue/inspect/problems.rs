@@ -19,6 +19,8 @@ use crate::queue::sql::{tls_fault, unfinished};
 const OWNERS: i32 = 5;
 /// The most groups of channel, status, error and owner that are read.
 const GROUPS: i64 = 500;
+/// The errors of mail that waits at a limit of its relay.
+pub(super) const RELAY_LIMITS: &[&str] = &["relay_busy", "too_many_logins", "sending_limit", "bulk_limit"];
 
 /// The subject of test messages. No account has this name, so a test logout ends no session.
 pub(crate) const TEST_SUBJECT: &str = "postrider-test";
@@ -294,7 +296,10 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
                limit 1)
               union all
              select n.channel, n.status, n.last_error, n.owner,
-                    case when (n.channel, n.status, n.last_error) = (g.channel, g.status, g.last_error) then g.nth + 1 else 1 end,
+                    case when (n.channel, n.status, n.last_error) <> (g.channel, g.status, g.last_error) then 1
+                         -- A relay's limit is one problem as soon as two people meet it.
+                         when n.last_error = any ($5) then $1 + 1
+                         else g.nth + 1 end,
                     g.total + 1
                from groups g
               cross join lateral (
@@ -342,7 +347,7 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
                  cross join lateral (select case when g.last_error = 'tls' then ", tls_fault!(), " end as fault) t
                   left join postrider.delivery_orderings o on o.channel = g.channel and o.ordering_key = d.ordering_key and d.claimable
                  where (g.status = 'failed' or d.attempt > d.attempts_at_retry or g.last_error = 'receiver_paused'
-                        or g.last_error in ('relay_busy', 'too_many_logins', 'sending_limit', 'bulk_limit')
+                        or g.last_error = any ($5)
                         or pg_catalog.starts_with(g.last_error, 'missing_'))
                    -- The sender of a test message sees its result.
                    and d.subject is distinct from $4) s
@@ -353,6 +358,7 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
     .bind(GROUPS)
     .bind(COUNTED + 1)
     .bind(TEST_SUBJECT)
+    .bind(RELAY_LIMITS)
     .persistent(false)
     .fetch_all(connection)
     .await

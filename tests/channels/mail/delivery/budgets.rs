@@ -2,7 +2,6 @@
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use postrider::channels::{Announcement, Email};
 use postrider::identity::ReferenceDirectory;
@@ -11,8 +10,8 @@ use postrider::{Channel, Channels, Subsystem, queue};
 
 use super::world::{SOON, World};
 use crate::clock::patient_smtp;
-use support::eventually;
 use support::limited::{Limited, Limits};
+use support::{eventually, sized};
 
 async fn limited(limits: Limits) -> (World, Limited) {
     let world = World::new(Arc::new(ReferenceDirectory)).await;
@@ -48,6 +47,10 @@ async fn summary_shows(world: &World, error: &str, count: u64) {
     .await;
 }
 
+async fn holds(world: &World, condition: &'static str) -> bool {
+    sqlx::query_scalar(condition).fetch_one(world.database.pool()).await.unwrap()
+}
+
 async fn accepts(relay: &Limited, count: usize) {
     eventually(SOON, "the relay has the mail", async || relay.counts().accepted == count).await;
 }
@@ -67,13 +70,62 @@ async fn a_replica_gives_up_the_only_connection_for_the_urgent_mail_of_another()
 #[tokio::test]
 async fn replicas_keep_to_a_stated_rate_and_a_limit_for_bulk_mail_together() {
     let (world, relay) = limited(Limits::default()).await;
+    let note_turns = "
+        create table public.turns (length interval);
+        create function public.note() returns trigger language plpgsql as $$ begin
+            insert into public.turns values (new.next_turn_at - greatest(old.next_turn_at, statement_timestamp()));
+            return new;
+        end $$;
+        create trigger note after insert or update of next_turn_at on postrider.relay_budgets
+           for each row when (new.next_turn_at > statement_timestamp()) execute function public.note()";
+    sqlx::raw_sql(note_turns).execute(world.database.pool()).await.unwrap();
     let replica = async || start(&world, &channels(&world, &relay, 10, 8)).await;
-    let (_replicas, began) = ([replica().await, replica().await], Instant::now());
+    let _replicas = [replica().await, replica().await];
     record(&world, 12, true).await;
-    summary_shows(&world, "bulk_limit", 4).await;
+    let all_tried = "select bool_and(status = 'succeeded' or last_error is not distinct from 'bulk_limit')
+                       from postrider.deliveries";
+    eventually(SOON, "each is sent or over the limit", async || holds(&world, all_tried).await).await;
+    let sent = relay.counts().accepted;
+    // A mail whose count takes over a second is counted again in its next attempt.
+    assert!((sized(1, 8)..=8).contains(&sent), "{sent} sent");
+    summary_shows(&world, "bulk_limit", 12 - sent as u64).await;
+    let turns = sqlx::query_scalar("select length = '100 ms' from public.turns");
+    let turns: Vec<bool> = turns.fetch_all(world.database.pool()).await.unwrap();
+    assert!(turns.len() >= sent && !turns.contains(&false), "{turns:?}");
     record(&world, 3, false).await;
-    accepts(&relay, 11).await;
-    assert!(began.elapsed() >= Duration::from_secs(1));
+    accepts(&relay, sent + 3).await;
+}
+
+#[tokio::test]
+async fn a_mail_waits_for_the_turn_that_it_has_booked() {
+    let (world, relay) = limited(Limits::default()).await;
+    let an_hour_later = "
+        create function public.delay() returns trigger language plpgsql
+            as $$ begin new.next_turn_at := now() + '1 hour'; return new; end $$;
+        create trigger delay before insert or update on postrider.relay_budgets
+           for each row execute function public.delay()";
+    sqlx::raw_sql(an_hour_later).execute(world.database.pool()).await.unwrap();
+    let _paced = start(&world, &channels(&world, &relay, 10, 0)[1..]).await;
+    record(&world, 1, true).await;
+    let is_booked = "select exists (select from postrider.relay_budgets)";
+    eventually(SOON, "the turn is booked", async || holds(&world, is_booked).await).await;
+    let _unpaced = start(&world, &channels(&world, &relay, 0, 0)[..1]).await;
+    record(&world, 1, false).await;
+    eventually(SOON, "a later mail is sent", async || world.counts("email").await.contains_key("succeeded")).await;
+    assert_eq!(relay.counts().accepted, 1);
+}
+
+#[tokio::test]
+async fn the_summary_names_one_person_at_a_limit_and_has_one_entry_for_more() {
+    let world = World::new(Arc::new(ReferenceDirectory)).await;
+    for people in 1..=3 {
+        record(&world, 1, false).await;
+        let defer = "update postrider.deliveries set last_error = 'sending_limit', due_at = now() + '1 hour'";
+        sqlx::query(defer).execute(world.database.pool()).await.unwrap();
+        let problems = queue::problems(&mut *world.pooled().await).await.unwrap();
+        let entries: Vec<_> = problems.iter().map(|problem| (problem.deliveries, problem.owner.is_some())).collect();
+        assert_eq!(entries, [(people, people == 1)]);
+    }
 }
 
 #[tokio::test]
