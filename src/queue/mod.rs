@@ -166,6 +166,8 @@ pub struct PgQueue {
     kept: Arc<ChannelConnections>,
     releases: Arc<ordering::postponed::PostponedUnblocks>,
     cursors: Arc<ClaimCursors>,
+    /// For claims that have no room for a large body.
+    small_cursors: Arc<ClaimCursors>,
     people: Arc<People>,
     lanes: Arc<OwnerLimits>,
     suspects: Arc<Suspects>,
@@ -194,6 +196,7 @@ impl PgQueue {
             kept: Arc::default(),
             releases: Arc::default(),
             cursors: Arc::default(),
+            small_cursors: Arc::default(),
             people: Arc::default(),
             lanes: Arc::default(),
             suspects: Arc::default(),
@@ -287,6 +290,7 @@ impl PgQueue {
         if self.suspects.ended(channel, tokens) {
             // The next suspect may lie behind the cursor, so the next claim searches everything.
             self.cursors.forget(channel);
+            self.small_cursors.forget(channel);
             self.lanes.look_in(channel, Duration::ZERO);
         }
     }

@@ -31,8 +31,13 @@ found as (
                and case when d.due_at > statement_timestamp() then false
                         when $14::integer is not null and not $15 and (
                              select octet_length(b.content) > $14 from postrider.bodies b where b.id = d.event_id) then false
+                        -- Past its maximum age it waits for no other, because it will only fail.
                         when $14 is not null and not postrider.is_next(
-                             of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14) then false
+                             of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14)
+                             and (least(d.expires_at, (
+                                  select greatest(d.status_since, c.released_at, l.released_at) + c.max_age from postrider.channels c
+                                    left join postrider.delivery_lanes l on l.channel = $1 and l.owner = d.owner
+                                   where c.name = $1)) < statement_timestamp()) is not true then false
                         when d.claim_token is null then true
                         when d.lapsed_leases > 0 and (select not suspects.may_begin from suspects) then false
                         -- If this lock is taken, the sending process still has to write the outcome: see outcome/locked.rs.
@@ -55,7 +60,11 @@ found as (
                        when $14::integer is not null and not $15 and (
                             select octet_length(b.content) > $14 from postrider.bodies b where b.id = d.event_id) then false
                        when $14 is not null and not postrider.is_next(
-                            of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14) then false
+                            of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14)
+                            and (least(d.expires_at, (
+                                 select greatest(d.status_since, c.released_at, l.released_at) + c.max_age from postrider.channels c
+                                   left join postrider.delivery_lanes l on l.channel = $1 and l.owner = d.owner
+                                  where c.name = $1)) < statement_timestamp()) is not true then false
                        when d.claim_token is null then true
                        when d.lapsed_leases > 0 and (select not suspects.may_begin from suspects) then false
                        else pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)) end
@@ -123,13 +132,14 @@ claimed as (
            case when $14 is not null
                 then (select octet_length(b.content) from postrider.bodies b where b.id = d.event_id) end as body_bytes)
 
-select beside.has_lanes, beside.releases, beside.singles_left, beside.server, claimed.*,
+select beside.has_lanes, beside.releases, beside.singles_left, beside.server, claimed.*, beside.searched_at,
        -- Evaluated once, before the commit.
        (select set_config('synchronous_commit', 'off', true)
          where current_setting('synchronous_standby_names') = ''
            and not exists (select from claimed c where c.ordering_key is not null))
   from (select channel.has_lanes, channel.releases, (select count(*) > 1 from due where due.is_single) as singles_left,
-               case when current_setting('synchronous_standby_names') <> '' then pg_postmaster_start_time() end as server
+               case when current_setting('synchronous_standby_names') <> '' then pg_postmaster_start_time() end as server,
+               case when not (channel.is_held or channel.has_lanes) then statement_timestamp() end as searched_at
           from channel
         offset 0) beside -- evaluated once, not for each row
   left join claimed on true

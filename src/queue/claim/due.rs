@@ -5,7 +5,8 @@
 //! have moved. A row that changed between the snapshot and the lock is left to the next search. No indexed column
 //! changes, so a claim writes to no index, unless it takes a suspect or attempts are counted over all replicas.
 //!
-//! At most one suspect is taken, and none while the last one is under way.
+//! At most one suspect is taken, and none while the last one is under way. In a channel of [people](super::people), the
+//! statement also walks the deliveries that wait for an earlier one, or for room among the large ones.
 //!
 //! If no claimed delivery has an ordering key, the commit does not wait for the disk. A server that crashes at that
 //! moment may forget the claim. The delivery is then claimed again while its attempt is under way, and its receiver
@@ -52,6 +53,8 @@ pub(super) struct Claimed {
     pub(super) singles_left: bool,
     /// The server that made the claim; set only if commits must wait for a standby.
     pub(super) server: Option<DateTime<Utc>>,
+    /// The time of the claim; `None` if a hold or a lane kept it from reading the longest due.
+    pub(super) searched_at: Option<DateTime<Utc>>,
 }
 
 /// `room_for_large` is `None` unless the owners are [people](super::people).
@@ -97,5 +100,5 @@ pub(super) async fn claim(
     }
     // A suspect has left its place, so the next search must not begin there.
     rows.sort_by_key(|row| (row.suspect().is_none(), row.ready_at));
-    Ok(Claimed { rows, needs_turns, releases, singles_left, server })
+    Ok(Claimed { rows, needs_turns, releases, singles_left, server, searched_at: beside.try_get("searched_at")? })
 }

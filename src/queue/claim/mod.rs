@@ -22,9 +22,10 @@ use postrider_actors::{ChannelName, Lease, QueueError, Search};
 use sqlx::{Connection, PgConnection};
 
 use crate::queue::claim::claimed_row::ClaimedRow;
+use crate::queue::claim::cursors::ClaimCursors;
 use crate::queue::claim::due::{Claimed, Pick};
 use crate::queue::claim::give_back::{Mark, new_mark};
-use crate::queue::claim::people::{LARGE, Prefer};
+use crate::queue::claim::people::{Freed, LARGE, Prefer};
 use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
 use crate::queue::owners::lanes::Lanes;
@@ -142,9 +143,11 @@ impl Claiming<'_> {
         let (prefer, freed) = queue
             .people
             .line(channel, |line| (line.prefers(began), line.take_freed()))
-            .unwrap_or((Prefer::LongestWaiting, None));
-        if let Some(freed) = freed {
-            queue.cursors.go_back(channel, freed);
+            .unwrap_or((Prefer::LongestWaiting, Freed::default()));
+        for (cursors, freed) in [(&queue.cursors, freed.any), (&queue.small_cursors, freed.small)] {
+            if let Some(freed) = freed {
+                cursors.go_back(channel, freed);
+            }
         }
         let leases = match (queue.lanes.take_turns(channel), prefer) {
             (true, _) => self.in_turns(connection, prefer, slots).await?,
@@ -170,12 +173,13 @@ impl Claiming<'_> {
     /// Claims the next deliveries of the owners whose deliveries came last.
     async fn of_latest(self, connection: &mut PgConnection, slots: usize) -> Result<Vec<Lease>, sqlx::Error> {
         let Self { queue, channel, search, .. } = self;
+        let cursors = if self.largest().is_some() { &queue.small_cursors } else { &queue.cursors };
         if search == Search::All {
             // The next claim searches behind the cursor instead.
-            queue.cursors.forget(channel);
+            cursors.forget(channel);
         }
         let rows = i64::try_from(slots.saturating_add(SPARE_ROWS)).unwrap_or(i64::MAX);
-        let shares = self.newest(&mut *connection, rows).await?.shares();
+        let shares = self.newest(&mut *connection, cursors, rows).await?.shares();
         // The very latest may have to wait for an earlier delivery, and must not keep the slots from the others.
         let claimed = self.take(connection, Pick::FirstOf { shares: &shares, slots }).await?;
         queue.lanes.seen(channel, claimed.needs_turns);
@@ -185,9 +189,14 @@ impl Claiming<'_> {
         Ok(claimed.rows.into_iter().map(|row| row.lease(channel)).collect())
     }
 
-    async fn newest(self, connection: &mut PgConnection, rows: i64) -> Result<Newest, sqlx::Error> {
-        let Self { queue, channel, search, .. } = self;
-        search::newest(connection, channel, queue.cursors.begin(channel, search), rows, self.largest()).await
+    async fn newest(
+        self,
+        connection: &mut PgConnection,
+        cursors: &ClaimCursors,
+        rows: i64,
+    ) -> Result<Newest, sqlx::Error> {
+        let Self { channel, search, .. } = self;
+        search::newest(connection, channel, cursors.begin(channel, search), rows, self.largest()).await
     }
 
     /// The most bytes of a body that may begin now.
@@ -202,10 +211,16 @@ impl Claiming<'_> {
     /// Claims the longest due of the channel, and moves the cursor.
     async fn in_line(self, connection: &mut PgConnection, slots: usize) -> Result<Vec<Lease>, sqlx::Error> {
         let Self { queue, channel, search, .. } = self;
-        let claimed =
-            self.take(connection, Pick::LongestDue { slots, begin: queue.cursors.begin(channel, search) }).await?;
+        let only_small = self.largest().is_some();
+        let cursors = if only_small { &queue.small_cursors } else { &queue.cursors };
+        let claimed = self.take(connection, Pick::LongestDue { slots, begin: cursors.begin(channel, search) }).await?;
         if let Some(last) = claimed.rows.last().filter(|last| !claimed.singles_left && last.suspect().is_none()) {
-            queue.cursors.note(channel, last.claimed_at, (claimed.rows.len() >= slots).then_some(last.ready_at));
+            cursors.note(channel, last.claimed_at, (claimed.rows.len() >= slots).then_some(last.ready_at));
+        } else if claimed.singles_left {
+            cursors.forget(channel);
+        } else if let Some(at) = claimed.searched_at.filter(|_| only_small && claimed.rows.is_empty()) {
+            // It may have passed a backlog of large bodies.
+            cursors.note(channel, at, None);
         }
         queue.lanes.seen(channel, claimed.needs_turns);
         Ok(claimed.rows.into_iter().map(|row| row.lease(channel)).collect())
@@ -231,7 +246,7 @@ impl Claiming<'_> {
 
     async fn find_owners(self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
         let Self { queue, channel, .. } = self;
-        let newest = self.newest(&mut *connection, search::ROWS).await?;
+        let newest = self.newest(&mut *connection, &queue.cursors, search::ROWS).await?;
         queue.cursors.note(channel, newest.at, None);
         queue.releases.note(newest.releases);
         queue.lanes.seen(channel, newest.needs_turns);

@@ -3,6 +3,7 @@
 //! - A person's deliveries begin in the order of their recording. `postrider.is_next` has the rule.
 //! - In a backlog, every second claim serves the people whose deliveries came last. So they pass a batch, and nothing starves.
 //! - Only a few deliveries with a large body are under way. The others stay in the database, and take neither slots nor memory.
+//!   A claim without room for them has a cursor of its own, so that it does not read them again and again.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -35,8 +36,15 @@ pub(in crate::queue) struct Line {
     /// A search for the latest slows down as finished deliveries gather there. It then rests for as long as it took.
     rests_until: Instant,
     attempts: HashMap<ClaimToken, Attempt>,
-    /// Deliveries from here on may have waited for an attempt that has ended.
-    freed_from: Option<DateTime<Utc>>,
+    freed: Freed,
+}
+
+/// The places from which deliveries may have waited for an attempt that has ended.
+#[derive(Debug, Default)]
+pub(super) struct Freed {
+    pub(super) any: Option<DateTime<Utc>>,
+    /// A small delivery never waits for a large one.
+    pub(super) small: Option<DateTime<Utc>>,
 }
 
 #[derive(Debug)]
@@ -66,7 +74,7 @@ impl Line {
             prefer: Prefer::LongestWaiting,
             rests_until: Instant::now(),
             attempts: HashMap::new(),
-            freed_from: None,
+            freed: Freed::default(),
         }
     }
 
@@ -101,13 +109,18 @@ impl Line {
     }
 
     pub(in crate::queue) fn end(&mut self, tokens: impl Iterator<Item = ClaimToken>) {
-        let ended = tokens.filter_map(|token| self.attempts.remove(&token));
-        self.freed_from = ended.map(|attempt| attempt.ready_at).chain(self.freed_from).min();
+        for ended in tokens.filter_map(|token| self.attempts.remove(&token)) {
+            let earlier = |known: Option<DateTime<Utc>>| known.into_iter().chain([ended.ready_at]).min();
+            self.freed.any = earlier(self.freed.any);
+            if ended.body_bytes <= LARGE {
+                self.freed.small = earlier(self.freed.small);
+            }
+        }
     }
 
-    /// The place that the cursor must go back to, because attempts have ended since the last call.
-    pub(super) fn take_freed(&mut self) -> Option<DateTime<Utc>> {
-        self.freed_from.take()
+    /// The places that the cursors must go back to, because attempts have ended since the last call.
+    pub(super) fn take_freed(&mut self) -> Freed {
+        std::mem::take(&mut self.freed)
     }
 }
 

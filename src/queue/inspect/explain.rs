@@ -6,7 +6,9 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::model::hold::HoldKind;
+use crate::queue::claim::people::LARGE;
 use crate::queue::inspect::messages::{ago, at, error_in_words};
+use crate::queue::inspect::problems::RELAY_LIMITS;
 use crate::queue::sql::{is_ready, marked_attempts, owners_attempts, tls_fault};
 
 /// A delivery that has been due for longer than this should have been claimed.
@@ -34,7 +36,7 @@ pub enum Why {
     /// sent again.
     LeaseEnded(DateTime<Utc>),
     /// It waits behind this many deliveries of its key, and this is the first of them. The reasons that follow are
-    /// about that one.
+    /// about that one. A mail that waits for an earlier one to its person has this reason too, with a count of 1.
     Behind(DeliveryId, i64),
     /// The owner or the whole channel is held since this time, by the named operator or by the customer.
     Held(DateTime<Utc>, String),
@@ -82,7 +84,9 @@ impl Why {
                 format!("The last attempt's lease expired {} without an outcome, so it is sent again.", when(since))
             }
             Self::Behind(head, 1) => {
-                format!("Waits behind another delivery with the same ordering key, {head}. About that one:")
+                format!(
+                    "Waits behind another delivery with the same ordering key or recipient, {head}. About that one:"
+                )
             }
             Self::Behind(head, count) => {
                 let before = bounded(*count);
@@ -210,8 +214,46 @@ pub async fn explain(
     let by_channel = max_age.filter(|_| !held).map(|max_age| standing.status_since + max_age);
     let expires_at = by_channel.into_iter().chain(standing.expires_at).min();
     let waits = standing.status == Status::Pending.as_str() && !standing.is_replaced;
+    let is_due = matches!(reasons.first(), Some(Why::Due(_) | Why::OwnersTurn(_)));
+    if is_due
+        && expires_at.is_none_or(|at| at > standing.now)
+        && let Some(earlier) = earlier_mail(&mut *connection, id.as_uuid()).await?
+        && let Some(its) = look(&mut *connection, earlier).await?
+    {
+        reasons = vec![Why::Behind(DeliveryId::from_uuid(earlier), 1)];
+        its.reasons(connection, &mut reasons).await?;
+    }
     reasons.extend(expires_at.filter(|_| waits).map(Why::Expires));
     Ok(Some((standing.now, reasons)))
+}
+
+/// The earlier mail to the same person that keeps this one from being claimed. `postrider.is_next` decides whether there is
+/// one. The lease is unknown here, so the wait of 2 s for a new attempt counts as the owner's turn.
+async fn earlier_mail(connection: &mut PgConnection, id: Uuid) -> Result<Option<Uuid>, sqlx::Error> {
+    sqlx::query_scalar(concat!(
+        "select e.id
+           from postrider.deliveries mail
+          cross join lateral (
+                select d.id, d.event_id, d.created_at, d.last_error,
+                       d.claim_token is null and d.due_at <= pg_catalog.statement_timestamp() as is_due
+                  from postrider.deliveries d
+                 where ",
+        is_ready!("mail.channel", "mail.owner"),
+        " order by d.ready_at limit 9) e
+          where mail.id = $1 and mail.channel in ('email', 'announcement')
+            and e.created_at < mail.created_at and (e.is_due or e.last_error = any ($3))
+            and not exists (select from postrider.postponed_cancels c where c.delivery = e.id)
+            and (select pg_catalog.octet_length(b.content) > $2 from postrider.bodies b where b.id = e.event_id) is not true
+            and not postrider.is_next(of_channel => mail.channel, of_owner => mail.owner, recorded => mail.created_at,
+                                      lease => interval '100 years', large => $2)
+          order by e.is_due desc, e.created_at
+          limit 1"
+    ))
+    .bind(id)
+    .bind(LARGE)
+    .bind(RELAY_LIMITS)
+    .fetch_optional(connection)
+    .await
 }
 
 async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing>, sqlx::Error> {

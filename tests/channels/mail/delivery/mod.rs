@@ -12,4 +12,5 @@ mod other_tables;
 mod slow_relay;
 mod unsubscribe;
 mod verdicts;
+mod waiting;
 pub mod world;
