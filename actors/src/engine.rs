@@ -127,11 +127,8 @@ impl Engine {
     ) -> Result<Self, StartError> {
         let policies: Vec<_> = channels.iter().map(|(channel, timing)| (channel.policy.clone(), *timing)).collect();
         config.prove_timed(&policies)?;
-        if cfg!(panic = "abort") {
-            tracing::warn!(
-                "this program is built with panic = \"abort\", so a panic in a channel, an observer or an actor ends \
-                 the whole process; remove that setting from the Cargo profile to get a retry or a restart instead"
-            );
+        if let Some(warning) = crate::unwinding::warning() {
+            tracing::warn!("{warning}");
         }
         let hints = Hints::new(policies.iter().map(|(policy, _)| &policy.name));
         let channels = channels

@@ -67,6 +67,7 @@ mod stats;
 mod store;
 mod supervisor;
 mod trace;
+mod unwinding;
 
 pub use audit::{AuditPolicy, FindingCount, FindingKind};
 pub use backoff::{Backoff, Jitter};
