@@ -14,19 +14,24 @@ use sqlx::postgres::PgListener;
 use sqlx::{Acquire, PgPool};
 use tokio::sync::Notify;
 use tokio::time::error::Elapsed;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::primary::Server;
+use crate::queue::PgQueue;
 
 const NOTIFICATION: &str = "postrider_wake";
 /// Sends a notification. The transaction writes no data, so its commit need not wait for a disk or a standby.
 const NOTIFY: &str = "select pg_catalog.pg_notify($1, $2), pg_catalog.set_config('synchronous_commit', 'off', true)";
+/// Precedes the name of a channel whose deliveries have come back behind the cursor. Older releases skip such a word.
+const BEHIND: &str = "behind:";
 /// The shortest time between two notifications. Commits within this time share the next one.
 const BETWEEN_NOTIFICATIONS: Duration = Duration::from_millis(10);
 const BETWEEN_RECONNECTS: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a shutdown waits for the last notifications.
+const AT_THE_END: Duration = Duration::from_secs(1);
 
 /// Wakes claimers. Cheap to clone. Does nothing without an engine.
 #[derive(Clone, Default)]
@@ -75,28 +80,38 @@ impl Waker {
         self.0.sender.get_or_init(|| format!("from:{}", Uuid::new_v4().simple()))
     }
 
-    /// Notifies other processes of commits until `end`.
-    pub(crate) async fn notify_others(self, pool: PgPool, end: CancellationToken) {
-        loop {
-            tokio::select! {
-                () = end.cancelled() => return,
-                () = self.0.something.notified() => {}
-            }
-            let channels = std::mem::take(&mut *self.0.to_notify.lock().unwrap_or_else(PoisonError::into_inner));
-            let names: Vec<&str> = channels.iter().map(ChannelName::as_str).chain([self.sender()]).collect();
-            let notify = sqlx::query(NOTIFY).bind(NOTIFICATION).bind(names.join(",")).execute(&pool);
-            tokio::select! {
-                () = end.cancelled() => return,
-                told = timeout(CALL_TIMEOUT, notify) => {
-                    if !matches!(told, Ok(Ok(_))) {
-                        tracing::debug!("cannot notify other processes; they find the deliveries by polling");
-                    }
+    /// Notifies other processes of commits and of deliveries that have come back, until `end`. The last notification
+    /// matters most, because this process sends nothing more.
+    pub(crate) async fn notify_others(self, queue: Arc<PgQueue>, end: CancellationToken) {
+        let notifying = async {
+            while !end.is_cancelled() {
+                tokio::select! {
+                    () = end.cancelled() => {}
+                    () = self.0.something.notified() => {}
+                    () = queue.returned().news() => {}
                 }
+                self.notify(&queue).await;
+                end.run_until_cancelled(sleep(BETWEEN_NOTIFICATIONS)).await;
             }
-            tokio::select! {
-                () = end.cancelled() => return,
-                () = tokio::time::sleep(BETWEEN_NOTIFICATIONS) => {}
-            }
+            self.notify(&queue).await;
+        };
+        tokio::select! {
+            () = notifying => {}
+            () = async { end.cancelled().await; sleep(AT_THE_END).await } => {}
+        }
+    }
+
+    async fn notify(&self, queue: &PgQueue) {
+        let committed = std::mem::take(&mut *self.0.to_notify.lock().unwrap_or_else(PoisonError::into_inner));
+        let returned = queue.returned().take_untold().into_iter().map(|channel| format!("{BEHIND}{channel}"));
+        let words: Vec<String> = returned.chain(committed.iter().map(ChannelName::to_string)).collect();
+        if words.is_empty() {
+            return;
+        }
+        let payload = format!("{},{}", words.join(","), self.sender());
+        let notify = sqlx::query(NOTIFY).bind(NOTIFICATION).bind(payload).execute(queue.pool());
+        if !matches!(timeout(CALL_TIMEOUT, notify).await, Ok(Ok(_))) {
+            tracing::debug!("cannot notify other processes; they find the deliveries by polling");
         }
     }
 
@@ -104,7 +119,7 @@ impl Waker {
     /// arrive.
     pub(crate) async fn listen(
         self,
-        pool: PgPool,
+        queue: Arc<PgQueue>,
         server: Server,
         channels: Vec<ChannelName>,
         check_interval: Duration,
@@ -112,14 +127,14 @@ impl Waker {
     ) {
         tokio::select! {
             () = end.cancelled() => {}
-            never = self.listen_for_ever(&pool, &server, &channels, check_interval) => match never {},
+            never = self.listen_for_ever(&queue, &server, &channels, check_interval) => match never {},
         }
         self.0.listening.store(false, Ordering::Relaxed);
     }
 
     async fn listen_for_ever(
         &self,
-        pool: &PgPool,
+        queue: &PgQueue,
         server: &Server,
         channels: &[ChannelName],
         check_interval: Duration,
@@ -128,7 +143,7 @@ impl Waker {
         loop {
             let mut listener = None;
             let error = tokio::select! {
-                Err(error) = self.listen_once(pool, &mut listener, channels, check_interval) => error,
+                Err(error) = self.listen_once(queue, &mut listener, channels, check_interval) => error,
                 () = server.moved() => Unheard::Moved,
             };
             let heard_before = self.0.listening.swap(false, Ordering::Relaxed);
@@ -140,9 +155,9 @@ impl Waker {
                 told = true;
             }
             if let (Some(listener), Unheard::Silence | Unheard::Timeout | Unheard::Moved) = (listener, error) {
-                discard(listener, pool).await;
+                discard(listener, queue.pool()).await;
             }
-            tokio::time::sleep(BETWEEN_RECONNECTS).await;
+            sleep(BETWEEN_RECONNECTS).await;
         }
     }
 
@@ -151,11 +166,12 @@ impl Waker {
     /// connection whose peer is gone behaves the same.
     async fn listen_once(
         &self,
-        pool: &PgPool,
+        queue: &PgQueue,
         listener: &mut Option<PgListener>,
         channels: &[ChannelName],
         check_interval: Duration,
     ) -> Result<std::convert::Infallible, Unheard> {
+        let pool = queue.pool();
         let listener = listener.insert(timeout(CALL_TIMEOUT, PgListener::connect_with(pool)).await??);
         listener.ignore_pool_close_event(true);
         timeout(CALL_TIMEOUT, listener.listen(NOTIFICATION)).await??;
@@ -177,7 +193,7 @@ impl Waker {
                 }
                 // These claimers were woken at the commit, so another claim would find nothing.
                 Ok(Ok(Some(notification))) if notification.payload().ends_with(self.sender()) => {}
-                Ok(Ok(Some(notification))) => self.hint_named(notification.payload()),
+                Ok(Ok(Some(notification))) => self.hint_named(notification.payload(), queue, channels),
                 // The connection was lost and opened again. Notifications in between are lost.
                 Ok(Ok(None)) => self.hint_all(channels),
                 Ok(Err(error)) => return Err(error.into()),
@@ -202,9 +218,15 @@ impl Waker {
         }
     }
 
-    fn hint_named(&self, payload: &str) {
-        if let Some(engine) = self.0.engine.get() {
-            payload.split(',').filter_map(|name| name.parse().ok()).for_each(|channel| engine.hint(&channel));
+    fn hint_named(&self, payload: &str, queue: &PgQueue, channels: &[ChannelName]) {
+        let Some(engine) = self.0.engine.get() else { return };
+        for word in payload.split(',') {
+            let behind = word.strip_prefix(BEHIND);
+            let Some(channel) = channels.iter().find(|one| one.as_str() == behind.unwrap_or(word)) else { continue };
+            if behind.is_some() {
+                queue.returned().look_back(channel, None);
+            }
+            engine.hint(channel);
         }
     }
 }
@@ -215,7 +237,7 @@ async fn discard(mut listener: PgListener, pool: &PgPool) {
     let working = loop {
         match pool.acquire().await {
             Ok(connection) => break connection,
-            Err(_) => tokio::time::sleep(BETWEEN_RECONNECTS).await,
+            Err(_) => sleep(BETWEEN_RECONNECTS).await,
         }
     };
     if let Ok(Ok(silent)) = timeout(CALL_TIMEOUT, listener.acquire()).await {

@@ -51,6 +51,7 @@ use self::claim::attention::{self, Attention};
 use self::claim::cursors::ClaimCursors;
 use self::claim::give_back::{Mark, Unreturned};
 use self::claim::people::People;
+use self::claim::returned::Returned;
 use self::claim::standby::Standby;
 use self::claim::suspects::Suspects;
 use self::connection::acquire::acquire;
@@ -168,6 +169,7 @@ pub struct PgQueue {
     cursors: Arc<ClaimCursors>,
     /// For claims that have no room for a large body.
     small_cursors: Arc<ClaimCursors>,
+    returned: Arc<Returned>,
     people: Arc<People>,
     lanes: Arc<OwnerLimits>,
     suspects: Arc<Suspects>,
@@ -197,6 +199,7 @@ impl PgQueue {
             releases: Arc::default(),
             cursors: Arc::default(),
             small_cursors: Arc::default(),
+            returned: Arc::default(),
             people: Arc::default(),
             lanes: Arc::default(),
             suspects: Arc::default(),

@@ -273,10 +273,10 @@ impl Subsystem {
         tasks.spawn(async move { failures.write(until).await });
         if config.wake_ups {
             waker.attach(engine.clone());
-            tasks.spawn(waker.clone().notify_others(pool.clone(), end.clone()));
+            tasks.spawn(waker.clone().notify_others(Arc::clone(&queue), end.clone()));
             let server = primary.server().clone();
             tasks.spawn(waker.clone().listen(
-                pool.clone(),
+                Arc::clone(&queue),
                 server,
                 names,
                 config.listening_check_interval,

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, ClaimToken, DeliveryId, QueueError};
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -107,7 +108,8 @@ impl PgQueue {
         .fetch_all(&mut *connection)
         .await?;
         let lease = |(id, token)| (DeliveryId::from_uuid(id), ClaimToken::from_uuid(token));
-        give_back(connection, &Vec::from_iter(leases.into_iter().map(lease))).await.map(|()| owed.settle())
+        let leases = Vec::from_iter(leases.into_iter().map(lease));
+        self.give_back_over(connection, channel, &leases).await.map(|()| owed.settle())
     }
 
     /// Gives back `leases`, and all that the channel still owes. Makes no call if there are none.
@@ -125,32 +127,42 @@ impl PgQueue {
         self.lanes.turns(channel, |turns| all.iter().for_each(|(_, token)| turns.give_back(*token)));
         let owed = self.unreturned.owe(channel, all);
         let mut held = self.connection("giving leases back").await?;
-        let answer = give_back(held.get()?, &owed.leases).await;
+        let answer = self.give_back_over(held.get()?, channel, &owed.leases).await;
         held.end(answer).map(|()| owed.settle())
     }
-}
 
-/// Makes the deliveries due at once and does not count the attempt. Skips deliveries that the token no longer holds,
-/// and those that another session has locked, whose leases run out instead.
-async fn give_back(connection: &mut PgConnection, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), sqlx::Error> {
-    let (ids, tokens): (Vec<Uuid>, Vec<Uuid>) =
-        leases.iter().map(|(delivery, token)| (delivery.as_uuid(), token.as_uuid())).unzip();
-    sqlx::query(
-        "with free as materialized (
-             select d.id
-               from postrider.deliveries d
-              where d.id = any ($1)
-              order by d.id
-                for no key update skip locked)
-         update postrider.deliveries d
-            set claim_token = null, claimable = true, parked = false,
-                due_at = statement_timestamp(), ready_at = statement_timestamp(), attempt = d.attempt - 1
-           from unnest($1::uuid[], $2::uuid[]) as l (id, token)
-          where d.id = l.id and d.claim_token = l.token and d.id in (select free.id from free)",
-    )
-    .bind(ids)
-    .bind(tokens)
-    .execute(connection)
-    .await?;
-    Ok(())
+    /// Makes the deliveries due at once, in their old places, and does not count the attempt. Skips deliveries that the
+    /// token no longer holds, and those that another session has locked, whose leases run out instead.
+    async fn give_back_over(
+        &self,
+        connection: &mut PgConnection,
+        channel: &ChannelName,
+        leases: &[(DeliveryId, ClaimToken)],
+    ) -> Result<(), sqlx::Error> {
+        let (ids, tokens): (Vec<Uuid>, Vec<Uuid>) =
+            leases.iter().map(|(delivery, token)| (delivery.as_uuid(), token.as_uuid())).unzip();
+        let places: Vec<DateTime<Utc>> = sqlx::query_scalar(
+            "with free as materialized (
+                 select d.id
+                   from postrider.deliveries d
+                  where d.id = any ($1)
+                  order by d.id
+                    for no key update skip locked)
+             update postrider.deliveries d
+                set claim_token = null, claimable = true, parked = false, attempt = d.attempt - 1,
+                    due_at = statement_timestamp(), ready_at = least(d.ready_at, statement_timestamp())
+               from unnest($1::uuid[], $2::uuid[]) as l (id, token)
+              where d.id = l.id and d.claim_token = l.token and d.id in (select free.id from free)
+          returning d.ready_at",
+        )
+        .bind(ids)
+        .bind(tokens)
+        .fetch_all(connection)
+        .await?;
+        if let Some(first) = places.into_iter().min() {
+            self.returned().look_back(channel, Some(first));
+            self.returned().tell_others(channel);
+        }
+        Ok(())
+    }
 }

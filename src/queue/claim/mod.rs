@@ -10,6 +10,7 @@ pub(super) mod give_back;
 pub(super) mod people;
 mod postponed_cancels;
 mod renew;
+pub(super) mod returned;
 pub(super) mod standby;
 pub(super) mod suspects;
 
@@ -101,6 +102,7 @@ impl Claiming<'_> {
         let (Self { queue, channel, .. }, mark, connection) = (self, new_mark(), held.get()?);
         let answer = async {
             queue.give_back_marked(&mut *connection, channel).await?;
+            queue.go_back_for_returned(channel);
             queue.marked(channel, mark, Self { mark, ..self }.within_rate(connection, slots)).await
         };
         let answer = answer.await;

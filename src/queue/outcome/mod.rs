@@ -15,7 +15,7 @@ pub(super) mod write;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use postrider_actors::{ChannelPolicy, Ended, QueueError, Recorded, Settled, Successor, Verdict};
+use postrider_actors::{ChannelPolicy, Ended, QueueError, Reason, Recorded, Settled, Successor, Verdict};
 use sqlx::{Connection, PgConnection};
 
 use crate::queue::PgQueue;
@@ -80,6 +80,9 @@ pub(in crate::queue) async fn record(
         }
     }
     queue.meters.of(&channel.name).recorded(ended, &recorded.settled);
+    if ended.iter().any(|one| matches!(one.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. })) {
+        queue.returned().tell_others(&channel.name);
+    }
     note_answers(recording, ended, &recorded.settled).await;
     note_late(queue, &channel.name, over, ended, &recorded.settled).await;
     queue.lanes.attempts_ended(&channel.name, ended, &successors, lease);

@@ -142,6 +142,13 @@ impl Turns {
         if self.is_crowded { None } else { self.sweep.step(now) }
     }
 
+    /// Makes each owner's next share begin no later than `to`, or at the front.
+    pub(in crate::queue) fn go_back(&mut self, to: Option<DateTime<Utc>>) {
+        for waiting in self.owners.values_mut().filter_map(|owner| owner.waiting.as_mut()) {
+            waiting.from = waiting.from.min(to);
+        }
+    }
+
     pub(in crate::queue) fn swept(&mut self, swept: Swept, now: Instant) {
         for found in &swept.found {
             self.line_up(found, Some(found.first), u32::MAX);

@@ -2,6 +2,7 @@
 
 mod credentials;
 pub mod embedding;
+mod healing;
 mod networks;
 mod policies;
 mod sending;
