@@ -101,16 +101,18 @@ pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashM
 /// The database failed.
 pub async fn about(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<About>, sqlx::Error> {
     let id = id.as_uuid();
-    let read = "select d.channel, d.payload::text, d.metadata::text from postrider.deliveries d where d.id = $1";
-    let read = sqlx::query_as::<_, (String, String, Option<String>)>(read).bind(id);
-    let Some((channel, text, metadata_text)) = read.fetch_optional(&mut *connection).await? else { return Ok(None) };
+    let read = "select d.channel, d.payload::text, d.metadata::text, d.erased_at is not null from postrider.deliveries d where d.id = $1";
+    let read = sqlx::query_as::<_, (String, String, Option<String>, bool)>(read).bind(id);
+    let Some((channel, text, metadata_text, is_erased)) = read.fetch_optional(&mut *connection).await? else {
+        return Ok(None);
+    };
     let topic = topics(connection, &[id]).await?.remove(&id).unwrap_or_default();
-    let (payload, withheld) = without_secrets(&channel, &text);
+    let (payload, withheld) = without_secrets(&channel, &text, is_erased);
     let payload_text = if withheld.is_some() { payload.to_string() } else { text };
     Ok(Some(About { topic, payload, payload_text, metadata_text, withheld }))
 }
 
-fn without_secrets(channel: &str, text: &str) -> (Value, Option<Withheld>) {
+fn without_secrets(channel: &str, text: &str, is_erased: bool) -> (Value, Option<Withheld>) {
     let is_email = channel == names::EMAIL;
     let mut payload: Value = match serde_json::from_str(text) {
         Ok(payload) => payload,
@@ -126,7 +128,11 @@ fn without_secrets(channel: &str, text: &str) -> (Value, Option<Withheld>) {
         return (Value::Null, Some(Withheld::Secret));
     };
     let (members, reason) =
-        (message.len(), if message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret });
+        (message.len(), if is_erased || message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret });
+    // Only the body of a large mail tells an operator anything.
+    if message.contains_key("small") {
+        message.remove("body");
+    }
     message.retain(|name, _| ENVELOPE.contains(&name.as_str()));
     // A link has no content. Other mail has none once its sealed body is erased.
     let had_content = message.get("kind").is_some_and(|kind| kind == "mail");

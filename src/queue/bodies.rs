@@ -1,46 +1,94 @@
-//! Reads content that is too large for a payload, and deletes it when no delivery needs it.
+//! Reads content that is stored apart from its payload, and deletes it when no delivery needs it.
+
+use std::future::poll_fn;
+use std::time::{Duration, Instant};
 
 use postrider_actors::QueueError;
-use sqlx::PgConnection;
+use sqlx::{PgConnection, Row};
 use uuid::Uuid;
 
 use crate::queue::Reads;
 
-/// The bytes of one read. A connection keeps a buffer of this size, and other transports get it between two reads.
+/// The bytes of one row of an answer. A connection keeps a buffer of this size.
 const PART: i32 = 1 << 20;
-/// The most bodies that one pass of cleanup deletes. Each may have thousands of rows of TOAST.
-const BATCH: i64 = 100;
+/// The most bodies that one statement of cleanup deletes. Each may have thousands of rows of TOAST.
+const BATCH: usize = 100;
+/// A pass of cleanup begins no further batch after this long.
+const LONGEST_FORGETTING: Duration = Duration::from_secs(5);
 
 impl Reads {
-    /// Returns the content of a body, or `None` if it was erased.
+    /// Returns the content of a body, or `None` if it was erased. Other transports get the connection between two reads.
     pub(crate) async fn body(&self, id: Uuid) -> Result<Option<Vec<u8>>, QueueError> {
-        let (mut content, mut from) = (Vec::new(), 1);
+        let mut content = Vec::new();
         loop {
             let mut reading = self.connection().await?;
-            let part =
-                sqlx::query_as("select substring(b.content from $2 for $3) from postrider.bodies b where b.id = $1");
-            let part = part.bind(id).bind(from).bind(PART).fetch_optional(reading.get()?).await;
-            let Some((part,)): Option<(Vec<u8>,)> = reading.end(part)? else { return Ok(None) };
-            content.extend_from_slice(&part);
-            if part.len() < PART as usize {
-                return Ok(Some(content));
+            let read = read_on(reading.get()?, id, &mut content).await;
+            match reading.end(read)? {
+                None => return Ok(None),
+                Some(true) => return Ok(Some(content)),
+                Some(false) => {}
             }
-            from += PART;
         }
     }
 }
 
-/// Deletes bodies whose deliveries are all deleted or erased. Returns whether more may be left.
-pub(super) async fn clean_up(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    let forgotten: i64 = sqlx::query_scalar(
-        "select postrider.forget_bodies(array(
-             select b.id
-               from postrider.bodies b
-              where not exists (select from postrider.deliveries d where d.id = any (b.deliveries) and d.erased_at is null offset 0)
-              limit $1))",
+/// Appends the next part of a body to `content`. Returns whether it is complete, or `None` if the body is gone.
+///
+/// The server unpacks a compressed value from its start for each `substring`. So one statement reads all parts of such a body.
+async fn read_on(connection: &mut PgConnection, id: Uuid, content: &mut Vec<u8>) -> Result<Option<bool>, sqlx::Error> {
+    let parts = sqlx::query(
+        "select substring(r.content from generate_series(1, greatest(octet_length(r.content), 1), $3) for $3), r.is_last
+           from (select case when pg_column_compression(b.content) is null then substring(b.content from $2::integer for $3)
+                             else substring(b.content from $2) end as content,
+                        pg_column_compression(b.content) is not null or octet_length(b.content) < $2 + $3 as is_last
+                   from postrider.bodies b
+                  where b.id = $1
+                 offset 0) r",
+    );
+    let from = i32::try_from(content.len() + 1).unwrap_or(i32::MAX);
+    let (mut parts, mut is_complete) = (parts.bind(id).bind(from).bind(PART).fetch(connection), None);
+    while let Some(part) = poll_fn(|context| parts.as_mut().poll_next(context)).await.transpose()? {
+        content.extend_from_slice(part.try_get(0)?);
+        is_complete = Some(part.try_get(1)?);
+    }
+    Ok(is_complete)
+}
+
+/// Deletes the unneeded bodies of `events`, in a transaction that has deleted deliveries of them.
+pub(super) async fn release(connection: &mut PgConnection, events: &[Uuid]) -> Result<(), sqlx::Error> {
+    if !events.is_empty() {
+        sqlx::query("select postrider.release_bodies($1)").bind(events).persistent(false).execute(connection).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the unneeded bodies of `events`, after the deletion of their deliveries has committed. Leaves the events in
+/// the list for which it had no time.
+pub(super) async fn forget(connection: &mut PgConnection, events: &mut Vec<Uuid>) -> Result<(), sqlx::Error> {
+    events.sort_unstable();
+    events.dedup();
+    let began = Instant::now();
+    while !events.is_empty() && began.elapsed() < LONGEST_FORGETTING {
+        let rest = events.len().saturating_sub(BATCH);
+        sqlx::query("select postrider.forget_bodies($1)").bind(&events[rest..]).execute(&mut *connection).await?;
+        events.truncate(rest);
+    }
+    Ok(())
+}
+
+/// Looks at one batch of bodies `from` this id on, and deletes those that no delivery needs. A crash, an earlier release
+/// or a `delete` by hand leaves such bodies. After the last batch, the walk starts over. Returns whether it should go on
+/// at once.
+pub(super) async fn walk(connection: &mut PgConnection, from: &mut Uuid) -> Result<bool, sqlx::Error> {
+    let (forgotten, next): (i64, Option<Uuid>) = sqlx::query_as(
+        "select postrider.forget_bodies(w.ids[:$2]), w.ids[$2 + 1]
+           from (select array(select b.id from postrider.bodies b where b.id >= $1 order by b.id limit $2::integer + 1)
+                 offset 0) as w (ids)",
     )
-    .bind(BATCH)
+    .bind(*from)
+    .bind(BATCH as i32)
     .fetch_one(connection)
     .await?;
-    Ok(forgotten >= BATCH)
+    *from = next.unwrap_or_default();
+    Ok(forgotten > 0 && next.is_some())
 }

@@ -185,6 +185,7 @@ pub struct PgQueue {
     watch: Arc<ProblemWatch>,
     replica: Arc<str>,
     keep_events: Option<Duration>,
+    cleanup: Arc<tokio::sync::Mutex<upkeep::progress::Progress>>,
 }
 
 impl PgQueue {
@@ -212,6 +213,7 @@ impl PgQueue {
             watch: Arc::default(),
             replica: Uuid::new_v4().simple().to_string()[..8].into(),
             keep_events: None,
+            cleanup: Arc::default(),
         }
     }
 
@@ -313,8 +315,9 @@ impl PgQueue {
 /// Single tries of calls. The caller repeats a try that the server ended to resolve a deadlock: it changed nothing.
 impl PgQueue {
     async fn clean_up_once(&self, retention: &Retention) -> Result<CleanedUp, QueueError> {
+        let mut progress = self.cleanup.lock().await;
         let mut held = self.connection("cleaning up").await?;
-        let answer = upkeep::clean_up::clean_up(held.get()?, retention, self.keep_events).await;
+        let answer = upkeep::clean_up::clean_up(held.get()?, retention, self.keep_events, &mut progress).await;
         held.end(answer)
     }
 }

@@ -27,8 +27,8 @@ create or replace function postrider.send_mail(
 as $$
 #variable_conflict use_variable
 declare
-    -- In base64 this leaves room for the rest of a payload of 256 KiB. More goes to postrider.bodies.
-    most_inline constant integer := 184320;
+    -- A longer finished or sealed message goes to postrider.bodies. Base64 would add a third, and spoil the compression.
+    most_inline constant integer := 2048;
     most_bytes  constant integer := 16777216;
     -- The format's version, key id, nonce and tag, and the byte that tells MIME from JSON.
     seal_bytes  constant integer := 38;
@@ -140,6 +140,8 @@ begin
             'mime', case when body is null then replace(encode(mime, 'base64'), E'\n', '') end,
             -- Even if it is empty, it makes the trigger erase the content.
             'sealed', replace(encode(case when body is null then sealed else substring(sealed for 0) end, 'base64'), E'\n', ''),
+            -- Operators are told of a body only if the mail is large.
+            'small', case when body is not null and bytes <= 184320 then true end,
             -- The seal opens only with all of them.
             'recipients', case when sealed is not null then recipients end,
             'template', template));
@@ -165,8 +167,8 @@ begin
     if reference is not null then
         metadata := postrider.metadata_of_reference(reference);
     end if;
-    if mime is not null and body is not null then
-        -- The index deliveries_by_message_id reads a message only if it is in the payload.
+    if mime is not null then
+        -- For the search.
         metadata := nullif(coalesce(metadata, '{}') || jsonb_strip_nulls(jsonb_build_object('message_id', left(substring(
             split_part(replace(encode(substring(mime for 6144), 'escape'), E'\r', ''), E'\n\n', 1),
             '(?in)^message-id:[[:space:]]*<([^>]+)>'), 254))), '{}');

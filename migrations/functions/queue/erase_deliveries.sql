@@ -32,6 +32,6 @@ begin
     delete from postrider.deliveries d
      where d.id = any (ids)
        and not exists (select from postrider.delivery_orderings o where o.channel = d.channel and o.ordering_key = d.ordering_key);
-    perform postrider.forget_bodies(bodies);
+    perform postrider.release_bodies(bodies);
 end
 $$;

@@ -10,6 +10,6 @@ begin
        set payload = postrider.without_secret(d.payload), erased_at = statement_timestamp()
      where d.id = delivery and (d.status <> 'pending' and d.erased_at is null) is true
  returning d.event_id into event;
-    perform postrider.forget_bodies(array[b.id]) from postrider.bodies b where b.id = event;
+    perform postrider.release_bodies(array[b.id]) from postrider.bodies b where b.id = event;
 end
 $$;

@@ -30,7 +30,11 @@ _WAITING = f"""
         'bodies', (select jsonb_object_agg(b.id, encode(b.content, 'base64')) from postrider.bodies b
                     where b.id in (select (message ->> 'body')::uuid from mail)))
 """
-_FORGET = Call(f"delete from postrider.deliveries where {_MAIL} returning to_jsonb(id)", [], lambda _: None)
+_DELETE = f"""
+    with mail as (delete from postrider.deliveries where {_MAIL} returning event_id)
+    delete from postrider.bodies where id in (select event_id from mail) returning to_jsonb(id)
+"""
+_FORGET = Call(_DELETE, [], lambda _: None)
 
 
 @dataclass(frozen=True)

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use postrider_actors::Reason;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
@@ -22,23 +23,28 @@ pub(in crate::queue) struct Abandoned {
     pub(in crate::queue) keys: u64,
     pub(in crate::queue) cancelled: u64,
     pub(in crate::queue) more: bool,
+    /// When the oldest failure that it has found began.
+    pub(in crate::queue) oldest: Option<DateTime<Utc>>,
+    /// The events of the deleted failures.
+    pub(in crate::queue) events: Vec<Uuid>,
 }
 
 /// Abandons keys in one transaction. For each key it locks the failure and then the key's row, cancels all deliveries
 /// that wait behind the failure, and deletes the failure. It skips a key if an operator is retrying or cancelling the
 /// failure, if a host is recording to the key, or if a host has locked one of its deliveries. An operator who comes
-/// later waits, and finds the failure gone.
+/// later waits, and finds the failure gone. Failures before `from` are not searched.
 pub(in crate::queue) async fn abandon(
     connection: &mut PgConnection,
     channel: &str,
     age: Duration,
+    from: Option<DateTime<Utc>>,
 ) -> Result<Abandoned, sqlx::Error> {
     let mut transaction = connection.begin().await?;
-    let failures: Vec<(Uuid, String)> = sqlx::query_as(
-        "select d.id, d.ordering_key
+    let failures: Vec<(Uuid, String, DateTime<Utc>)> = sqlx::query_as(
+        "select d.id, d.ordering_key, d.status_since
            from postrider.deliveries d
           where d.channel = $1 and d.status = 'failed' and d.status_since < pg_catalog.statement_timestamp() - $2
-            and d.ordering_key is not null
+            and d.status_since >= coalesce($4, '-infinity'::timestamptz) and d.ordering_key is not null
           order by d.status_since
           limit $3
             for update skip locked",
@@ -46,6 +52,7 @@ pub(in crate::queue) async fn abandon(
     .bind(channel)
     .bind(interval(age))
     .bind(KEYS)
+    .bind(from)
     .fetch_all(&mut *transaction)
     .await?;
     if failures.is_empty() {
@@ -53,7 +60,7 @@ pub(in crate::queue) async fn abandon(
         return Ok(Abandoned::default());
     }
     sqlx::query(STATEMENT_TIMEOUT).execute(&mut *transaction).await?;
-    let keys: Vec<&str> = failures.iter().map(|(_, key)| key.as_str()).collect();
+    let keys: Vec<&str> = failures.iter().map(|(_, key, _)| key.as_str()).collect();
     let free: Vec<(String, i64)> = sqlx::query_as(
         "select o.ordering_key, o.unfinished
            from postrider.delivery_orderings o
@@ -66,7 +73,7 @@ pub(in crate::queue) async fn abandon(
     .await?;
     let taken = taken(&mut transaction, channel, free.iter().map(|(key, _)| key.as_str()).collect()).await?;
     let locked = within(free.into_iter().filter(|(key, _)| !taken.contains(key)).collect(), ROWS);
-    let ids: Vec<Uuid> = failures.iter().filter(|(_, key)| locked.contains(key)).map(|(id, _)| *id).collect();
+    let ids: Vec<Uuid> = failures.iter().filter(|(_, key, _)| locked.contains(key)).map(|(id, ..)| *id).collect();
     // This is a statement of its own, so that it sees everything that was inserted before the keys were locked.
     let behind = choose(
         "select d.id from postrider.deliveries d where d.channel = $1 and d.ordering_key = any ($2) and d.status = 'pending'",
@@ -74,7 +81,8 @@ pub(in crate::queue) async fn abandon(
     let behind = behind.bind(channel).bind(&locked).fetch_all(&mut *transaction).await?;
     // Nothing is left to unblock.
     let cancelled = cancel_only(&mut transaction, &behind, Some(Reason::Abandoned)).await?.len() as u64;
-    sqlx::query("delete from postrider.deliveries where id = any ($1)").bind(&ids).execute(&mut *transaction).await?;
+    let deleting = sqlx::query_scalar("delete from postrider.deliveries where id = any ($1) returning event_id");
+    let events = deleting.bind(&ids).fetch_all(&mut *transaction).await?;
     sqlx::query(
         "update postrider.delivery_orderings o
             set unfinished = (select pg_catalog.count(*) from postrider.delivery_releases r
@@ -88,7 +96,7 @@ pub(in crate::queue) async fn abandon(
     transaction.commit().await?;
     // The next pass finds out whether more is left in this channel or in another.
     let more = !locked.is_empty();
-    Ok(Abandoned { keys: locked.len() as u64, cancelled, more })
+    Ok(Abandoned { keys: locked.len() as u64, cancelled, more, oldest: failures.first().map(|(.., at)| *at), events })
 }
 
 /// Locks the waiting deliveries of `keys`. Returns the keys with a delivery that another session has locked. A later

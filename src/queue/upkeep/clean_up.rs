@@ -3,27 +3,74 @@
 
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use postrider_actors::{CleanedUp, Retention, Status};
 use sqlx::PgConnection;
+use uuid::Uuid;
 
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::ordering::abandon::abandon;
 use crate::queue::ordering::postponed::complete_contended;
 use crate::queue::rows::interval;
+use crate::queue::upkeep::progress::{Place, Progress, Search};
 use crate::queue::upkeep::unpark::unpark;
 use crate::queue::{bodies, owners};
 
 /// The most rows that one pass deletes for a channel and status.
 const BATCH: i64 = 1000;
 
+/// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a standby
+/// may still need.
+const BEGIN: &str = "
+    select postrider.erase_overdue($1), statement_timestamp(),
+           (select h.xmin::text
+              from (select coalesce(a.backend_xmin, a.backend_xid)
+                      from pg_stat_activity a
+                     where a.pid <> pg_backend_pid() and (a.datname is null or a.datname = current_database())
+                     union all
+                    select s.xmin from pg_replication_slots s) as h (xmin)
+             where h.xmin is not null
+             order by age(h.xmin) desc
+             limit 1)";
+
 pub(in crate::queue) async fn clean_up(
     connection: &mut PgConnection,
     retention: &Retention,
     keep_events: Option<Duration>,
+    progress: &mut Progress,
 ) -> Result<CleanedUp, sqlx::Error> {
-    let erasing = sqlx::query_scalar("select postrider.erase_overdue($1)").bind(BATCH);
-    let erased: i64 = erasing.fetch_one(&mut *connection).await?;
-    let mut done = CleanedUp { more: erased >= BATCH, ..CleanedUp::default() };
+    let (erased, now, oldest_snapshot): (i64, DateTime<Utc>, Option<String>) =
+        sqlx::query_as(BEGIN).bind(BATCH).fetch_one(&mut *connection).await?;
+    let has_old_snapshot = progress.begin(oldest_snapshot);
+    // Large bodies may take several passes. No further deliveries are deleted until they are gone.
+    let mut done = match progress.events.is_empty() {
+        true => clean_up_channels(&mut *connection, retention, now, progress).await?,
+        false => CleanedUp { more: true, ..CleanedUp::default() },
+    };
+    bodies::forget(&mut *connection, &mut progress.events).await?;
+    done.more |= erased >= BATCH || !progress.events.is_empty();
+    // Under an old snapshot, the walk would pass all deleted bodies, and free no space.
+    if !has_old_snapshot && progress.events.is_empty() {
+        done.more |= bodies::walk(&mut *connection, &mut progress.next_body).await?;
+    }
+    if let Some(age) = keep_events {
+        done.more |= delete_events(&mut *connection, age, now, progress.place(Search::Events)).await?;
+    }
+    progress.has_more = done.more;
+    if !done.more {
+        owners::lanes::forget_idle(&mut *connection).await?;
+        complete_contended(connection).await?;
+    }
+    Ok(done)
+}
+
+async fn clean_up_channels(
+    connection: &mut PgConnection,
+    retention: &Retention,
+    now: DateTime<Utc>,
+    progress: &mut Progress,
+) -> Result<CleanedUp, sqlx::Error> {
+    let mut done = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
         done.more |= unpark(&mut *connection, &channel, BATCH).await? >= BATCH.unsigned_abs();
         for (status, age) in [
@@ -31,13 +78,21 @@ pub(in crate::queue) async fn clean_up(
             (Status::Failed, retention.failed),
             (Status::Cancelled, retention.failed),
         ] {
-            let deleted = delete(&mut *connection, &channel, status, age).await?;
-            done.deleted += deleted;
-            done.more |= deleted >= BATCH.unsigned_abs();
+            let place = progress.place(Search::Deliveries(channel.clone(), status));
+            let deleted = delete(&mut *connection, &channel, status, age, *place).await?;
+            let last = deleted.iter().map(|row| Place { at: Some(row.status_since), id: row.id }).max();
+            let last = last.filter(|_| deleted.len() as i64 >= BATCH);
+            *place = last.unwrap_or(Place::at_age(age, now));
+            progress.events.extend(deleted.iter().map(|row| row.event_id));
+            done.deleted += deleted.len() as u64;
+            done.more |= last.is_some();
         }
         let (cancelled, more) = owners::abandon::abandon_backlogs(&mut *connection, &channel, retention.failed).await?;
         done.more |= more;
-        let abandoned = abandon(&mut *connection, &channel, retention.failed).await?;
+        let place = progress.place(Search::KeysToAbandon(channel.clone()));
+        let abandoned = abandon(&mut *connection, &channel, retention.failed, place.at).await?;
+        place.at = abandoned.oldest.or(Place::at_age(retention.failed, now).at);
+        progress.events.extend(abandoned.events);
         done.abandoned_keys += abandoned.keys;
         done.cancelled += cancelled + abandoned.cancelled;
         if abandoned.more {
@@ -46,64 +101,80 @@ pub(in crate::queue) async fn clean_up(
             break;
         }
     }
-    done.more |= bodies::clean_up(&mut *connection).await?;
-    if let Some(age) = keep_events {
-        done.more |= delete_events(&mut *connection, age).await? >= BATCH.unsigned_abs();
-    }
-    if !done.more {
-        owners::lanes::forget_idle(&mut *connection).await?;
-        complete_contended(connection).await?;
-    }
     Ok(done)
 }
 
 /// An event's id begins with its time (RFC 9562 5.7), so the primary key finds the old ones, and hosts write no second
-/// index. That time is the host's, so `recorded_at` decides.
-async fn delete_events(connection: &mut PgConnection, age: Duration) -> Result<u64, sqlx::Error> {
-    let deleted = sqlx::query(
+/// index. That time is the host's, so `recorded_at` decides. Returns whether more may be left.
+async fn delete_events(
+    connection: &mut PgConnection,
+    age: Duration,
+    now: DateTime<Utc>,
+    place: &mut Place,
+) -> Result<bool, sqlx::Error> {
+    let deleted = sqlx::query_scalar(
         "delete from postrider.events
           where id = any (array(
                 select e.id
                   from postrider.events e
-                 where e.id < (select rpad(lpad(to_hex(greatest(0, date_part('epoch', statement_timestamp() - $1) * 1000)::bigint),
+                 where e.id >= $3
+                   and e.id < (select rpad(lpad(to_hex(greatest(0, date_part('epoch', statement_timestamp() - $1) * 1000)::bigint),
                                                 12, '0'), 32, 'f')::uuid)
                    and e.recorded_at < statement_timestamp() - $1
                  order by e.id
                  limit $2
-                   for update skip locked))",
+                   for update skip locked))
+      returning id",
     );
-    Ok(deleted.bind(interval(age)).bind(BATCH).execute(connection).await?.rows_affected())
+    let deleted: Vec<Uuid> = deleted.bind(interval(age)).bind(BATCH).bind(place.id).fetch_all(connection).await?;
+    let last = deleted.iter().copied().max().filter(|_| deleted.len() as i64 >= BATCH);
+    let millis = Place::at_age(age, now).at.map_or(0, |at| at.timestamp_millis().unsigned_abs());
+    place.id = last.unwrap_or(Uuid::from_u128(u128::from(millis) << 80));
+    Ok(last.is_some())
 }
 
-/// Deletes old deliveries of a status. Failures with an ordering key stay: see [`abandon`].
+#[derive(sqlx::FromRow)]
+struct Deleted {
+    id: Uuid,
+    event_id: Uuid,
+    status_since: DateTime<Utc>,
+    ordering_key: Option<String>,
+    ordinal: Option<i64>,
+}
+
+/// Deletes old deliveries of a status, `from` a place on. Failures with an ordering key stay: see [`abandon`].
 async fn delete(
     connection: &mut PgConnection,
     channel: &str,
     status: Status,
     age: Duration,
-) -> Result<u64, sqlx::Error> {
-    let deleted: Vec<(Option<String>, Option<i64>)> = sqlx::query_as(
+    from: Place,
+) -> Result<Vec<Deleted>, sqlx::Error> {
+    let deleted: Vec<Deleted> = sqlx::query_as(
         "delete from postrider.deliveries
-          where id = any (array(
-                select d.id
+          where ctid = any (array(
+                select d.ctid
                   from postrider.deliveries d
                  where d.channel = $1 and d.status = $2 and d.status_since < pg_catalog.statement_timestamp() - $3
+                   and (d.status_since, d.id) >= (coalesce($5, '-infinity'::timestamptz), $6)
                    and (d.status <> 'failed' or d.ordering_key is null)
-                 order by d.status_since
+                 order by d.status_since, d.id
                  limit $4
                    for update skip locked))
-      returning ordering_key, ordinal",
+      returning id, event_id, status_since, ordering_key, ordinal",
     )
     .bind(channel)
     .bind(status.as_str())
     .bind(interval(age))
     .bind(BATCH)
+    .bind(from.at)
+    .bind(from.id)
     .fetch_all(&mut *connection)
     .await?;
     let ordered: Vec<(&str, i64)> =
-        deleted.iter().filter_map(|(key, ordinal)| Some((key.as_deref()?, (*ordinal)?))).collect();
+        deleted.iter().filter_map(|row| Some((row.ordering_key.as_deref()?, row.ordinal?))).collect();
     forget_keys(connection, channel, &ordered).await?;
-    Ok(deleted.len() as u64)
+    Ok(deleted)
 }
 
 /// Forgets keys together with their latest delivery. A key stays if it has unfinished deliveries or waits for the end

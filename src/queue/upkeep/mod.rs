@@ -2,4 +2,5 @@
 
 pub mod audit;
 pub(super) mod clean_up;
+pub(super) mod progress;
 mod unpark;

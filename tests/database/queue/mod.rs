@@ -8,6 +8,7 @@ mod backlog;
 mod bulk;
 mod busy_hosts;
 mod by_owner;
+mod cleanup;
 mod deadlocks;
 mod effects;
 mod enqueue;

@@ -3,8 +3,10 @@
 use mail_parser::{MessageParser, MimeHeaders};
 use postrider::channels::mail::{Attachment, Mail};
 use postrider::channels::search::{Criteria, Criterion};
+use postrider::channels::{Withheld, about};
 use postrider::queue::{self, BulkAction, Operator, PgQueue};
 use postrider_actors::{Queue, Retention};
+use serde_json::json;
 
 use crate::channels::any_mail::{Post, read, refusal, seal_key, text};
 use support::program::{PATIENCE, Scratch};
@@ -86,6 +88,54 @@ async fn a_large_finished_message_or_text_arrives_as_it_was() {
     assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&mime));
     assert!(read(&post.arrived("bob@rcpt.example").await)[1] == long.trim_end());
     assert_eq!(text(&post.database, BODIES).await, "2");
+}
+
+#[tokio::test]
+async fn a_finished_message_takes_no_more_room_than_its_html_and_is_shown_as_any_mail() {
+    let database = support::granted_database().await;
+    let (connection, (_, key)) = (&mut database.connect().await, seal_key(1));
+    let row = |nth: u32| format!("<tr><td style=\"padding: {}px; color: #333\">Item {nth}</td></tr>\r\n", nth * 7 % 31);
+    let html: String = (0..350).map(row).collect();
+    let mime = format!("Message-ID: <7@id.example>\r\n\r\n{html}");
+    let mut bytes = Vec::new();
+    for (mail, withheld) in [
+        (Mail::new("s", "").with_html(&html), Withheld::Secret),
+        (Mail::mime(mime.clone()), Withheld::Secret),
+        (Mail::mime(mime.clone()).sealed(&key), Withheld::Sealed),
+    ] {
+        let id = mail.to("ada@rcpt.example").send(connection).await.unwrap()[0];
+        let stored = "select pg_column_size(d.payload) + coalesce(pg_column_size(b.content), 0)
+                        from postrider.deliveries d left join postrider.bodies b on b.id = d.event_id where d.id = $1";
+        bytes.push(sqlx::query_scalar::<_, i32>(stored).bind(id.as_uuid()).fetch_one(&mut *connection).await.unwrap());
+        text(&database, "update postrider.deliveries set status = 'succeeded' returning status").await;
+        let shown = about(connection, id).await.unwrap().unwrap();
+        let envelope = json!({ "kind": "mail", "address": "ada@rcpt.example" });
+        assert_eq!((&shown.payload["message"], shown.withheld), (&envelope, Some(withheld)));
+    }
+    assert!(bytes[1] < bytes[0] + 300 && bytes[2] < mime.len() as i32 + 400, "{bytes:?}");
+
+    Mail::mime("Message-ID: <8@id.example>\n\nShort").to("ada@rcpt.example").send(connection).await.unwrap();
+    let noted = "select string_agg(metadata ->> 'message_id', ' ' order by id) from postrider.deliveries";
+    assert_eq!(text(&database, noted).await, "7@id.example 8@id.example");
+}
+
+#[tokio::test]
+async fn a_compressed_body_of_several_parts_is_unpacked_once() {
+    let post = Post::start(Scratch::new(), "").await;
+    let lines: String = (0..110_000).map(|nth| format!("This is the line {nth:11}\r\n")).collect();
+    post.send(Mail::mime(format!("Subject: s\r\n\r\n{lines}")).to("ada@rcpt.example")).await;
+    assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&lines));
+    let is_compressed = "select (pg_column_compression(content) is not null)::text from postrider.bodies";
+    assert_eq!(text(&post.database, is_compressed).await, "true");
+
+    // A row of TOAST has about 2,000 bytes. A session reports its counts when it ends.
+    let Post { serve, database, .. } = post;
+    serve.terminate().await;
+    let reads = "select round(s.idx_tup_fetch / (pg_column_size(b.content) / 2000.0))::text
+                   from postrider.bodies b, pg_stat_all_tables s join pg_class c on c.reltoastrelid = s.relid
+                  where c.oid = 'postrider.bodies'::regclass";
+    eventually(PATIENCE, "the counts", async || text(&database, reads).await != "0").await;
+    assert_eq!(text(&database, reads).await, "1");
 }
 
 /// A call that records a mail of just over 1 MiB.

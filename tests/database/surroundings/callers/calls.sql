@@ -45,7 +45,7 @@ select postrider.check_mail_attachments('[{"filename": "ü", "content": "YQ==", 
 select postrider.check_mail_content('Hi'::label, 'Hello', null, null, null, null, null, null, null, null, null, null)
 select postrider.metadata_of_reference('Invoice 7'::label), postrider.cancel_replaced('letters'::label, 'ONCE'::label)
 select * from postrider.cancel_deliveries(array[postrider.enqueue('letters', 'ida', 'home', '1')], 'superseded'::label)
-select postrider.forget_bodies(array[postrider.new_id()])
+select postrider.forget_bodies(array[postrider.new_id()]), postrider.release_bodies(array[postrider.new_id()]) is null
 select postrider.send_email('Ida@rcpt.example'::label, 'address_added', '{"handle": "ida", "page": "https://id.example", "at": "2026-07-01 12:00Z"}')
 select postrider.log_out('Ida'::label, 's1', 'shop'::label)
 select postrider.log_out_client('Shop'::label, 'http://[::1]/out'::label, 'Ida')

@@ -1,0 +1,65 @@
+//! Remembers how far cleanup has come, so that it does not walk over deleted rows again.
+//!
+//! A deleted row keeps its index entries while an older snapshot is open, as during a backup. So a search goes on from
+//! its last place while one pass follows another at once, and while the oldest snapshot stays the same. Otherwise it
+//! starts over, and finds the rows that it has skipped because they were locked.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+use postrider_actors::Status;
+use uuid::Uuid;
+
+/// A place in an index by time and id.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::queue) struct Place {
+    /// `None` is the start.
+    pub(in crate::queue) at: Option<DateTime<Utc>>,
+    pub(in crate::queue) id: Uuid,
+}
+
+impl Place {
+    /// The place before all rows that are younger than `age` at this time.
+    pub(super) fn at_age(age: Duration, now: DateTime<Utc>) -> Self {
+        let at = TimeDelta::from_std(age).ok().and_then(|age| now.checked_sub_signed(age));
+        Self { at: at.filter(|at| *at > DateTime::UNIX_EPOCH), id: Uuid::nil() }
+    }
+}
+
+/// One of the searches of a pass.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) enum Search {
+    Deliveries(String, Status),
+    KeysToAbandon(String),
+    Events,
+}
+
+/// The state of cleanup in one process. Losing it only costs time.
+#[derive(Debug, Default)]
+pub(in crate::queue) struct Progress {
+    places: HashMap<Search, Place>,
+    oldest_snapshot: Option<String>,
+    /// Whether the last pass has left work.
+    pub(super) has_more: bool,
+    /// The events of deleted deliveries, until their bodies are deleted too.
+    pub(super) events: Vec<Uuid>,
+    /// The next body that [`walk`](crate::queue::bodies::walk) looks at.
+    pub(super) next_body: Uuid,
+}
+
+impl Progress {
+    /// Begins a pass. Returns whether the last pass has seen the same oldest snapshot.
+    pub(super) fn begin(&mut self, oldest_snapshot: Option<String>) -> bool {
+        let is_same = oldest_snapshot.is_some() && oldest_snapshot == self.oldest_snapshot;
+        if !is_same && !self.has_more {
+            self.places.clear();
+        }
+        self.oldest_snapshot = oldest_snapshot;
+        is_same
+    }
+
+    pub(super) fn place(&mut self, search: Search) -> &mut Place {
+        self.places.entry(search).or_default()
+    }
+}
