@@ -191,6 +191,14 @@ capacity: prerequisites
 	@PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes \
 		scripts/with-postgres.sh python3 -B benches/capacity/run.py $(or $(PROGRAM),target/release/postrider)
 
+# Prints the WAL and the buffers of messages, `erase` and cleanup beside a week of history: benches/README.md.
+# PROGRAM=FILE measures a release that is already built, and ROWS=N a history of another size than a million.
+.PHONY: history
+history: prerequisites
+	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
+	@PATH="$$(scripts/find-postgres.sh):$$PATH" PYTHONPATH=benches/capacity POSTRIDER_PG_DURABLE=yes scripts/with-postgres.sh \
+		python3 -B benches/history/run.py $(or $(PROGRAM),target/release/postrider) $(if $(ROWS),--rows $(ROWS))
+
 # Lists what no longer works for users of earlier releases: in the crates, in the HTTP API, and in the packages for Python
 # and Node.js. It runs rustdoc once, on the crates that `make test` built. make api KEEP=NAME writes the lists of a new
 # release.

@@ -45,6 +45,12 @@ ruff+=(--config "src = ['$folder', 'tests/chart', 'benches/capacity']" "$folder"
 "$tools/bin/ruff" check "${ruff[@]}"
 MYPYPATH=tests/chart:benches/capacity "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$folder"
 
+# The benchmark beside history, which imports from that of capacity.
+ruff=(--quiet --no-cache --config packaging/python/pyproject.toml --config "src = ['benches/history']" benches/history)
+"$tools/bin/ruff" format --check "${ruff[@]}"
+"$tools/bin/ruff" check "${ruff[@]}"
+MYPYPATH=benches/capacity "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy benches/history
+
 # The portals with generated clients. The test that generates the clients also checks the types.
 ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/clients)
 "$tools/bin/ruff" format --check "${ruff[@]}"
