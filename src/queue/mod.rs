@@ -133,6 +133,7 @@ pub use self::outcome::prepare::Preparing;
 use self::owners::OwnerLimits;
 pub use self::owners::channel_holds::{hold_channel, is_held, release_channel};
 pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
+pub(crate) use self::owners::failing::put_first;
 #[allow(deprecated)]
 pub use self::owners::holds::held_owners;
 #[cfg(feature = "http")]

@@ -28,6 +28,24 @@ macro_rules! is_paced {
 }
 pub(super) use is_paced;
 
+/// Whether a lane `l` is paused because its receiver fails every attempt: see `owners/failing.rs`.
+macro_rules! is_failing {
+    () => {
+        "(l.stands and l.failures >= 32)"
+    };
+}
+pub(super) use is_failing;
+
+/// Whether a lane `l` waits because its receiver asked for it. A failing one also waits for its next probe.
+macro_rules! was_asked_to_wait {
+    () => {
+        concat! {
+            "(l.stands and l.turn_at > pg_catalog.statement_timestamp() + case when ", is_failing!(), " then interval '1 s' else interval '0' end)"
+        }
+    };
+}
+pub(super) use was_asked_to_wait;
+
 /// Counts an owner's attempts under way in all replicas. This needs a fixed limit for each owner, which marks them.
 macro_rules! marked_attempts {
     ($channel:literal, $owner:literal) => {

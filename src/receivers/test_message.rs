@@ -36,6 +36,8 @@ pub async fn test(
     let delivery = receivers.record_test(&mut transaction, id).await?;
     if is_held {
         queue::let_test_pass(&mut transaction, channel, id, delivery).await?;
+    } else {
+        queue::put_first(&mut transaction, delivery).await?;
     }
     transaction.commit().await?;
     Ok(delivery)

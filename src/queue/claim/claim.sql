@@ -5,7 +5,7 @@
 -- Either $6, $7: the slots for the longest due, and the cursor
 -- or $8 to $11: the shares of owners, as columns, and $16: the slots of all, if they are fewer than the shares
 -- $12: the mark that all new tokens begin with; see give_back.rs
--- $13: test messages that pass the holds of their owners
+-- $13: deliveries that pass the holds or pauses of their owners: test messages, and expired ones
 -- If the owners are people (people.rs), $14: the bytes above which a body is large   $15: a large one may begin
 with channel as materialized (
     select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,
@@ -82,13 +82,13 @@ found as (
                                   false) end
      limit $16)
      union all
-    select test.ctid, test.ready_at, test.event_id, false
+    select passing.ctid, passing.ready_at, passing.event_id, false
       from (select d.ctid, d.ready_at, d.event_id
               from postrider.deliveries d
              where d.id = any ($13::uuid[]) and (select not channel.is_held from channel)
-               and (d.status = 'pending' and d.claimable and d.attempt = 0 and d.due_at <= statement_timestamp()) is true
+               and (d.status = 'pending' and d.claimable and d.claim_token is null and d.due_at <= statement_timestamp()) is true
              limit cardinality($13::uuid[])
-               for update skip locked) test),
+               for update skip locked) passing),
 
 -- A claim takes only one delivery that is a suspect or large.
 due as materialized (

@@ -35,8 +35,8 @@ pub(super) enum Pick<'a> {
     /// [needs turns](Claimed::needs_turns).
     LongestDue { slots: usize, begin: Option<DateTime<Utc>> },
     /// The longest due of each owner. If they are `counted`, other replicas find the attempts in `deliveries_in_lanes`.
-    /// The `tests` are taken too, although their owners are held.
-    Shares { shares: &'a [Share], counted: bool, tests: &'a [Uuid] },
+    /// The `passing` ones are taken too, although their owners are held or paused.
+    Shares { shares: &'a [Share], counted: bool, passing: &'a [Uuid] },
     /// The shares in their order, until the slots are full.
     FirstOf { shares: &'a [Share], slots: usize },
 }
@@ -66,9 +66,9 @@ pub(super) async fn claim(
     last_suspect: Option<Suspect>,
     room_for_large: Option<bool>,
 ) -> Result<Claimed, sqlx::Error> {
-    let (oldest, begin, shares, counted, tests, of_all) = match pick {
+    let (oldest, begin, shares, counted, passing, of_all) = match pick {
         Pick::LongestDue { slots, begin } => (slots, begin, &[][..], false, &[][..], None),
-        Pick::Shares { shares, counted, tests } => (0, None, shares, counted, tests, None),
+        Pick::Shares { shares, counted, passing } => (0, None, shares, counted, passing, None),
         Pick::FirstOf { shares, slots } => (0, None, shares, false, &[][..], i64::try_from(slots).ok()),
     };
     let answer = sqlx::query(include_str!("claim.sql"))
@@ -84,7 +84,7 @@ pub(super) async fn claim(
         .bind(shares.iter().map(|share| share.from).collect::<Vec<_>>())
         .bind(shares.iter().map(|share| share.is_allowed).collect::<Vec<_>>())
         .bind(mark)
-        .bind(tests)
+        .bind(passing)
         .bind(room_for_large.map(|_| LARGE))
         .bind(room_for_large)
         .bind(of_all)

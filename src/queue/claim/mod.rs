@@ -240,8 +240,13 @@ impl Claiming<'_> {
         let now = Instant::now();
         let (shares, rows) = self.take_shares(connection, prefer, slots, now).await?;
         owners.turns(channel, |turns| turns.served(&shares, &taken(&rows)));
-        let leases: Vec<Lease> = rows.into_iter().map(|row| row.lease(channel)).collect();
-        owners.turns(channel, |turns| turns.begin(leases.iter(), now + self.lease));
+        let mut leases: Vec<Lease> = rows.into_iter().map(|row| row.lease(channel)).collect();
+        owners.turns(channel, |turns| {
+            turns.begin(leases.iter(), now + self.lease);
+            // The wait of a probe says nothing about this process, and must not raise the alert for slow claims.
+            let probes = leases.iter_mut().filter(|lease| turns.is_paused(&lease.delivery.owner));
+            probes.for_each(|lease| lease.waited = Duration::ZERO);
+        });
         owners.look_at_next_turn(channel);
         Ok(leases)
     }
@@ -273,23 +278,33 @@ impl Claiming<'_> {
         let paced = owners.turns(channel, |turns| turns.paced(prefer, slots.saturating_add(SPARE_LANES), now));
         if paced.is_empty() {
             let shares = owners.turns(channel, |turns| turns.deal(prefer, slots, |_| 0, now));
-            let pick = Pick::Shares { shares: &shares, counted, tests: &[] };
+            let pick = Pick::Shares { shares: &shares, counted, passing: &[] };
             let rows = if shares.is_empty() { Vec::new() } else { self.take(connection, pick).await?.rows };
             return Ok((shares, rows));
         }
         let mut transaction = connection.begin().await?;
-        let lanes = Lanes::ask(&mut transaction, channel, &paced, &limits).await?;
+        let mut lanes = Lanes::ask(&mut transaction, channel, &paced, &limits).await?;
         let expired = lanes.expire(&mut transaction, channel, owners.max_age(channel)).await?;
-        let tests = lanes.tests(slots);
-        let shares = owners.turns(channel, |turns| {
+        lanes.choose_probes(&mut transaction, channel, owners.max_age(channel)).await?;
+        // The other half is for probes and for other owners.
+        let passing = lanes.passing(slots.div_ceil(2));
+        let mut shares = owners.turns(channel, |turns| {
             for owner in &paced {
+                if lanes.is_failing(owner) {
+                    turns.note_pause(owner);
+                }
                 if let Err(wait) = lanes.allow(owner) {
                     turns.rest(owner, now, Instant::now() + wait);
                 }
             }
-            turns.deal(prefer, slots - tests.len(), |owner| lanes.allow(owner).unwrap_or(0), now)
+            turns.deal(prefer, slots - passing.len(), |owner| lanes.allow(owner).unwrap_or(0), now)
         });
-        let rows = self.take(&mut transaction, Pick::Shares { shares: &shares, counted, tests: &tests }).await?.rows;
+        // A person's deliveries go in their order, so no later one can be the probe.
+        if self.room_for_large().is_none() {
+            lanes.aim(&mut shares);
+        }
+        let pick = Pick::Shares { shares: &shares, counted, passing: &passing };
+        let rows = self.take(&mut transaction, pick).await?.rows;
         lanes.write_down(&mut transaction, channel, &taken(&rows)).await?;
         transaction.commit().await?;
         self.queue.observers.failures.note_expired(channel, &expired);

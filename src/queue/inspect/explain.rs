@@ -9,7 +9,7 @@ use crate::model::hold::HoldKind;
 use crate::queue::claim::people::LARGE;
 use crate::queue::inspect::messages::{ago, at, error_in_words};
 use crate::queue::inspect::problems::RELAY_LIMITS;
-use crate::queue::sql::{is_ready, marked_attempts, owners_attempts, tls_fault};
+use crate::queue::sql::{is_failing, is_ready, marked_attempts, owners_attempts, tls_fault, was_asked_to_wait};
 
 /// A delivery that has been due for longer than this should have been claimed.
 const LATE: TimeDelta = TimeDelta::seconds(30);
@@ -18,6 +18,9 @@ const LATE: TimeDelta = TimeDelta::seconds(30);
 const LOOKED_AT: i64 = 1_000;
 /// The reasons that cancel a delivery without an operator.
 const CANCELS: [Reason; 4] = [Reason::Abandoned, Reason::Superseded, Reason::ReceiverRemoved, Reason::ReceiverDisabled];
+
+/// The error of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new variant.
+const RECEIVER_FAILING: &str = "receiver_failing";
 
 /// One reason. Several may hold at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +54,9 @@ pub enum Why {
     /// lease ends.
     KeyRests(DateTime<Utc>),
     /// It is tried again at this time, after this many attempts. The last one ended with this error.
+    ///
+    /// With 0 attempts and the error `receiver_failing`, it is due but its owner is paused, because the receiver fails
+    /// every attempt. The time is then that of the owner's next probe.
     Backoff(DateTime<Utc>, i32, String),
     /// It must not be sent before this time.
     Delayed(DateTime<Utc>),
@@ -125,6 +131,10 @@ impl Why {
             Self::Backoff(until, _, error) if *error == Reason::ReceiverPaused.to_string() => {
                 format!("Waits because its receiver is paused. It is looked at again {}.", when(until))
             }
+            Self::Backoff(_, 0, error) if error == RECEIVER_FAILING => {
+                "Its receiver fails every attempt, so it gets one delivery a second. The others follow when one succeeds."
+                    .to_owned()
+            }
             Self::Backoff(until, attempts, error) => {
                 let error = error_in_words(error);
                 format!("Attempt {attempts} did not succeed: {error}. The next attempt is {}.", when(until))
@@ -181,7 +191,8 @@ struct Standing {
     hold_kind: Option<HoldKind>,
     is_probed: bool,
     turn_at: Option<DateTime<Utc>>,
-    stands: bool,
+    was_asked_to_wait: bool,
+    is_failing: bool,
     now: DateTime<Utc>,
 }
 
@@ -275,7 +286,8 @@ async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing
                 nullif(o.held_until, '-infinity') as key_held_until, coalesce(h.held_since, c.held_since) as held_since,
                 case when h.owner is null then c.held_by else h.held_by end as held_by, h.kind as hold_kind,
                 h.is_probed is true as is_probed,
-                l.turn_at, coalesce(l.stands, false) as stands, pg_catalog.statement_timestamp() as now
+                l.turn_at, ", was_asked_to_wait!(), " is true as was_asked_to_wait, ", is_failing!(), " is true as is_failing,
+                pg_catalog.statement_timestamp() as now
            from postrider.deliveries d
            left join postrider.channels c on c.name = d.channel
            left join postrider.delivery_orderings o on o.channel = d.channel and o.ordering_key = d.ordering_key
@@ -332,10 +344,11 @@ impl Standing {
             }
             (Some(since), Some(HoldKind::Customer)) => to.push(Why::Held(since, format!("its customer ({by})"))),
             (Some(since), _) => to.push(Why::Held(since, by)),
-            (None, _) => {
-                let asked = self.turn_at.filter(|at| self.stands && later(at));
-                to.extend(asked.map(Why::AskedToWait));
+            (None, _) if self.was_asked_to_wait => to.extend(self.turn_at.map(Why::AskedToWait)),
+            (None, _) if self.is_failing && !later(&self.due_at) => {
+                to.extend(self.turn_at.map(|probe| Why::Backoff(probe, 0, RECEIVER_FAILING.to_owned())));
             }
+            (None, _) => {}
         }
         if self.claimed {
             to.push(Why::LeaseEnded(self.due_at));
@@ -354,7 +367,9 @@ impl Standing {
                 under_way => Why::OwnersTurn(under_way),
             });
         }
-        let is_explained = to.iter().any(|why| matches!(why, Why::OwnersTurn(1..) | Why::AskedToWait(_)));
+        // A probe is under way only for a moment, but a replica that probes moves the lane's turn.
+        let is_probed = self.is_failing && self.turn_at.is_some_and(|at| at + LATE > self.now);
+        let is_explained = is_probed || to.iter().any(|why| matches!(why, Why::OwnersTurn(1..) | Why::AskedToWait(_)));
         let late = self.due_at + LATE < self.now && self.held_since.is_none() && !is_explained;
         if late && !self.anything_is_attempted(connection).await? {
             to.push(Why::NobodyServes(self.channel.clone()));

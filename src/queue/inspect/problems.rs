@@ -243,7 +243,7 @@ fn waiting(channel: &str, mut late: Vec<Late>, known: &[Problem], replicas: &Rep
     let state = if unserved.is_some() { ProblemState::Unserved } else { ProblemState::Late };
     let cause = unserved.unwrap_or_else(|| {
         format!(
-            "due for over {} s: the receiver is slow, limited or asked for a wait, or all slots are busy",
+            "due for over {} s: the receiver is slow, failing, limited or asked for a wait, or all slots are busy",
             LATE_AFTER.as_secs()
         )
     });

@@ -7,7 +7,8 @@ use uuid::Uuid;
 
 use crate::queue::operate::redirect::follow_receivers;
 use crate::queue::operate::single::{OperateError, Operator, lock, note, note_event};
-use crate::queue::sql::key_times;
+use crate::queue::owners::failing::put_first;
+use crate::queue::sql::{is_failing, key_times};
 
 /// The most deliveries that one call makes due.
 const ROWS: i64 = 1000;
@@ -37,16 +38,17 @@ macro_rules! made_due {
     };
 }
 
-/// The statement that ends the wait that a receiver asked for, in the lanes `l` that match a condition. Without it, due
-/// deliveries would go on waiting. The lane of a held owner keeps the time of its next probe.
+/// The statement that ends the wait of the lanes `l` that match a condition. Without it, due deliveries would go on waiting.
+/// Those that match `$is_forgiven` also forget their failures. The lane of a held owner keeps the time of its next probe.
 macro_rules! wait_ended {
-    ($condition:literal) => {
+    ($condition:literal, $is_forgiven:expr) => {
         concat! {
-            "update postrider.delivery_lanes set turn_at = pg_catalog.statement_timestamp()
+            "update postrider.delivery_lanes l
+                set turn_at = pg_catalog.statement_timestamp(), failures = case when ", $is_forgiven, " then 0 else l.failures end
               where (channel, owner) in (
                     select l.channel, l.owner
                       from postrider.delivery_lanes l
-                     where ", $condition, " and l.stands and l.turn_at > pg_catalog.statement_timestamp()
+                     where ", $condition, " and ((l.stands and l.turn_at > pg_catalog.statement_timestamp()) or ", $is_forgiven, ")
                        and not exists (select from postrider.delivery_holds h where h.channel = l.channel and h.owner = l.owner)
                      order by l.owner
                        for no key update)"
@@ -82,11 +84,16 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
     follow_receivers(&mut transaction, &[id.as_uuid()], by).await?;
     let mut changed = 0;
     for change in [
-        wait_ended!("(l.channel, l.owner) = (select d.channel, d.owner from postrider.deliveries d where d.id = $1)"),
+        // A customer can ask for this too, so a receiver that fails every attempt gets only this delivery.
+        wait_ended!(
+            "(l.channel, l.owner) = (select d.channel, d.owner from postrider.deliveries d where d.id = $1)",
+            "false"
+        ),
         made_due!("d.id = $1", ""),
     ] {
         changed += sqlx::query(change).bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
     }
+    changed += u64::from(put_first(&mut transaction, id).await?);
     if changed > 0 {
         note(&mut transaction, "delivery_made_due", id, by).await?;
     }
@@ -118,8 +125,9 @@ pub enum Waiting {
 }
 
 /// Makes deliveries of a channel due now, for `owner` or for all owners, in several transactions. Returns how many there
-/// were. It also ends the wait after a Retry-After. Attempts under way continue, and deliveries behind others of their
-/// ordering key still wait for their turn. MAX_AGE does not start over. Skips deliveries that another session has locked.
+/// were. It also ends the pause after a Retry-After or after failures. Attempts under way continue, and deliveries behind
+/// others of their ordering key still wait for their turn. MAX_AGE does not start over. Skips deliveries that another
+/// session has locked.
 /// They go to the current URL of a registered receiver. Records `deliveries_made_due` events with the operator's name.
 ///
 /// # Errors
@@ -190,7 +198,8 @@ async fn make_batch_due(
          and ($3::text is null or (select true from postrider.deliveries d
                                     where d.last_error is not null and d.status in ('pending', 'failed') and d.channel = $1
                                       and d.status = 'pending' and d.last_error = $3 and d.owner = l.owner
-                                    limit 1))"
+                                    limit 1))",
+        is_failing!()
     ))
     .bind(channel.as_str())
     .bind(owner)

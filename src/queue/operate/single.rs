@@ -9,6 +9,7 @@ use uuid::Uuid;
 use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::retry::retry_listed;
 use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
+use crate::queue::owners::failing::put_first;
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,6 +95,7 @@ pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator)
         let wish = if BulkAction::Retry.allows(status, ordered) { AFTER_ERASURE } else { "retried" };
         return Err(OperateError::NotAllowed { id, status, ordered, wish });
     }
+    put_first(&mut transaction, id).await?;
     note(&mut transaction, "delivery_retried", id, by).await?;
     transaction.commit().await?;
     Ok(())

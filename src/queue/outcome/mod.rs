@@ -13,7 +13,7 @@ pub(super) mod transaction_guard;
 pub(super) mod write;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use postrider_actors::{ChannelPolicy, Ended, QueueError, Reason, Recorded, Settled, Successor, Verdict};
 use sqlx::{Connection, PgConnection};
@@ -94,12 +94,19 @@ async fn note_answers(recording: Recording<'_>, ended: &[Ended<Effect>], settled
     let Recording { queue, channel, over, .. } = recording;
     let hold_after = queue.lanes.limits(&channel.name).hold_after;
     let mut heard: BTreeMap<&str, Heard> = BTreeMap::new();
-    for (one, settled) in ended.iter().zip(settled) {
-        let says_something = hold_after.is_some() || matches!(one.verdict, Verdict::Retry { owner_waits: Some(_), .. });
-        if says_something && matches!(settled, Settled::Recorded(_)) {
-            heard.entry(&one.owner).or_default().add(&one.verdict);
+    let recorded = ended.iter().zip(settled).filter(|(_, settled)| matches!(settled, Settled::Recorded(_)));
+    let now = Instant::now();
+    queue.lanes.turns(&channel.name, |turns| {
+        for (one, _) in recorded {
+            let change = turns.hear(one, now);
+            let asks = matches!(one.verdict, Verdict::Retry { owner_waits: Some(_), .. });
+            if asks || hold_after.is_some() || change.is_some() {
+                let heard = heard.entry(&one.owner).or_default();
+                heard.add(&one.verdict);
+                heard.change = change.or(heard.change);
+            }
         }
-    }
+    });
     if heard.is_empty() {
         return;
     }
@@ -112,7 +119,7 @@ async fn note_answers(recording: Recording<'_>, ended: &[Ended<Effect>], settled
         Ok(true) => queue.lanes.seen(&channel.name, true),
         Ok(false) => {}
         Err(error) => {
-            tracing::debug!(error = %error, channel = %channel.name, "cannot record the receivers' Retry-After")
+            tracing::debug!(error = %error, channel = %channel.name, "cannot pause or resume receivers")
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use postrider_actors::{ChannelName, Reason, Verdict};
 use sqlx::PgConnection;
 
+use crate::queue::owners::failing::{self, Change};
 use crate::queue::owners::pace::FIRST_PROBE;
 use crate::queue::rows::interval;
 
@@ -22,13 +23,15 @@ pub(in crate::queue) struct Heard {
     failures: u32,
     /// It answered otherwise before those failures.
     answered: bool,
+    /// It has begun or ceased to fail every attempt.
+    pub(in crate::queue) change: Option<Change>,
 }
 
 impl Heard {
     pub(in crate::queue) fn add(&mut self, verdict: &Verdict) {
         match verdict {
-            // This is no failure of the receiver.
-            Verdict::Retry { reason: Reason::SENDER_DIED, .. } => {}
+            // These say nothing about the receiver.
+            Verdict::Retry { reason: Reason::SENDER_DIED, .. } | Verdict::Failed { reason: Reason::Expired } => {}
             Verdict::Retry { owner_waits, .. } => {
                 self.asked = self.asked.max(*owner_waits);
                 self.failures = self.failures.saturating_add(1);
@@ -39,9 +42,9 @@ impl Heard {
     }
 }
 
-/// Pauses owners whose receivers asked for it. If the channel holds owners automatically, also counts failures, and
-/// holds and releases owners. The outcomes are recorded already. If this fails, a later answer says the same again.
-/// Returns true if an owner has a lane now.
+/// Pauses owners whose receivers asked for it or fail every attempt. If the channel holds owners automatically, also counts
+/// failures, and holds and releases owners. The outcomes are recorded already. If this fails, a later answer says the same
+/// again. Returns true if an owner has a lane now.
 pub(in crate::queue) async fn note_answers(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -68,18 +71,24 @@ pub(in crate::queue) async fn note_answers(
         .execute(&mut *connection)
         .await?;
     }
-    let Some(hold_after) = hold_after else { return Ok(!asked.is_empty()) };
-    let answered: Vec<&str> = heard().filter(|(_, heard)| heard.answered).map(|(owner, _)| *owner).collect();
+    let is_well = |heard: &Heard| heard.change == Some(Change::Recovers) || (hold_after.is_some() && heard.answered);
+    let answered: Vec<&str> = heard().filter(|(_, heard)| is_well(heard)).map(|(owner, _)| *owner).collect();
     if !answered.is_empty() {
         forget_failures(&mut *connection, channel, &answered).await?;
     }
     let failing = heard().filter(|(_, heard)| heard.failures > 0);
     let (owners, failures): (Vec<&str>, Vec<i64>) =
         failing.map(|(owner, heard)| (*owner, i64::from(heard.failures))).unzip();
-    if !owners.is_empty() {
-        count_failures(connection, channel, &owners, &failures, hold_after).await?;
+    let counts_to = hold_after.filter(|_| !owners.is_empty());
+    if let Some(hold_after) = counts_to {
+        count_failures(&mut *connection, channel, &owners, &failures, hold_after).await?;
     }
-    Ok(!asked.is_empty() || !owners.is_empty())
+    let dead: Vec<&str> =
+        heard().filter(|(_, heard)| heard.change == Some(Change::Fails)).map(|(owner, _)| *owner).collect();
+    if !dead.is_empty() {
+        failing::pause(connection, channel, &dead).await?;
+    }
+    Ok(!asked.is_empty() || counts_to.is_some() || !dead.is_empty())
 }
 
 /// Owners whose lanes another session has locked. They are skipped, because a later answer says the same again.
@@ -179,11 +188,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_senders_death_neither_counts_towards_a_hold_nor_ends_one() {
+    fn a_senders_death_or_an_expiry_neither_counts_towards_a_hold_nor_ends_one() {
         let mut heard = Heard::default();
         for reason in [Reason::Timeout, Reason::SENDER_DIED] {
             heard.add(&Verdict::Retry { reason, wait: Duration::ZERO, owner_waits: None });
         }
+        heard.add(&Verdict::Failed { reason: Reason::Expired });
         assert_eq!((heard.failures, heard.answered), (1, false));
     }
 }

@@ -12,6 +12,7 @@ use sqlx::{Connection, PgConnection};
 
 use crate::model::hold::HoldKind;
 use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::sql::{is_failing, was_asked_to_wait};
 
 /// An owner that is held, or whose receiver asked for a pause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
@@ -174,17 +175,17 @@ pub async fn holds(
     owners: Option<&[&str]>,
     limit: u32,
 ) -> Result<Vec<Hold>, sqlx::Error> {
-    sqlx::query_as(
+    sqlx::query_as(concat!(
         "select coalesce(h.channel, l.channel) as channel, coalesce(h.owner, l.owner) as owner, h.kind as hold_kind, h.held_since,
                 h.held_by, case when h.is_probed is not false then l.turn_at end as next_try_at, coalesce(l.failures, 0) as failures
            from postrider.delivery_holds h
            full join postrider.delivery_lanes l on l.channel = h.channel and l.owner = h.owner
-          where (h.owner is not null or (l.stands and l.turn_at > pg_catalog.statement_timestamp()))
+          where (h.owner is not null or ", was_asked_to_wait!(), ")
             and ($1::text is null or coalesce(h.channel, l.channel) = $1)
             and ($2::text[] is null or coalesce(h.owner, l.owner) = any ($2))
           order by channel, owner
-          limit $3",
-    )
+          limit $3"
+    ))
     .bind(channel.map(ChannelName::as_str))
     .bind(owners)
     .bind(i64::from(limit))

@@ -5,16 +5,18 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::model::limits::Limits;
 use crate::queue::owners::expire::expire;
+use crate::queue::owners::failing::probes;
 use crate::queue::owners::pace::{Lane, Turn};
-use crate::queue::owners::turns::Taken;
+use crate::queue::owners::turns::{Share, Taken};
 use crate::queue::rows::{from_micros, interval, unsigned};
-use crate::queue::sql::marked_attempts;
+use crate::queue::sql::{is_failing, marked_attempts};
 
 /// The rest of an owner whose lane another session is using. It needs no longer than this.
 const WHILE_LOCKED: Duration = Duration::from_millis(10);
@@ -34,8 +36,11 @@ struct Asked {
     /// `None` if there is nothing to write down.
     turn: Option<Turn>,
     is_probed: bool,
-    /// The due test messages that pass the owner's hold.
-    tests: Vec<Uuid>,
+    is_failing: bool,
+    /// The place of a failing owner's probe in its line; `None`: the front.
+    probe_from: Option<DateTime<Utc>>,
+    /// The deliveries that need no turn: due test messages under a hold, and expired ones of a failing owner.
+    passing: Vec<Uuid>,
 }
 
 #[derive(sqlx::FromRow)]
@@ -44,6 +49,7 @@ struct LaneRow {
     /// The owner has a hold that lets nothing through.
     is_held: bool,
     is_probed: bool,
+    is_failing: bool,
     stands: bool,
     until_turn: i64,
     resumed: Option<f64>,
@@ -60,27 +66,29 @@ struct LaneRow {
 
 impl LaneRow {
     fn asked(&self, limits: &Limits) -> Asked {
-        let Self { is_probed, stands, resumed, tokens, counted, .. } = *self;
+        let Self { is_probed, is_failing, stands, resumed, tokens, counted, .. } = *self;
         let tests = self.tests.clone().unwrap_or_default();
         // A test takes the place of a probe.
         let is_held = self.is_held || !tests.is_empty();
         if is_held || self.until_turn > 0 {
             let wait = if is_held { WHILE_HELD } else { from_micros(self.until_turn) };
-            return Asked { allows: 0, wait, turn: None, is_probed, tests };
+            return Asked { allows: 0, wait, turn: None, is_probed, is_failing, probe_from: None, passing: tests };
         }
         let rate = match (self.per_second.and_then(|rate| NonZeroU32::new(unsigned(rate))), limits.owner_per_second) {
             (Some(own), Some(limit)) if self.only_lowers => Some(own.min(limit)),
             (own, limit) => own.or(limit),
         };
         let (begun, probes) = (unsigned(self.begun), unsigned(self.probes));
-        let turn = Lane { is_probed, stands, resumed, begun, tokens, counted, probes }.turn(rate);
+        let turn = Lane { is_probed, is_failing, stands, resumed, begun, tokens, counted, probes }.turn(rate);
         let room = limits.owner_in_flight.map_or(u32::MAX, |most| most.get().saturating_sub(unsigned(self.under_way)));
         Asked {
             allows: turn.most.min(room),
             wait: if turn.most == 0 { turn.wait } else { WHILE_FULL },
             turn: (turn.most < u32::MAX).then_some(turn),
             is_probed,
-            tests,
+            is_failing,
+            probe_from: None,
+            passing: tests,
         }
     }
 }
@@ -116,15 +124,48 @@ impl Lanes {
         expire(transaction, channel, &dead, max_age).await
     }
 
+    /// Chooses a probe for each failing owner whose turn has come.
+    pub(in crate::queue) async fn choose_probes(
+        &mut self,
+        transaction: &mut PgConnection,
+        channel: &ChannelName,
+        max_age: Option<Duration>,
+    ) -> Result<(), sqlx::Error> {
+        let failing = self.0.iter().filter(|(_, lane)| lane.is_failing && lane.turn.is_some());
+        let failing: Vec<&str> = failing.map(|(owner, _)| owner.as_str()).collect();
+        if failing.is_empty() {
+            return Ok(());
+        }
+        for probe in probes(transaction, channel, &failing, max_age).await? {
+            let chosen = |lane: &mut Asked| (lane.probe_from, lane.passing) = (probe.ready_from, probe.expired);
+            self.0.entry(probe.owner).and_modify(chosen);
+        }
+        Ok(())
+    }
+
     /// The attempts of an owner that may begin, or how long to wait before asking again.
     pub(in crate::queue) fn allow(&self, owner: &str) -> Result<u32, Duration> {
         let lane = self.0.get(owner).ok_or(WHILE_LOCKED)?;
         if lane.allows > 0 { Ok(lane.allows) } else { Err(lane.wait) }
     }
 
-    /// Up to `most` test messages that may begin although their owners are held.
-    pub(in crate::queue) fn tests(&self, most: usize) -> Vec<Uuid> {
-        self.0.values().flat_map(|lane| &lane.tests).copied().take(most).collect()
+    /// Whether an owner is paused because its receiver fails every attempt.
+    pub(in crate::queue) fn is_failing(&self, owner: &str) -> bool {
+        self.0.get(owner).is_some_and(|lane| lane.is_failing)
+    }
+
+    /// Points the share of each failing owner at its probe.
+    pub(in crate::queue) fn aim(&self, shares: &mut [Share]) {
+        for share in shares {
+            if let Some(from) = self.0.get(&*share.owner).and_then(|lane| lane.probe_from) {
+                share.from = Some(from);
+            }
+        }
+    }
+
+    /// Up to `most` deliveries that may begin although their owners are held or paused.
+    pub(in crate::queue) fn passing(&self, most: usize) -> Vec<Uuid> {
+        self.0.values().flat_map(|lane| &lane.passing).copied().take(most).collect()
     }
 
     /// Writes down the new state of the lanes. One that allowed attempts and got none keeps its turn.
@@ -181,6 +222,7 @@ async fn read(
 ) -> Result<Vec<LaneRow>, sqlx::Error> {
     sqlx::query_as(concat!(
         "select o.owner, h.is_probed is false as is_held, h.is_probed is true as is_probed, l.stands is true as stands,
+                ", is_failing!(), " is true and h.owner is null as is_failing,
                 coalesce(date_part('epoch', l.turn_at - statement_timestamp()) * 1000000, 0)::bigint as until_turn,
                 date_part('epoch', statement_timestamp() - l.resumed_at) as resumed, coalesce(l.begun, 0) as begun,
                 coalesce(l.tokens, 1) as tokens, coalesce(date_part('epoch', statement_timestamp() - l.tokens_at), 0) as counted,
@@ -192,7 +234,7 @@ async fn read(
                 case when $3 then ", marked_attempts!("$1", "o.owner"), "::integer else 0 end as under_way
            from unnest($2::text[]) as o (owner)
            left join lateral (
-                select l.owner, l.stands, l.turn_at, l.resumed_at, l.begun, l.tokens, l.tokens_at, l.probes
+                select l.owner, l.stands, l.turn_at, l.resumed_at, l.begun, l.tokens, l.tokens_at, l.probes, l.failures
                   from postrider.delivery_lanes l
                  where l.channel = $1 and l.owner = o.owner
                    for no key update skip locked) l on true

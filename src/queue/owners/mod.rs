@@ -12,6 +12,7 @@ mod budget;
 pub(super) mod channel_holds;
 pub(super) mod counts;
 mod expire;
+pub(super) mod failing;
 pub(super) mod holds;
 pub(super) mod lanes;
 mod pace;

@@ -4,6 +4,8 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
+use crate::queue::owners::failing::BETWEEN_PROBES;
+
 /// Attempts that a lane may begin at once after a pause. The total doubles with each second that follows.
 const FIRST_SECOND: f64 = 10.0;
 /// After this many seconds, the pause limits a lane no longer. `is_paced` in sql.rs has the same number.
@@ -17,6 +19,8 @@ const LONGEST_PROBE: Duration = Duration::from_secs(3600);
 pub(super) struct Lane {
     /// The owner has a hold that is probed.
     pub(super) is_probed: bool,
+    /// The owner is paused because its receiver fails every attempt.
+    pub(super) is_failing: bool,
     pub(super) stands: bool,
     /// Seconds since it started again after a pause; `None` if there was no pause, or long ago.
     pub(super) resumed: Option<f64>,
@@ -47,6 +51,10 @@ impl Lane {
             let wait = FIRST_PROBE.saturating_mul(2 << self.probes.min(6)).min(LONGEST_PROBE);
             let probes = self.probes.saturating_add(1).min(100);
             return Turn { most: 1, wait, stands: true, resumes: false, begun: 0, tokens: self.tokens, probes };
+        }
+        if self.is_failing {
+            let (wait, tokens) = (BETWEEN_PROBES, self.tokens);
+            return Turn { most: 1, wait, stands: true, resumes: false, begun: 0, tokens, probes: 0 };
         }
         let (resumed, begun) = if self.stands { (Some(0.0), 0) } else { (self.resumed, self.begun) };
         let rising = resumed.filter(|since| *since < RISES_FOR).map(|since| risen(since) - f64::from(begun));
@@ -93,7 +101,16 @@ mod tests {
     use super::*;
 
     fn lane() -> Lane {
-        Lane { is_probed: false, stands: false, resumed: None, begun: 0, tokens: 1.0, counted: 0.0, probes: 0 }
+        Lane {
+            is_probed: false,
+            is_failing: false,
+            stands: false,
+            resumed: None,
+            begun: 0,
+            tokens: 1.0,
+            counted: 0.0,
+            probes: 0,
+        }
     }
 
     #[test]

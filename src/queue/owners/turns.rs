@@ -15,6 +15,7 @@ use postrider_actors::{ClaimToken, Ended, Lease, Reason, Verdict};
 
 use crate::model::limits::Limits;
 use crate::queue::claim::people::Prefer;
+use crate::queue::owners::failing::{Change, Streak};
 use crate::queue::owners::search::{Found, Newest, Sweep, Swept};
 use crate::queue::owners::window::{Began, Condition, LARGEST, Window};
 
@@ -64,6 +65,7 @@ struct Owner {
     waiting: Option<Waiting>,
     under_way: u32,
     window: Window,
+    streak: Streak,
     /// The end of its last attempt.
     ended_at: Option<Instant>,
 }
@@ -274,7 +276,8 @@ impl Turns {
                 let (took, last) = *taken.get(&*share.owner)?;
                 let at_most = waiting.at_most.saturating_sub(took);
                 (took == share.most && at_most > 0).then_some(Waiting {
-                    from: Some(last),
+                    // A probe may have come from the end of the line.
+                    from: (!owner.streak.is_paused).then_some(last),
                     at_most,
                     place: self.places,
                     ..waiting
@@ -316,6 +319,29 @@ impl Turns {
                 self.attempts.insert(lease.token, Attempt { owner: Arc::clone(name), began, lease_ends });
             }
         }
+    }
+
+    /// Counts a recorded outcome towards the pause of a receiver that [fails](super::failing).
+    pub(in crate::queue) fn hear<E>(&mut self, ended: &Ended<E>, now: Instant) -> Option<Change> {
+        let adapts = self.adaptive_slots.is_some();
+        let owner = self.owners.get_mut(ended.owner.as_str()).filter(|owner| adapts || owner.streak.is_paused)?;
+        let change = owner.streak.add(&ended.verdict, now)?;
+        if change == Change::Recovers {
+            owner.window.recover();
+        }
+        Some(change)
+    }
+
+    /// Notes that the lane of an owner is paused for failures, perhaps by another replica.
+    pub(in crate::queue) fn note_pause(&mut self, owner: &str) {
+        let owner = self.owner(owner);
+        owner.streak.paused();
+        // The probe may be a delivery that was put first.
+        owner.waiting.iter_mut().for_each(|waiting| waiting.from = None);
+    }
+
+    pub(in crate::queue) fn is_paused(&self, owner: &str) -> bool {
+        self.owners.get(owner).is_some_and(|owner| owner.streak.is_paused)
     }
 
     pub(super) fn end<E>(&mut self, ended: &Ended<E>) {

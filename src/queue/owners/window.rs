@@ -25,6 +25,8 @@ pub(super) struct Window {
     size: f64,
     /// How often it was halved.
     falls: u32,
+    /// It has not fallen since it began.
+    doubles: bool,
     has_just_succeeded: bool,
     pub(super) condition: Condition,
 }
@@ -40,7 +42,7 @@ pub(super) struct Began {
 
 impl Default for Window {
     fn default() -> Self {
-        Self { size: FIRST, falls: 0, has_just_succeeded: false, condition: Condition::Well }
+        Self { size: FIRST, falls: 0, doubles: true, has_just_succeeded: false, condition: Condition::Well }
     }
 }
 
@@ -55,6 +57,11 @@ impl Window {
             Condition::Well => Duration::from_secs(300),
             Condition::Refusing | Condition::Silent => Duration::from_secs(2 * 3600),
         }
+    }
+
+    /// Begins anew after an outage, because its falls say nothing about the receiver that has come back.
+    pub(super) const fn recover(&mut self) {
+        (self.size, self.doubles) = (self.size.max(FIRST), true);
     }
 
     /// `under_way` includes the attempt that begins.
@@ -73,12 +80,13 @@ impl Window {
                 self.condition = if is_silent { Condition::Silent } else { Condition::Refusing };
                 if counts && is_overload(reason) {
                     (self.size, self.falls) = ((self.size / 2.0).max(1.0), self.falls.wrapping_add(1));
+                    self.doubles = false;
                 }
             }
             Verdict::Succeeded => {
                 (self.condition, self.has_just_succeeded) = (Condition::Well, true);
                 if counts && began.was_used {
-                    let step = if self.falls == 0 { 1.0 } else { 1.0 / self.size.floor() };
+                    let step = if self.doubles { 1.0 } else { 1.0 / self.size.floor() };
                     self.size = (self.size + step).min(f64::from(largest).max(FIRST));
                 }
             }
@@ -121,6 +129,14 @@ mod tests {
             assert_eq!([overload; 5].map(|error| round(&mut window, error)), [8, 4, 2, 1, 1]);
             assert_eq!(round(&mut window, None), 2);
         }
+    }
+
+    #[test]
+    fn a_window_doubles_again_after_an_outage() {
+        let mut window = Window::default();
+        assert_eq!([Some("503"); 3].map(|error| round(&mut window, error)), [2, 1, 1]);
+        window.recover();
+        assert_eq!([None; 4].map(|error| round(&mut window, error)), [8, 16, 32, 64]);
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod cleanup;
 mod deadlocks;
 mod effects;
 mod enqueue;
+mod failing;
 mod former_urls;
 mod handover;
 pub mod harness;

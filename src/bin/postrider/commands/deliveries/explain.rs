@@ -44,6 +44,8 @@ async fn next_step(connection: &mut PgConnection, why: &Why, id: DeliveryId) -> 
         }
         Why::Held(..) => ("", "release", "starts sending again"),
         Why::ReceiverDead(..) => ("once the receiver works, ", "release", "starts sending at once"),
+        // The first probe that succeeds ends this wait.
+        Why::Backoff(_, 0, _) => return Ok(None),
         Why::Backoff(..) => ("once the cause is fixed, ", "make-due", "sends it now"),
         _ => return Ok(None),
     };
