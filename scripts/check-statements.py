@@ -25,7 +25,7 @@ NO_WORD: re.Pattern[str] = re.compile(r"--[^\n]*|(\b[eE])?'[^']*'|\b(true|false|
 # These run inside a `do` block, which pg_stat_statements does not look into.
 BLOCKS: tuple[str, ...] = (
     "table_locks.sql", "functions.sql", "more_arguments.sql", "script.sql", "functions.rs", "script.rs", "rules.rs",
-    "transfer.sql",
+    "transfer.sql", "retired.sql",
 )
 
 

@@ -11,9 +11,8 @@ declare
     began numeric;
 begin
     if not is_indexed then
-        drop index postrider.deliveries_succeeded_by_owner, postrider.deliveries_by_reference, postrider.deliveries_by_recipient,
-                   postrider.deliveries_by_message_id, postrider.deliveries_pending_by_reference,
-                   postrider.deliveries_pending_by_recipient;
+        drop index postrider.deliveries_period_owner, postrider.deliveries_period_reference, postrider.deliveries_period_address,
+                   postrider.deliveries_period_message_id;
     end if;
     execute format('select count(%s) from generate_series(1, 20) n', call);
     began := pg_temp.cpu();

@@ -41,7 +41,8 @@ CREATE INDEX api_tokens_by_customer ON postrider.api_tokens (customer, id)
 CREATE INDEX api_tokens_by_expiry ON postrider.api_tokens (expires_at)
     WHERE expires_at IS NOT NULL;
 
--- Large content, by the event_id of its deliveries. It is deleted when all of them are deleted or erased.
+-- Content that is stored apart, by the event_id of its deliveries. It is deleted when all of them are deleted or
+-- erased.
 CREATE TABLE postrider.bodies (
     id         uuid NOT NULL,
     -- The deliveries that share this content.
@@ -164,28 +165,16 @@ CREATE TABLE postrider.deliveries (
     PRIMARY KEY (id)
 ) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=1, fillfactor=50, autovacuum_vacuum_cost_limit=10000);
 
--- Pending security events about a stream itself, such as a change of its status.
-CREATE INDEX deliveries_about_streams ON postrider.deliveries (owner, created_at, id)
-    WHERE channel = 'ssf_push' AND status = 'pending' AND (subject = owner) IS TRUE;
-
--- Finds finished mail by its Message-ID. Pending mail is left out to keep recording fast.
-CREATE INDEX deliveries_by_message_id ON postrider.deliveries (lower("left"(COALESCE(metadata ->> 'message_id', "substring"(split_part(replace(encode(decode("substring"("left"(payload #>> '{message,mime}'::text[], 8192), '^(?:[A-Za-z0-9+/]{4})*'), 'base64'), 'escape'), chr(13), ''), repeat(chr(10), 2), 1), '(?in)^message-id:[[:space:]]*<([^>]+)>')), 254)) COLLATE "C", id)
-    WHERE status <> 'pending' AND ((channel = ANY (ARRAY['email', 'announcement'])) AND (metadata ? 'message_id' OR (payload -> 'message') ? 'mime')) IS TRUE;
-
 -- Counts, lists and cancels an owner's deliveries. Successes are left out to keep it small.
 CREATE INDEX deliveries_by_owner ON postrider.deliveries (channel, owner, status)
     WHERE status <> 'succeeded';
 
--- Finds finished mail by its address.
-CREATE INDEX deliveries_by_recipient ON postrider.deliveries (lower("left"(payload #>> '{message,address}'::text[], 254)) COLLATE "C", id)
-    WHERE status <> 'pending' AND (channel = 'email' OR channel = 'announcement' AND payload ? 'message') IS TRUE;
-
--- Finds finished deliveries by the host's reference.
-CREATE INDEX deliveries_by_reference ON postrider.deliveries (lower("left"(metadata ->> 'reference', 254)) COLLATE "C", id)
-    WHERE status <> 'pending' AND (metadata ? 'reference') IS TRUE;
-
 -- For lists, counts and cleanup.
 CREATE INDEX deliveries_by_status ON postrider.deliveries (channel, status, status_since, id);
+
+-- Finds a subject's unfinished SCIM changes and security events, and those about a stream itself.
+CREATE INDEX deliveries_by_subject ON postrider.deliveries (channel, owner, subject, ordinal)
+    WHERE (channel = ANY ('{scim,ssf_poll,ssf_push}'::text[])) AND (status = ANY ('{pending,failed}'::text[]));
 
 -- Lets one delivery wait for each dedup key.
 CREATE UNIQUE INDEX deliveries_dedup ON postrider.deliveries (channel, dedup_key, dedup_after)
@@ -199,53 +188,49 @@ CREATE INDEX deliveries_due ON postrider.deliveries (channel, ready_at) WITH (de
 CREATE INDEX deliveries_in_lanes ON postrider.deliveries (channel, owner, claimable, ready_at) WITH (deduplicate_items=off)
     WHERE status = 'pending' AND parked;
 
--- Security events that 0.1.0 ordered for a whole stream instead of an account.
-CREATE INDEX deliveries_in_stream_order ON postrider.deliveries (owner, subject)
-    WHERE channel = 'ssf_push' AND (status = ANY (ARRAY['pending', 'failed'])) AND (ordering_key = owner) IS TRUE;
-
 -- Groups present problems by error and owner.
 CREATE INDEX deliveries_in_trouble ON postrider.deliveries (channel, status, last_error, owner)
     WHERE last_error IS NOT NULL AND (status = ANY (ARRAY['pending', 'failed']));
-
--- The successful webhooks of one endpoint, for its customer's log.
-CREATE INDEX deliveries_log ON postrider.deliveries (owner, status_since, id)
-    WHERE channel = 'webhook' AND status = 'succeeded';
-
--- Finds an account's announcements when it is purged. It comes with the identity schema.
-CREATE INDEX deliveries_of_announcements ON postrider.deliveries (owner)
-    WHERE channel = 'announcement' AND ordering_key IS NULL;
-
--- Finds a newer SCIM change of the same subject. It comes with the identity schema.
-CREATE INDEX deliveries_of_scim ON postrider.deliveries (owner, subject, ordinal)
-    WHERE channel = 'scim' AND status = 'pending';
 
 -- Finds the first unfinished delivery of a key.
 CREATE INDEX deliveries_order ON postrider.deliveries (channel, ordering_key, ordinal)
     WHERE ordering_key IS NOT NULL AND (status = ANY (ARRAY['pending', 'failed']));
 
--- Finds pending mail by its address. It is separate so that recording writes to a small index.
-CREATE INDEX deliveries_pending_by_recipient ON postrider.deliveries (lower("left"(payload #>> '{message,address}'::text[], 254)) COLLATE "C", id)
-    WHERE status = 'pending' AND (channel = 'email' OR channel = 'announcement' AND payload ? 'message') IS TRUE;
+-- Finds mail and security events by their address. Its first column is postrider.index_key.
+CREATE INDEX deliveries_period_address ON postrider.deliveries ((((('x' || "left"(id::text, 7)))::bit(25)::bigint << 32) + hashtext(lower(COALESCE(payload #>> '{message,address}'::text[], payload #>> '{subject,user,email}'::text[])))), id)
+    WHERE (channel = ANY ('{email,announcement,ssf_poll,ssf_push}'::text[])) IS TRUE;
 
--- Finds pending deliveries by the host's reference.
-CREATE INDEX deliveries_pending_by_reference ON postrider.deliveries (lower("left"(metadata ->> 'reference', 254)) COLLATE "C", id)
-    WHERE status = 'pending' AND (metadata ? 'reference') IS TRUE;
+-- Finds mail by its own Message-ID.
+CREATE INDEX deliveries_period_message_id ON postrider.deliveries ((((('x' || "left"(id::text, 7)))::bit(25)::bigint << 32) + hashtext(lower(COALESCE(metadata ->> 'message_id', "substring"(split_part(replace(encode(decode("substring"("left"(payload #>> '{message,mime}'::text[], 8192), '^(?:[A-Za-z0-9+/]{4})*'), 'base64'), 'escape'), chr(13), ''), repeat(chr(10), 2), 1), '(?in)^message-id:[[:space:]]*<([^>]+)>'))))), id)
+    WHERE ((channel = ANY ('{email,announcement}'::text[])) AND (metadata ? 'message_id' OR (payload -> 'message') ? 'mime')) IS TRUE;
+
+-- Finds an owner's successes, which deliveries_by_owner lacks.
+CREATE INDEX deliveries_period_owner ON postrider.deliveries ((((('x' || "left"(id::text, 7)))::bit(25)::bigint << 32) + hashtext(owner)), id)
+    WHERE (status = 'succeeded') IS TRUE;
+
+-- Finds deliveries by the host's reference.
+CREATE INDEX deliveries_period_reference ON postrider.deliveries ((((('x' || "left"(id::text, 7)))::bit(25)::bigint << 32) + hashtext(lower(metadata ->> 'reference'))), id)
+    WHERE (metadata ? 'reference') IS TRUE;
+
+-- Finds a person's other deliveries for erase. Sealed mail to several people has the empty subject.
+CREATE INDEX deliveries_period_subject ON postrider.deliveries ((((('x' || "left"(id::text, 7)))::bit(25)::bigint << 32) + hashtext(
+CASE
+    WHEN channel = ANY ('{email,announcement}'::text[]) THEN ''
+    ELSE subject
+END)), id)
+    WHERE 
+CASE
+    WHEN channel = ANY ('{email,announcement}'::text[]) THEN (payload #> '{message,recipients,1}'::text[]) IS NOT NULL
+    ELSE channel <> 'webhook' AND subject IS NOT NULL
+END;
 
 -- Claims read one owner's deliveries from here, when owners take turns.
 CREATE INDEX deliveries_ready ON postrider.deliveries (channel, owner COLLATE "C", ready_at) WITH (deduplicate_items=off)
     WHERE (status = 'pending' AND (claimable OR parked)) IS TRUE;
 
--- Finds an owner's successes, which deliveries_by_owner lacks.
-CREATE INDEX deliveries_succeeded_by_owner ON postrider.deliveries (owner COLLATE "C", id)
-    WHERE (status = 'succeeded') IS TRUE;
-
 -- The security events that a receiver has yet to poll. It comes with the identity schema.
 CREATE INDEX deliveries_to_fetch ON postrider.deliveries (owner, id)
     WHERE channel = 'ssf_poll' AND status = 'pending';
-
--- The part of deliveries_to_fetch that is about the stream itself.
-CREATE INDEX deliveries_to_fetch_of_streams ON postrider.deliveries (owner, id)
-    WHERE channel = 'ssf_poll' AND status = 'pending' AND (subject = owner) IS TRUE;
 
 -- The rules of this table are triggers on updates, because check constraints would slow down recording.
 CREATE CONSTRAINT TRIGGER deliveries_attempts AFTER UPDATE OF attempt, attempts_at_retry ON postrider.deliveries
@@ -392,6 +377,8 @@ CREATE INDEX delivery_releases_of_keys ON postrider.delivery_releases (channel, 
 CREATE TABLE postrider.erasures (
     due_at   timestamptz NOT NULL,
     delivery uuid NOT NULL,
+    -- A body that cleanup deletes if no delivery needs it. The delivery is then a random value.
+    body     uuid,
     PRIMARY KEY (delivery)
 );
 

@@ -38,7 +38,8 @@ pub async fn delete_account(
     // The channel also sends large mail, such as a last export of the account's data. That stays.
     let announcements = "select postrider.erase_deliveries(array(
          select d.id from postrider.deliveries d
-          where d.channel = 'announcement' and d.owner = $1 and d.ordering_key is null and not d.payload ? 'message'
+          where d.id = any ((select postrider.deliveries_of(channels => '{announcement}', owners => array[$1]))::uuid[])
+            and d.ordering_key is null and not d.payload ? 'message'
           order by d.id
             for update))";
     statement::query(announcements).bind(account.to_string()).execute(&mut *connection).await?;

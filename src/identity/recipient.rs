@@ -2,8 +2,8 @@
 
 use sqlx::PgConnection;
 
-/// The owner of the e-mails to an address, or to the account with this handle. `None` if there is no such account, and none
-/// of the latest 20,000 e-mails in each status went to the address.
+/// The owner of the e-mails to an address, or to the account with this handle. `None` if there is no such account, and no
+/// stored e-mail went to the address.
 ///
 /// # Errors
 /// The database failed.
@@ -23,14 +23,17 @@ pub async fn owner_of_mail(
                limit 1),
              -- Services that record from SQL have their own accounts.
              (select d.owner
-                from pg_catalog.unnest('{pending,failed,cancelled,succeeded}'::text[]) as s (status)
+                from postrider.periods() as p (id)
                cross join lateral (
-                     select d.owner, d.payload
+                     select d.owner
                        from postrider.deliveries d
-                      where d.channel = 'email' and d.status = s.status
-                      order by d.status_since desc, d.id desc
-                      limit 20000) d
-               where $1 like '%@%' and pg_catalog.lower(d.payload #>> '{message,address}') = pg_catalog.lower($1)
+                      where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true
+                        and postrider.index_key(id => d.id, key => pg_catalog.lower(coalesce(
+                                d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
+                            = postrider.index_key(id => p.id, key => pg_catalog.lower($1))
+                        and (d.channel = 'email' and pg_catalog.lower(d.payload #>> '{message,address}') = pg_catalog.lower($1)) is true
+                     offset 0) d
+               where $1 like '%@%'
                limit 1))",
     )
     .bind(address_or_handle.trim())

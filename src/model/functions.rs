@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 9;
+pub(crate) const REVISION: i32 = 10;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type Function = (&'static str, &'static str);
@@ -21,6 +21,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "catch_up_key",
         "check_expansion",
         "check_size",
+        "deliveries_of",
         "draw_ordinals",
         "end_hold",
         "enqueue",
@@ -37,6 +38,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "record_delivery",
         "refuse_broken_rule",
         "refuse_destination",
+        "release_bodies",
         "results",
         "schedule",
         "try_call",
@@ -71,9 +73,11 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "account_id",
         "built_in_channels",
         "built_in_max_age",
+        "index_key",
         "mail_owner",
         "make_delivery",
         "new_id",
+        "periods",
     ]
 };
 

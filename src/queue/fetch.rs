@@ -53,9 +53,8 @@ pub async fn waiting(
         }
         Which::AboutOwner => {
             "select d.id, d.payload::text from postrider.deliveries d
-              where d.channel = $1 and d.owner = $2 and d.status = 'pending' and d.ordering_key is null
-                and (d.subject = d.owner) is true -- written as in the index
-              order by d.id
+              where d.channel = $1 and d.owner = $2 and d.subject = $2 and d.status = 'pending' and d.ordering_key is null
+              order by d.id::text collate \"C\" -- no index has this order, so the planner takes the one with the subject
               limit $3"
         }
     };

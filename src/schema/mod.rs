@@ -6,6 +6,7 @@ mod installed;
 mod lock;
 mod ownership;
 mod plan;
+mod retired;
 #[cfg(all(test, feature = "cli"))]
 mod rules;
 mod script;
@@ -18,6 +19,8 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 pub(crate) use self::installed::{Installed, installed_functions};
 use self::lock::Locks;
+#[cfg(feature = "service")]
+pub(crate) use self::retired::has_retired_indexes;
 pub use self::script::migration_sql;
 use self::settings::Before;
 pub(crate) use self::table_locks::lock_tables;
@@ -133,7 +136,8 @@ struct Unlisted;
 /// once: one migrates, and the others wait. If there is nothing to do, this only reads, and needs no right to create
 /// anything. That includes a database of a newer release that this one [can work with](check_schema).
 ///
-/// New tables and functions get the owner of the existing ones, also if an administrator migrates.
+/// New tables and functions get the owner of the existing ones, also if an administrator migrates. The indexes that only
+/// 0.3.0 uses are dropped by the first call that finds none of its replicas running.
 ///
 /// Hosts can record meanwhile. A migration gives way to them if it cannot lock its tables within half a second, and tries
 /// again. It builds indexes on large tables concurrently, and logs its progress.
@@ -174,16 +178,16 @@ async fn parts(connection: &mut PgConnection, adds_identity: bool) -> Result<Vec
 async fn migrate_parts(connection: &mut PgConnection, adds_identity: bool) -> Result<(), MigrateError> {
     refuse_old_server(connection).await?;
     let parts = parts(connection, adds_identity).await?;
-    if is_complete(connection, &parts).await?
-        && !functions::are_due(connection, &parts).await.map_err(failed)?
-        && !ownership::is_due(connection).await.map_err(failed)?
+    if !is_complete(connection, &parts).await?
+        || functions::are_due(connection, &parts).await.map_err(failed)?
+        || ownership::is_due(connection).await.map_err(failed)?
     {
-        return Ok(());
+        let before = Before::set(connection).await.map_err(failed)?;
+        let migrated = migrate_locked(connection, adds_identity).await;
+        before.restore(connection).await;
+        migrated?;
     }
-    let before = Before::set(connection).await.map_err(failed)?;
-    let migrated = migrate_locked(connection, adds_identity).await;
-    before.restore(connection).await;
-    migrated
+    retired::drop_indexes(connection).await.map_err(failed)
 }
 
 fn failed(error: sqlx::Error) -> MigrateError {

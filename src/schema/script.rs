@@ -7,7 +7,8 @@ use super::apply::LONGEST_WAIT_FOR_TABLES;
 use super::plan::{Indexes, Plan};
 use super::settings::WHILE_MIGRATING;
 use super::{
-    IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, newest, oldest_supported_server, ownership, table_locks,
+    IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, newest, oldest_supported_server, ownership, retired,
+    table_locks,
 };
 
 /// The SQL that does the same as [`migrate`](crate::migrate), or, unless it `adds_identity`, as
@@ -45,6 +46,7 @@ pub fn migration_sql(adds_identity: bool) -> String {
         tables_to_transfer = ownership::tables(),
         lock_tables = table_locks::block("to_lock", LONGEST_WAIT_FOR_TABLES),
         functions = functions::block(),
+        drop_retired_indexes = retired::block(),
     )
 }
 

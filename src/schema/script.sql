@@ -121,6 +121,11 @@ begin
     end loop;
 
 {functions}
+
+    -- Logins must not wait for the locks above while this waits for another one.
+    if to_lock = '{{}}' or 'postrider.deliveries' = any (to_lock) then
+{drop_retired_indexes}
+    end if;
 end
 $postrider$;
 

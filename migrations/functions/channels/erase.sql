@@ -62,6 +62,26 @@ begin
         raise warning 'postrider: no address of this account is known, so mail that was recorded without an account stays'
             using hint = 'Call erase again with each address that the person has had.';
     end if;
+    -- The indexes give candidates.
+    ids := postrider.deliveries_of('{announcement,email}', names) || array(
+        with periods (id) as materialized (select p.id from postrider.periods() as p (id))
+        select d.id
+          from postrider.deliveries d
+         where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true
+           and postrider.index_key(d.id, lower(coalesce(d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
+               = any (array(select postrider.index_key(p.id, a.address)
+                              from periods p, unnest(mailboxes || array(select jsonb_object_keys(former))) as a (address)))
+         union all
+        -- Sealed mail that names several recipients stands under the empty subject.
+        select d.id
+          from postrider.deliveries d
+         where case when d.channel = any ('{email,announcement}')
+                    then d.subject <> d.owner or d.payload #> '{message,recipients,1}' is not null
+                    else d.channel <> 'webhook' and d.subject is not null end
+           and postrider.index_key(d.id, case when d.channel = any ('{email,announcement}')
+                                                   and d.payload #> '{message,recipients,1}' is not null then ''
+                                              else d.subject end)
+               = any (array(select postrider.index_key(p.id, n.name) from periods p, unnest(names || ''::text) as n (name))));
     select count(*), array_agg(d.id) filter (where m.is_theirs) into remaining, ids
       from postrider.deliveries d
      cross join lateral (
@@ -72,8 +92,9 @@ begin
                         when d.channel in ('ssf_poll', 'ssf_push') then
                             d.subject = any (names) or lower(d.payload #>> '{subject,user,email}') = any (mailboxes)
                         else d.subject = any (names) end) as m (is_theirs)
-     -- The subject of a webhook is a customer, not a person.
-     where d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)
+     where d.id = any (ids)
+       -- The subject of a webhook is a customer, not a person.
+       and (d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)) is true
        -- Another person's sealed mail keeps all recipients until it is sent, because the seal opens only with them.
        and (m.is_theirs
             or case when d.channel in ('announcement', 'email') and jsonb_typeof(d.payload #> '{message,recipients}') = 'array' then

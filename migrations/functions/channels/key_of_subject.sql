@@ -10,14 +10,16 @@ begin
     if pg_collation_for(stream) <> '"default"' then
         return postrider.key_of_subject(stream collate "default", account, sub);
     end if;
-    if account = (select d.subject
-                    from postrider.deliveries d
-                   where d.channel = 'ssf_push' and d.status in ('pending', 'failed') and (d.ordering_key = d.owner) is true
-                     and d.owner = stream and d.subject >= account
-                   order by d.subject
-                   limit 1)
-       and postrider.last_unfinished_ordinal('ssf_push', stream || '/' || account) is null then
-        return stream;
+    if postrider.last_unfinished_ordinal('ssf_push', stream) is not null then
+        if account = (select d.subject
+                        from postrider.deliveries d
+                       where d.channel = 'ssf_push' and d.status in ('pending', 'failed') and (d.ordering_key = d.owner) is true
+                         and d.owner = stream and d.subject >= account and d.subject <= account
+                       order by d.subject
+                       limit 1)
+           and postrider.last_unfinished_ordinal('ssf_push', stream || '/' || account) is null then
+            return stream;
+        end if;
     end if;
     if account <> sub then
         -- A key has at most 500 bytes.

@@ -25,8 +25,8 @@ begin
     end loop;
     perform postrider.erase_deliveries(array(
         select d.id from postrider.deliveries d
-         where d.channel = 'announcement' and d.owner = account::text and d.ordering_key is null
-           and not d.payload ? 'message'
+         where d.id = any ((select postrider.deliveries_of('{announcement}', array[account::text]))::uuid[])
+           and d.ordering_key is null and not d.payload ? 'message'
          order by d.id
            for update));
     -- Memberships are locked before the groups' keys, as in remove_member.

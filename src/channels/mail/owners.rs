@@ -18,7 +18,7 @@ pub(crate) async fn owners_of_person(
     if accounts.is_empty() && Uuid::try_parse(name).is_ok() {
         return Ok(vec![name.to_ascii_lowercase()]);
     }
-    // The last select is written for the two indexes by recipient: one has the pending deliveries, the other the rest.
+    // The last select is written for the index `deliveries_period_address`.
     let mut owners: Vec<String> = sqlx::query_scalar(
         "with named (address) as (select postrider.mail_address($1))
          select pg_catalog.unnest($2::text[])
@@ -30,11 +30,18 @@ pub(crate) async fn owners_of_person(
          select $1 where exists (select from postrider.deliveries d where d.channel = $3 and d.owner = $1 and d.status <> 'succeeded')
           union
          select d.owner
-           from postrider.deliveries d
-          where (d.channel = 'email' or (d.channel = 'announcement' and d.payload ? 'message')) is true
-            and pg_catalog.lower(pg_catalog.left(d.payload #>> '{message,address}', 254)) collate \"C\"
-                = (select pg_catalog.lower(n.address) from named n)
-            and (d.status = 'pending' or d.status <> 'pending') and d.subject is distinct from $4",
+           from named n, postrider.periods() as p (id)
+          cross join lateral (
+                select d.owner
+                  from postrider.deliveries d
+                 where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true
+                   and postrider.index_key(id => d.id, key => pg_catalog.lower(coalesce(
+                           d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
+                       = postrider.index_key(id => p.id, key => pg_catalog.lower(n.address))
+                   and (d.channel in ('email', 'announcement') and d.subject is distinct from $4
+                        and pg_catalog.lower(d.payload #>> '{message,address}') = pg_catalog.lower(n.address)) is true
+                offset 0) d
+          where n.address is not null",
     )
     .bind(name)
     .bind(&accounts)

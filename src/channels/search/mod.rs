@@ -150,6 +150,7 @@ impl Criteria {
     }
 }
 
+const IS_MAIL: &str = "d.channel in ('email', 'announcement')";
 const TEXT: &str = concat!(
     "pg_catalog.lower($0[1]) in (pg_catalog.lower(d.subject), pg_catalog.lower(d.ordering_key), pg_catalog.lower(d.dedup_key),
          pg_catalog.lower(d.owner), pg_catalog.lower(pg_catalog.split_part(d.destination, '?', 1)), pg_catalog.lower(",
@@ -217,17 +218,17 @@ async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<Term, s
     let to = to.strip_suffix('>').and_then(|to| to.rsplit_once('<')).map_or(to, |(_, address)| address);
     // The page masks an address as `…@example.com`.
     if let Some(domain) = to.trim_start_matches('…').strip_prefix('@') {
-        let queue::Index { key, scope } = indexes::RECIPIENT;
-        let condition = format!("{scope} and pg_catalog.split_part({key}, '@', -1) = pg_catalog.lower($0[1])");
+        let key = indexes::ADDRESS.key;
+        let condition = format!("{IS_MAIL} and pg_catalog.split_part({key}, '@', -1) = pg_catalog.lower($0[1])");
         return Ok(Term::without_index(&condition, vec![domain.to_owned()]));
     }
     let Recipient { addresses, accounts } = Recipient::named(connection, to).await?;
     // An announcement names only its account, and goes to the primary address.
     let of_account = match to.contains('@') {
         true => "d.channel = 'announcement' and not d.payload ? 'message'",
-        false => "d.channel in ('email', 'announcement')",
+        false => IS_MAIL,
     };
-    Ok(Term::keys(&indexes::RECIPIENT, addresses).or_of_owners(accounts, of_account))
+    Ok(Term::keys(&indexes::ADDRESS, addresses).if_also(IS_MAIL).or_of_owners(accounts, of_account))
 }
 
 /// Postrider's own `Message-ID` begins with the id of its delivery. Other programs put a UUID there too.

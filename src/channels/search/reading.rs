@@ -106,7 +106,7 @@ async fn meanings(
         (Criterion::Reference, Some(text)),
         (Criterion::EventType, Some(text)),
     ] {
-        // Few addresses are a `Message-ID` too, and that search reads all pending deliveries.
+        // Few addresses are a `Message-ID` too.
         let is_needless = criterion == Criterion::MessageId && !found.is_empty();
         let Some(value) = value.filter(|_| !is_needless) else { continue };
         let search = Criteria::default().with([(criterion, Some(value))]).search(connection).await?;

@@ -49,8 +49,7 @@ pub(crate) async fn follows_stream_event(
     sqlx::query_scalar(
         "select exists (
              select from postrider.deliveries s
-              where s.channel = 'ssf_push' and s.owner = $1 and s.status = 'pending'
-                and (s.subject = s.owner) is true -- written as in the index
+              where s.channel = 'ssf_push' and s.owner = $1 and s.subject = $1 and s.status = 'pending'
                 and (s.created_at, s.id) < (select d.created_at, d.id from postrider.deliveries d where d.id = $2)
                 and s.created_at > pg_catalog.statement_timestamp()
                                    - case when s.payload -> 'event' ? 'stream_updated' then $3 else $4 end)",
@@ -79,8 +78,7 @@ pub(crate) async fn is_preceded(
                 and (e.created_at, e.id) < (select d.created_at, d.id from postrider.deliveries d where d.id = $2))
          select exists (
                     select from postrider.deliveries s
-                     where s.channel = 'ssf_push' and s.owner = $1 and s.status = 'pending'
-                       and (s.subject = s.owner) is true
+                     where s.channel = 'ssf_push' and s.owner = $1 and s.subject = $1 and s.status = 'pending'
                        and (s.created_at, s.id) < (select d.created_at, d.id from postrider.deliveries d where d.id = $2)
                        and s.payload -> 'event' ? 'stream_updated')
              or ($3 and exists (

@@ -173,7 +173,8 @@ pub async fn replay_accepted(
          originals as materialized (
              select d.id, d.ordering_key is not null as is_ordered, d.created_at < coalesce($3, 'infinity'::timestamptz) as in_period
                from postrider.deliveries d
-              where d.channel = 'webhook' and d.owner = $1 and d.status = 'succeeded' and d.metadata -> 'copy_of' is null
+              where d.id = any ((select postrider.deliveries_of(channels => '{webhook}', owners => array[$1]))::uuid[])
+                and (d.status = 'succeeded') is true and d.metadata -> 'copy_of' is null
                 and d.created_at >= coalesce($2, '-infinity'::timestamptz)
                 and (d.subject <> (select e.owner from endpoint e)) is not true),
          reordered as (select exists (select from originals o where o.is_ordered and o.in_period) as is_needed),

@@ -3,16 +3,15 @@
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId, Status};
 use sqlx::PgConnection;
+use uuid::Uuid;
 
+use crate::queue::bodies;
 use crate::queue::inspect::list::{LOOKED_AT, end_of_look};
 use crate::queue::upkeep::clean_up::forget_keys;
 
 /// Deletes every unordered delivery of a channel for `owner`, whatever its status, in the caller's transaction; returns
 /// how many. An attempt under way may still reach its receiver, and its outcome is discarded as a lost lease. Ordered
 /// deliveries stay, because others may wait behind them. Rows are locked in the order of their ids.
-///
-/// If a channel of your own has many deliveries, create an index:
-/// `create index on postrider.deliveries (owner) where channel = '…' and ordering_key is null`.
 ///
 /// # Errors
 /// The database failed.
@@ -21,20 +20,22 @@ pub async fn delete_of_owner(
     channel: &ChannelName,
     owner: &str,
 ) -> Result<u64, sqlx::Error> {
-    let deleted = sqlx::query(
+    let events: Vec<Uuid> = sqlx::query_scalar(
         "with of_owner as materialized (
              select d.id from postrider.deliveries d
-              where d.channel = $1 and d.owner = $2 and d.ordering_key is null
+              where d.id = any ((select postrider.deliveries_of(channels => array[$1], owners => array[$2]))::uuid[])
+                and (d.channel = $1 and d.ordering_key is null) is true
               order by d.id
                 for update)
-         delete from postrider.deliveries d using of_owner o where d.id = o.id",
+         delete from postrider.deliveries d using of_owner o where d.id = o.id returning d.event_id",
     )
     .bind(channel.as_str())
     .bind(owner)
     .persistent(false)
-    .execute(connection)
+    .fetch_all(&mut *connection)
     .await?;
-    Ok(deleted.rows_affected())
+    bodies::release(connection, &events).await?;
+    Ok(events.len() as u64)
 }
 
 /// The result of [`delete_settled`].
@@ -58,7 +59,7 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
     let about: Option<(String, String, Option<String>)> =
         sqlx::query_as(about).bind(kept.as_uuid()).fetch_optional(&mut *connection).await?;
     let Some((channel, owner, Some(subject))) = about else { return Ok(Deleted { deleted: 0, back_to: None }) };
-    let deleted: Vec<(Option<String>, Option<i64>)> = sqlx::query_as(
+    let deleted: Vec<(Uuid, Option<String>, Option<i64>)> = sqlx::query_as(
         "with settled as materialized (
              select d.id
                from postrider.deliveries d
@@ -82,7 +83,7 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
          delete from postrider.deliveries d
           using free f
           where d.id = f.id
-      returning d.ordering_key, d.ordinal",
+      returning d.event_id, d.ordering_key, d.ordinal",
     )
     .bind(kept.as_uuid())
     .bind(LOOKED_AT)
@@ -93,8 +94,9 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
     .fetch_all(&mut *connection)
     .await?;
     let ordered: Vec<(&str, i64)> =
-        deleted.iter().filter_map(|(key, ordinal)| Some((key.as_deref()?, (*ordinal)?))).collect();
+        deleted.iter().filter_map(|(_, key, ordinal)| Some((key.as_deref()?, (*ordinal)?))).collect();
     forget_keys(&mut *connection, &channel, &ordered).await?;
+    bodies::release(&mut *connection, &deleted.iter().map(|(event, ..)| *event).collect::<Vec<_>>()).await?;
     let back_to = end_of_look(connection, &[channel], &[Status::Succeeded]).await?;
     Ok(Deleted { deleted: deleted.len() as u64, back_to })
 }

@@ -13,6 +13,7 @@ use crate::queue::audit::audit;
 use crate::queue::{
     HoldKind, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema, holds,
 };
+use crate::schema::has_retired_indexes;
 use crate::service::database::{Database, check_schema, check_table_privileges};
 use crate::service::database::{no_identity_schema, schema_failure};
 
@@ -62,7 +63,15 @@ pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::
             )
         }
     };
-    Ok(vec![rights, functions(connection).await?, owners, audited])
+    let mut checks = vec![rights, functions(connection).await?, owners, audited];
+    if has_retired_indexes(connection).await? {
+        checks.push(Check::warn(
+            "indexes",
+            "the deliveries still have the indexes of 0.3.0, which slow down recording",
+            "run `postrider migrate` again when the last replica of 0.3.0 has stopped",
+        ));
+    }
+    Ok(checks)
 }
 
 async fn rights(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {

@@ -216,7 +216,7 @@ async fn the_announcements_of_an_account_are_found_without_walking_those_of_othe
     let announcement = channel_named("announcement").name;
     let mut transaction = sqlx::Connection::begin(&mut connection).await.unwrap();
     assert_eq!(queue::delete_of_owner(&mut transaction, &announcement, "owner-7").await.unwrap(), 20);
-    let read = "select pg_stat_get_xact_tuples_returned('postrider.deliveries_of_announcements'::regclass)";
+    let read = "select pg_stat_get_xact_tuples_returned('postrider.deliveries_by_owner'::regclass)";
     let read: i64 = sqlx::query_scalar(read).fetch_one(&mut *transaction).await.unwrap();
     assert_eq!(read, 20);
 }

@@ -30,6 +30,7 @@ mod open_transactions;
 mod outcome_vectors;
 mod own_errors;
 mod pages;
+mod periods;
 pub mod plans;
 mod preparing;
 mod problems;

@@ -9,5 +9,6 @@ mod new_field;
 mod overview;
 mod owners;
 mod released;
+mod retired;
 mod rules;
 mod site;

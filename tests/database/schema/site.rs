@@ -18,7 +18,7 @@ pub const WAYS: [Way; 2] = [Way::Migrate, Way::PrintedSql];
 
 /// In statements, `:owner`, `:app`, `:member` (of the owner) and `:database` stand for their names. `none` is the superuser.
 pub struct Site {
-    database: TestDatabase,
+    pub database: TestDatabase,
     pub connection: PgConnection,
 }
 

@@ -1,13 +1,11 @@
 //! The conditions that callers add to a search. The queue knows nothing of payloads, so channels bring their own SQL.
 
-/// An index of deliveries `d` over a text in lower case and the id. It has two halves: a large one for finished deliveries,
-/// and a small one for pending ones, so that recording never waits for a disk. If the second is missing, a search reads
-/// all pending deliveries.
+/// An index of deliveries `d` over `postrider.index_key` and the id.
 #[derive(Debug)]
 pub(crate) struct Index {
-    /// The first column, with `collate "C"`.
+    /// The text that `index_key` hashes.
     pub(crate) key: &'static str,
-    /// The condition, without the status.
+    /// The condition of the index.
     pub(crate) scope: &'static str,
 }
 
@@ -31,7 +29,7 @@ impl Term {
         Self { owners: Some(owners.clone()), ..Self::without_index("d.owner = any ($0)", owners) }
     }
 
-    /// The deliveries that have one of `keys` in this index, in any letter case.
+    /// The deliveries that have one of `keys` in this index, in any letter case. Its key must be in lower case.
     pub(crate) fn keys(index: &'static Index, keys: Vec<String>) -> Self {
         let Index { key, scope } = index;
         let condition = format!(

@@ -13,10 +13,11 @@ use super::term::{Index, Term};
 /// A host in Rust makes ids by its own clock. This is how far that clock may be ahead of the database's.
 const CLOCK_LEAD: TimeDelta = TimeDelta::minutes(1);
 
-/// The index `deliveries_succeeded_by_owner`.
-const SUCCEEDED_BY_OWNER: Index = Index { key: "d.owner collate \"C\"", scope: "(d.status = 'succeeded') is true" };
-/// The two halves of a term's [`Index`].
-const HALVES: [&str; 2] = ["d.status <> 'pending'", "d.status = 'pending' and d.channel = any ($1)"];
+/// The index `deliveries_period_owner`.
+const SUCCEEDED_BY_OWNER: Index = Index { key: "d.owner", scope: "(d.status = 'succeeded') is true" };
+/// All keys share this list, which is made only as far as one of them reads it.
+const WITH_PERIODS: &str =
+    "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))";
 const EACH_KEY: &str = "(select distinct pg_catalog.lower(k.key) from pg_catalog.unnest($12) as k (key)) as k (key)";
 const EACH_OWNER: &str = "pg_catalog.unnest($13) as k (key)";
 
@@ -80,17 +81,17 @@ impl Step<'_> {
         let keys = if term.index.is_some() { &term.values[..term.values.len() - owners.len()] } else { &[] };
         let lists = (keys, owners, &[][..]);
         let has_successes = !owners.is_empty() && self.statements.statuses.contains(&Status::Succeeded);
-        let halves = term.index.into_iter().flat_map(|index| HALVES.map(|half| (index, half, EACH_KEY)));
-        let indexes: Vec<_> =
-            halves.chain(has_successes.then_some((&SUCCEEDED_BY_OWNER, "true", EACH_OWNER))).collect();
+        let indexes =
+            [term.index.map(|index| (index, EACH_KEY)), has_successes.then_some((&SUCCEEDED_BY_OWNER, EACH_OWNER))];
+        let indexes: Vec<_> = indexes.into_iter().flatten().collect();
 
         let mut beyond = Vec::new();
         if !indexes.is_empty() {
             let each = u32::try_from(keys.len() + owners.len()).ok().and_then(|keys| self.budget.checked_div(keys));
             let ends: Vec<_> =
-                indexes.iter().map(|(index, half, keys)| read(index, keys, half, "offset $11 limit 1")).collect();
+                indexes.iter().map(|(index, keys)| read(index, keys, "true", "offset $11 limit 1")).collect();
             let (ends, each) = (ends.join(" union all "), each.unwrap_or(0).max(self.wanted));
-            beyond = self.statements.ids(self.connection, &[&ends], self.ids, each, lists).await?;
+            beyond = self.statements.ids(self.connection, &[WITH_PERIODS, &ends], self.ids, each, lists).await?;
         }
 
         let fits = self.statements.fits();
@@ -103,10 +104,14 @@ impl Step<'_> {
             &fits,
             "offset 0)",
         ];
-        let parts =
-            indexes.iter().map(|(index, half, keys)| read(index, keys, &format!("{half} and {fits}"), "limit $11"));
+        let parts = indexes.iter().map(|(index, keys)| read(index, keys, &fits, "limit $11"));
         let parts: Vec<_> = parts.chain(term.owners.is_some().then(|| not_succeeded.join(" "))).collect();
-        let matches = ["select distinct m.id from (", &parts.join(" union all "), ") m order by m.id desc limit $11"];
+        let matches = [
+            WITH_PERIODS,
+            "select distinct m.id from (",
+            &parts.join(" union all "),
+            ") m order by m.id desc limit $11",
+        ];
         self.read_above(beyond.into_iter().max(), &matches, lists).await
     }
 
@@ -182,12 +187,16 @@ impl Step<'_> {
 }
 
 /// A statement that reads the entries of each key from an index, the newest first. It asks for an order that only this index
-/// has: a key that is compared by `=` would not count for it.
+/// has: a column that is compared by `=` would not count for it. The lateral join keeps the order of the periods.
 fn read(Index { key, scope }: &Index, keys: &str, fits: &str, limit: &str) -> String {
     let deliveries = "select d.id from postrider.deliveries d"; // scripts/check-statements.py cannot read a format
+    let column = format!("postrider.index_key(id => d.id, key => {key})");
     format!(
         "select e.id from {keys} cross join lateral (
-             {deliveries} where {scope} and {key} = any (array[k.key]) and {IN_IDS} and {fits}
-              order by {key} desc, d.id desc {limit}) e"
+             select e.id from periods p cross join lateral (
+                 {deliveries} where {scope} and {column} = any (array[postrider.index_key(id => p.id, key => k.key)])
+                    and {IN_IDS} and {fits}
+                  order by {column} desc, d.id desc limit $11 + 1) e
+             {limit}) e"
     )
 }

@@ -17,22 +17,21 @@ const CONSTRAINTS: [&str; 8] = [
     "deliveries_error_is_a_kind",
     "delivery_orderings_pkey",
 ];
-const INDEXES: [&str; 16] = [
+const INDEXES: [&str; 15] = [
     "deliveries_pkey",
     "deliveries_due",
-    "deliveries_log",
     "deliveries_ready",
     "deliveries_order",
     "deliveries_by_status",
     "deliveries_in_lanes",
     "deliveries_by_owner",
     "deliveries_dedup",
-    "deliveries_succeeded_by_owner",
-    "deliveries_by_reference",
-    "deliveries_by_recipient",
-    "deliveries_by_message_id",
-    "deliveries_pending_by_reference",
-    "deliveries_pending_by_recipient",
+    "deliveries_by_subject",
+    "deliveries_period_owner",
+    "deliveries_period_reference",
+    "deliveries_period_address",
+    "deliveries_period_message_id",
+    "deliveries_period_subject",
     "delivery_orderings_pkey",
 ];
 

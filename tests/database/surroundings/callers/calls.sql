@@ -30,6 +30,8 @@ select postrider.record_deliveries(postrider.new_id(), array(select postrider.ma
 select postrider.last_unfinished_ordinal('letters', 'key'::label)
 select postrider.is_next('letters', 'IDA'::label, 'infinity', '1 minute', 100)
 select * from postrider.draw_ordinals('letters', 'key'::label, 1)
+select postrider.index_key('00000000000000000000000000000001', 'Ida'::label)
+select pg_catalog.cardinality(postrider.deliveries_of(array['letters'::label], array['ida'::label, 'IDA']))
 select postrider.key_of_subject('00000000-0000-0000-0000-000000000001', 'Ida'::label, 'ida'::label)
 
 select postrider.send_webhook('Acme'::label, 'user.added'::label, '{"weight": 0.1}')

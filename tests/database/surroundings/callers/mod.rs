@@ -23,8 +23,10 @@ const PLANNER: [&str; 5] = ["enable_seqscan", "enable_indexscan", "enable_nestlo
 
 /// The tables that grow have at least 300 rows each.
 const MOST_ROWS_READ: i64 = 100;
-/// These calls read whole channels, or all addresses, for every caller.
-const READ_MORE: [&str; 2] = [".erase(", ".erase_accounts("];
+/// These calls read a row of each period, or all addresses, for every caller.
+const READ_MORE: [&str; 4] = [".deliveries_of(", ".purge_account(", ".erase(", ".erase_accounts("];
+/// This one is put in the place of its call, and needs the planner's settings of its caller. `deliveries_of` uses it.
+const INNER: &str = "periods";
 const MISTAKES: usize = 5;
 
 /// Makes md5 an error, as it is on a server in FIPS mode.
@@ -151,7 +153,7 @@ async fn every_function_does_the_same_by_its_indexes_whatever_the_callers_collat
     for (name, is_trigger) in all {
         let call = format!(".{name}(");
         let has_fired = plain.called.contains(&name) || plain.errors.iter().any(|error| error.contains(&call));
-        if !(if is_trigger { has_fired } else { calls().any(|line| line.contains(&call)) }) {
+        if !(if is_trigger { has_fired } else { name == INNER || calls().any(|line| line.contains(&call)) }) {
             faults.push(format!("calls.sql does not use {name}"));
         }
     }

@@ -1,0 +1,71 @@
+//! Drops the indexes that only 0.3.0 uses, once none of its replicas runs.
+//!
+//! A migration cannot do that, because old replicas run beside it. So each call of `migrate` looks again. The rules stand in
+//! `retired.sql`, because `migrate --print-sql` needs them too.
+
+use std::time::Duration;
+
+use sqlx::{AssertSqlSafe, PgConnection};
+
+use super::settings::Before;
+use super::table_locks;
+
+const INDEXES: [&str; 12] = [
+    "postrider.deliveries_about_streams",
+    "postrider.deliveries_by_message_id",
+    "postrider.deliveries_by_recipient",
+    "postrider.deliveries_by_reference",
+    "postrider.deliveries_in_stream_order",
+    "postrider.deliveries_log",
+    "postrider.deliveries_of_announcements",
+    "postrider.deliveries_of_scim",
+    "postrider.deliveries_pending_by_recipient",
+    "postrider.deliveries_pending_by_reference",
+    "postrider.deliveries_succeeded_by_owner",
+    "postrider.deliveries_to_fetch_of_streams",
+];
+
+/// A host migrates at its start, which must not wait long for something that it does not need.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Whether this role may drop the retired indexes. `None` if they are gone.
+async fn may_drop(connection: &mut PgConnection) -> Result<Option<bool>, sqlx::Error> {
+    sqlx::query_scalar(
+        "select pg_catalog.bool_and(pg_catalog.pg_has_role(c.relowner, 'usage'))
+           from pg_catalog.unnest($1::text[]) as i (name)
+           join pg_catalog.pg_class c on c.oid = pg_catalog.to_regclass(i.name)",
+    )
+    .bind(INDEXES.as_slice())
+    .fetch_one(connection)
+    .await
+}
+
+/// Whether the database still has an index that only 0.3.0 uses.
+#[cfg(feature = "service")]
+pub(crate) async fn has_retired_indexes(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    Ok(may_drop(connection).await?.is_some())
+}
+
+/// Drops them if it can. The schema must be complete.
+pub(super) async fn drop_indexes(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+    if may_drop(connection).await? != Some(true) {
+        return Ok(());
+    }
+    let before = Before::set(connection).await?;
+    let dropped =
+        sqlx::raw_sql(AssertSqlSafe(format!("do $retired$ {} $retired$", block()))).execute(&mut *connection).await;
+    before.restore(connection).await;
+    dropped?;
+    if may_drop(connection).await?.is_some() {
+        tracing::info!(
+            "the indexes of 0.3.0 stay, because one of its replicas runs or the table is in use; migrate again later to drop them"
+        );
+    }
+    Ok(())
+}
+
+/// The block of PL/pgSQL that drops them.
+pub(super) fn block() -> String {
+    let (indexes, lock) = (table_locks::text_array(&INDEXES), table_locks::block("retired", PATIENCE));
+    format!(include_str!("retired.sql"), indexes = indexes, lock = lock)
+}
