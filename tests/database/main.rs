@@ -1,6 +1,7 @@
 //! The queue and the reference domain, on PostgreSQL and in its surroundings.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod growth;
 mod host;
 mod identity;
 mod pooler;

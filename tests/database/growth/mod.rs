@@ -1,0 +1,109 @@
+//! No statement's cost follows history. The same work is done beside some finished deliveries and beside ten times as many,
+//! and the buffers of each statement are compared, also of those inside functions.
+//!
+//! The test has a server of its own, because it needs pg_stat_statements and must decide which snapshots are open.
+
+mod work;
+
+use std::collections::BTreeMap;
+
+use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
+use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
+
+use self::work::Site;
+use support::program::Scratch;
+
+/// The statements that may grow: the start of a step's name, a piece of the statement, and the reason.
+const MAY_GROW: &[(&str, &str, &str)] = &[
+    ("/deliveries", "select pg_catalog.count(*) from (select from", "a list counts its matches, up to 10,000"),
+    (
+        "/deliveries?error=",
+        "d.status = $13[c.nth]",
+        "a step of a search without an index reads up to 10,000 deliveries",
+    ),
+];
+
+/// Deeper indexes and rows that lie further apart may cost this many times as much, and this many buffers more.
+const FACTOR: i64 = 3;
+const SLACK: i64 = 40;
+
+/// Buffers by step and statement.
+type Costs = BTreeMap<(String, String), i64>;
+
+struct Meter {
+    connection: PgConnection,
+    costs: Costs,
+    condition: &'static str,
+}
+
+impl Meter {
+    async fn measure<T>(&mut self, step: &str, work: impl Future<Output = T>) -> T {
+        run(&mut self.connection, "select pg_stat_statements_reset()").await;
+        let done = work.await;
+        let read = "select regexp_replace(query, '\\s+', ' ', 'g'), sum(shared_blks_hit + shared_blks_read)::bigint
+                      from pg_stat_statements where query like '%postrider%' group by 1";
+        let statements: Vec<(String, i64)> = sqlx::query_as(read).fetch_all(&mut self.connection).await.unwrap();
+        assert!(!statements.is_empty(), "{step} ran no statement");
+        let step = format!("{step}{}", self.condition);
+        self.costs.extend(statements.into_iter().map(|(text, buffers)| ((step.clone(), text), buffers)));
+        done
+    }
+}
+
+async fn run(connection: &mut PgConnection, statements: &str) {
+    sqlx::raw_sql(AssertSqlSafe(statements))
+        .execute(connection)
+        .await
+        .unwrap_or_else(|error| panic!("{error}, in: {statements:.300}"));
+}
+
+async fn costs_beside(server: &PrivatePostgres, rows: u32) -> Costs {
+    let mut connection = server.connect_options("postgres").connect().await.unwrap();
+    let name = format!("beside_{rows}");
+    run(&mut connection, &format!("create database {name} template migrated")).await;
+    let options = server.connect_options(&name).disable_statement_logging();
+    let mut other = options.connect().await.unwrap();
+    run(&mut other, &format!("set test.rows = {rows}; {}", include_str!("history.sql"))).await;
+    // VACUUM marks a page as visible to all only after its commits are flushed.
+    run(&mut other, "checkpoint").await;
+    run(&mut other, "vacuum analyze").await;
+
+    let (mut site, mut meter) = (Site::start(options).await, Meter { connection, costs: Costs::new(), condition: "" });
+    site.work(&mut meter, 0).await;
+    run(&mut other, "begin isolation level repeatable read; select from postrider.channels").await;
+    site.delete_the_older_half().await;
+    meter.condition = " under a snapshot";
+    site.work(&mut meter, 1).await;
+    meter.costs
+}
+
+#[tokio::test]
+async fn no_statement_costs_more_beside_ten_times_the_history() {
+    let scratch = Scratch::new();
+    let options = Options::new(Binaries::find(None).unwrap(), scratch.path("data"))
+        .throw_away()
+        .setting("autovacuum", "off")
+        .setting("shared_preload_libraries", "pg_stat_statements")
+        .setting("pg_stat_statements.track", "all");
+    let server = PrivatePostgres::start(options).await.unwrap();
+    run(&mut server.connect_options("postgres").connect().await.unwrap(), "create extension pg_stat_statements").await;
+    server.ensure_database("migrated").await.unwrap();
+    support::migrate(&mut server.connect_options("migrated").connect().await.unwrap()).await;
+
+    let rows = 3_000;
+    let (few, many) = (costs_beside(&server, rows).await, costs_beside(&server, 10 * rows).await);
+    let mut growing = Vec::new();
+    for (key @ (step, text), more) in &many {
+        // The pages keep some answers for a few seconds, so such a statement may have run in another step.
+        let elsewhere = || few.iter().filter(|((_, other), _)| other == text).map(|(_, less)| less).max();
+        let less = few.get(key).or_else(elsewhere).copied().unwrap_or_default();
+        if *more > FACTOR * less + SLACK {
+            let known = MAY_GROW.iter().find(|(start, piece, _)| step.starts_with(start) && text.contains(piece));
+            match known {
+                Some((.., reason)) => println!("{step}: {less} and {more} buffers, because {reason}"),
+                None => growing.push(format!("{step}: {less} and {more} buffers: {text}")),
+            }
+        }
+    }
+    assert!(growing.is_empty(), "beside {rows} rows and ten times as many:\n{}", growing.join("\n"));
+}
