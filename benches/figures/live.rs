@@ -17,7 +17,7 @@ const GOAL: f64 = 3.0;
 pub async fn run(settings: &Settings, report: &mut Report) {
     let (mut ours, mut theirs) = (Rates::default(), Rates::default());
     for _ in 0..settings.rounds {
-        let mut site = Site::start(Message::Webhook).await;
+        let mut site = Site::after_a_week(Message::Webhook).await;
         site.add(0..200, Kind::Fast, false).await;
         ours.measure(&site.database, &mut site.receiver, SEND_WEBHOOK).await;
         site.end().await;

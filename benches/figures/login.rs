@@ -50,6 +50,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     peer.end().await;
     let mut connection = database.connect().await;
     support::migrate(&mut connection).await;
+    sqlx::raw_sql(rows::WEEK).execute(&mut connection).await.unwrap();
     sqlx::raw_sql(TABLES).execute(&mut connection).await.unwrap();
     create_sessions(&mut connection).await;
 

@@ -79,6 +79,17 @@ pub async fn database(all: &[Rows]) -> TestDatabase {
     database
 }
 
+/// A million finished deliveries.
+pub const WEEK: &str = include_str!("week.sql");
+
+/// Creates a database with a [`WEEK`] of history. The first call loads it, and later ones copy it.
+pub async fn database_after_a_week() -> TestDatabase {
+    let database = support::prepared_database(&[WEEK, "vacuum (analyze)"]).await;
+    costs::count_statements(&database).await;
+    sqlx::raw_sql("checkpoint").execute(database.pool()).await.unwrap();
+    database
+}
+
 /// Vacuums and makes a checkpoint, so that this work does not fall into the measurement.
 pub async fn settle(connection: &mut PgConnection) {
     for statement in ["vacuum (analyze)", "checkpoint"] {

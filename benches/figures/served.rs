@@ -1,4 +1,5 @@
 //! Measures the program with its defaults from commit to receiver, beside a webhook sender on graphile-worker.
+//! Postrider has a week of history. The peer keeps none.
 
 use postrider::signing::SigningAlgorithm::{Es256, Rs256};
 
@@ -31,7 +32,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
         let peers = if message == Message::Webhook && receivers > 1 { &PEERS_JOBS[..] } else { &[] };
         let (mut ours, mut theirs) = (Vec::new(), vec![Vec::new(); peers.len()]);
         for _ in 0..settings.rounds {
-            let site = Site::start(message).await;
+            let site = Site::after_a_week(message).await;
             site.add(0..receivers, kind, false).await;
             ours.push(site.rate(0..receivers, count).await);
             site.end().await;
@@ -48,12 +49,28 @@ pub async fn run(settings: &Settings, report: &mut Report) {
             }
         }
     }
+    against_an_empty_table(settings, report).await;
     for message in [Message::Webhook, Message::Logout(Es256), Message::Mail] {
-        let mut site = Site::start(message).await;
+        let mut site = Site::after_a_week(message).await;
         site.add(0..RECEIVERS, Kind::Fast, false).await;
         site.latency(0..RECEIVERS, 500).await.add(report, "served", &format!("{message:?}, call to answer"));
         site.end().await;
     }
+}
+
+/// Always takes three turns, because the goal is close to the noise of one.
+async fn against_an_empty_table(settings: &Settings, report: &mut Report) {
+    let (mut week, mut empty) = (Vec::new(), Vec::new());
+    for _ in 0..3 {
+        for (has_history, rates) in [(true, &mut week), (false, &mut empty)] {
+            let message = Message::Webhook;
+            let site = if has_history { Site::after_a_week(message).await } else { Site::start(message).await };
+            site.add(0..RECEIVERS, Kind::Fast, false).await;
+            rates.push(site.rate(0..RECEIVERS, settings.rows(50_000)).await);
+            site.end().await;
+        }
+    }
+    report.ratio("served", "webhooks that are answered at once: to an empty table", &week, &empty).at_least(0.9);
 }
 
 async fn peer(jobs: usize, kind: Kind, count: i64) -> f64 {

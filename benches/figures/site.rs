@@ -21,6 +21,9 @@ use support::TestDatabase;
 use support::program::{Scratch, Serve, run};
 
 const LOOPBACK: &str = "127.0.0.0/8";
+/// Those of this run, without the history. The channels let the statement use an index.
+const SUCCESSES: &str = "postrider.deliveries where channel in ('backchannel_logout', 'email', 'webhook')
+                            and status = 'succeeded' and status_since > now() - interval '1 hour'";
 /// The time between two calls of a host that records 50 messages a second.
 pub const PACE: Duration = Duration::from_millis(20);
 
@@ -46,12 +49,18 @@ impl Site {
     /// Starts `serve` with all three channels. The flags only name keys and the receivers on this machine.
     pub async fn start(message: Message) -> Self {
         let relay = Mailbox::start(None).await.unwrap();
-        Self::start_with(message, relay.address(), relay).await
+        Self::start_with(message, rows::database(&[]).await, relay.address(), relay).await
+    }
+
+    /// Like [`Site::start`], beside a million finished deliveries.
+    pub async fn after_a_week(message: Message) -> Self {
+        let relay = Mailbox::start(None).await.unwrap();
+        Self::start_with(message, rows::database_after_a_week().await, relay.address(), relay).await
     }
 
     /// Like [`Site::start`], with a relay that `serve` reaches through `address`.
-    pub async fn start_with(message: Message, address: SocketAddr, relay: Mailbox) -> Self {
-        let (scratch, database) = (Scratch::new(), rows::database(&[]).await);
+    pub async fn start_with(message: Message, database: TestDatabase, address: SocketAddr, relay: Mailbox) -> Self {
+        let scratch = Scratch::new();
         let (receiver, listening) = receiver::start().await;
         let (signing, key) = (scratch.arg("signing.pem"), scratch.arg("key"));
         let algorithm = if let Message::Logout(algorithm) = message { algorithm } else { SigningAlgorithm::Es256 };
@@ -148,7 +157,7 @@ impl Site {
 
     /// Like [`Site::latency`], for messages that are already recorded. `count` of them must succeed.
     pub async fn latency_of_recorded(&mut self, count: usize) -> Latency {
-        self.until(&format!("count(*) = {count} from postrider.deliveries where status = 'succeeded'")).await;
+        self.until(&format!("count(*) = {count} from {SUCCESSES}")).await;
         let answered = match self.message {
             Message::Mail => self.moments("status_since").await,
             _ => receiver::accepted_at_once(&mut self.receiver).await,
@@ -158,9 +167,7 @@ impl Site {
 
     /// A column of the deliveries that succeeded.
     pub async fn moments(&self, column: &str) -> Moments {
-        let all = format!(
-            "select id, (extract(epoch from {column}) * 1e6)::bigint from postrider.deliveries where status = 'succeeded'"
-        );
+        let all = format!("select id, (extract(epoch from {column}) * 1e6)::bigint from {SUCCESSES}");
         sqlx::query_as(AssertSqlSafe(all)).fetch_all(self.database.pool()).await.unwrap().into_iter().collect()
     }
 
