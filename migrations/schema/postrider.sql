@@ -212,15 +212,15 @@ CREATE INDEX deliveries_period_owner ON postrider.deliveries ((((('x' || "left"(
 CREATE INDEX deliveries_period_reference ON postrider.deliveries ((((('x' || "left"(id::text, 7)))::bit(25)::bigint << 32) + hashtext(lower(metadata ->> 'reference'))), id)
     WHERE (metadata ? 'reference') IS TRUE;
 
--- Finds a person's other deliveries for erase. Sealed mail to several people has the empty subject.
+-- Finds a person's deliveries for erase. Sealed mail to several people has the empty subject.
 CREATE INDEX deliveries_period_subject ON postrider.deliveries ((((('x' || "left"(id::text, 7)))::bit(25)::bigint << 32) + hashtext(
 CASE
-    WHEN channel = ANY ('{email,announcement}'::text[]) THEN ''
+    WHEN (channel = ANY ('{email,announcement}'::text[])) AND (payload #> '{message,recipients,1}'::text[]) IS NOT NULL THEN ''
     ELSE subject
 END)), id)
     WHERE 
 CASE
-    WHEN channel = ANY ('{email,announcement}'::text[]) THEN (payload #> '{message,recipients,1}'::text[]) IS NOT NULL
+    WHEN channel = ANY ('{email,announcement}'::text[]) THEN subject <> owner OR (payload #> '{message,recipients,1}'::text[]) IS NOT NULL
     ELSE channel <> 'webhook' AND subject IS NOT NULL
 END;
 
