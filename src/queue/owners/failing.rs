@@ -126,7 +126,7 @@ pub(super) async fn probes(
     max_age: Option<Duration>,
 ) -> Result<Vec<Probe>, sqlx::Error> {
     sqlx::query_as(concat!(
-        "with channel as materialized (select (select c.released_at from postrider.channels c where c.name = $1)),
+        "with channel (released_at) as materialized (select (select c.released_at from postrider.channels c where c.name = $1)),
          -- A retry goes to the end of the line, so it can expire far from the front.
          oldest as materialized (
              select d.id, d.owner, d.due_at
@@ -154,7 +154,7 @@ pub(super) async fn probes(
                       where oldest.owner = o.owner and oldest.due_at <= statement_timestamp() and ages.count) as expired
            from unnest($2::text[]) as o (owner)
           cross join lateral (
-                select (greatest((select * from channel),
+                select (greatest((select channel.released_at from channel),
                                  (select l.released_at from postrider.delivery_lanes l where l.channel = $1 and l.owner = o.owner))
                         >= statement_timestamp() - $3) is not true as count) ages
           cross join lateral (
