@@ -10,6 +10,9 @@ use postrider_actors::{Backoff, ChannelName, ChannelTiming, ErrorKind};
 use crate::model::limits::Limits;
 use crate::model::service::{Service, SharedSetting};
 
+/// The built-in channels whose owners are people, for code that has only a connection. The database stores no policies.
+pub(crate) const BUILT_IN_FOR_PEOPLE: &[&str] = &[super::names::EMAIL, super::names::ANNOUNCEMENT];
+
 /// A channel's name and the rules that its deliveries follow.
 ///
 /// ```

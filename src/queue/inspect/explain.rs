@@ -6,6 +6,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::model::hold::HoldKind;
+use crate::model::policy::BUILT_IN_FOR_PEOPLE;
 use crate::queue::claim::people::LARGE;
 use crate::queue::inspect::messages::{ago, at, error_in_words};
 use crate::queue::inspect::problems::RELAY_LIMITS;
@@ -251,7 +252,7 @@ async fn earlier_mail(connection: &mut PgConnection, id: Uuid) -> Result<Option<
                  where ",
         is_ready!("mail.channel", "mail.owner"),
         " order by d.ready_at limit 9) e
-          where mail.id = $1 and mail.channel in ('email', 'announcement')
+          where mail.id = $1 and mail.channel = any ($4)
             and e.created_at < mail.created_at and (e.is_due or e.last_error = any ($3))
             and not exists (select from postrider.postponed_cancels c where c.delivery = e.id)
             and (select pg_catalog.octet_length(b.content) > $2 from postrider.bodies b where b.id = e.event_id) is not true
@@ -263,6 +264,7 @@ async fn earlier_mail(connection: &mut PgConnection, id: Uuid) -> Result<Option<
     .bind(id)
     .bind(LARGE)
     .bind(RELAY_LIMITS)
+    .bind(BUILT_IN_FOR_PEOPLE)
     .fetch_optional(connection)
     .await
 }
