@@ -30,11 +30,10 @@ _WAITING = f"""
         'bodies', (select jsonb_object_agg(b.id, encode(b.content, 'base64')) from postrider.bodies b
                     where b.id in (select (message ->> 'body')::uuid from mail)))
 """
-_DELETE = f"""
-    with mail as (delete from postrider.deliveries where {_MAIL} returning event_id)
-    delete from postrider.bodies where id in (select event_id from mail) returning to_jsonb(id)
-"""
-_FORGET = Call(_DELETE, [], lambda _: None)
+# These are two statements, because some drivers get each one inside a `with`.
+_BODIES = f"postrider.bodies where id in (select event_id from postrider.deliveries where {_MAIL})"
+_FORGET_BODIES = Call(f"delete from {_BODIES} returning to_jsonb(id)", [], lambda _: None)
+_FORGET = Call(f"delete from postrider.deliveries where {_MAIL} returning to_jsonb(id)", [], lambda _: None)
 
 
 @dataclass(frozen=True)
@@ -80,11 +79,13 @@ async def recorded_mail_async(
 
 def forget_mail(connection: Connection) -> None:
     """Deletes all mail in the database, sent or not, so that the next test finds none. It does not commit."""
+    run(_FORGET_BODIES, connection)
     run(_FORGET, connection)
 
 
 async def forget_mail_async(connection: Connection) -> None:
     """Like `forget_mail`, on an asynchronous connection or session."""
+    await run_async(_FORGET_BODIES, connection)
     await run_async(_FORGET, connection)
 
 
