@@ -13,22 +13,25 @@ use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 use self::work::Site;
 use support::program::Scratch;
 
-/// The statements that may grow: the start of a step's name, a piece of the statement, and the reason.
-const MAY_GROW: &[(&str, &str, &str)] = &[
-    ("/deliveries", "select pg_catalog.count(*) from (select from", "a list counts its matches, up to 10,000"),
-    (
-        "/deliveries?error=",
-        "d.status = $13[c.nth]",
-        "a step of a search without an index reads up to 10,000 deliveries",
-    ),
+/// The statements that may grow: the start of a step's name, a piece of the statement, the most buffers, and the reason.
+const MAY_GROW: &[(&str, &str, i64, &str)] = &[
+    ("/deliveries", "select pg_catalog.count(*) from (select from", 20_000, "a list counts its matches, up to 10,000"),
+    ("/deliveries?error=", "[c.nth]", 5_000, "a step of a search without an index reads up to 10,000 deliveries"),
+    ("erase", "postrider.index_key", 1_500, BY_PERIOD),
+    ("purge_account", "postrider.index_key", 500, BY_PERIOD),
+    ("cleanup", "delete from postrider.deliveries where ctid", 500, "PostgreSQL 18 counts up to 6 for each of 40 rows"),
 ];
+
+const BY_PERIOD: &str = "it looks into each period, which PostgreSQL 18 does more cheaply in a small index";
 
 /// Deeper indexes and rows that lie further apart may cost this many times as much, and this many buffers more.
 const FACTOR: i64 = 3;
 const SLACK: i64 = 40;
 
-/// Buffers by step and statement.
-type Costs = BTreeMap<(String, String), i64>;
+const UNDER_A_SNAPSHOT: &str = " under a snapshot";
+
+/// The text and the buffers, by step and statement. The text is no key: it differs if a connection has prepared it earlier.
+type Costs = BTreeMap<(String, i64), (String, i64)>;
 
 struct Meter {
     connection: PgConnection,
@@ -40,12 +43,12 @@ impl Meter {
     async fn measure<T>(&mut self, step: &str, work: impl Future<Output = T>) -> T {
         run(&mut self.connection, "select pg_stat_statements_reset()").await;
         let done = work.await;
-        let read = "select regexp_replace(query, '\\s+', ' ', 'g'), sum(shared_blks_hit + shared_blks_read)::bigint
+        let read = "select queryid, regexp_replace(min(query), '\\s+', ' ', 'g'), sum(shared_blks_hit + shared_blks_read)::bigint
                       from pg_stat_statements where query like '%postrider%' group by 1";
-        let statements: Vec<(String, i64)> = sqlx::query_as(read).fetch_all(&mut self.connection).await.unwrap();
+        let statements: Vec<(i64, String, i64)> = sqlx::query_as(read).fetch_all(&mut self.connection).await.unwrap();
         assert!(!statements.is_empty(), "{step} ran no statement");
         let step = format!("{step}{}", self.condition);
-        self.costs.extend(statements.into_iter().map(|(text, buffers)| ((step.clone(), text), buffers)));
+        self.costs.extend(statements.into_iter().map(|(id, text, buffers)| ((step.clone(), id), (text, buffers))));
         done
     }
 }
@@ -72,7 +75,7 @@ async fn costs_beside(server: &PrivatePostgres, rows: u32) -> Costs {
     site.work(&mut meter, 0).await;
     run(&mut other, "begin isolation level repeatable read; select from postrider.channels").await;
     site.delete_the_older_half().await;
-    meter.condition = " under a snapshot";
+    meter.condition = UNDER_A_SNAPSHOT;
     site.work(&mut meter, 1).await;
     meter.costs
 }
@@ -93,12 +96,18 @@ async fn no_statement_costs_more_beside_ten_times_the_history() {
     let rows = 3_000;
     let (few, many) = (costs_beside(&server, rows).await, costs_beside(&server, 10 * rows).await);
     let mut growing = Vec::new();
-    for (key @ (step, text), more) in &many {
-        // The pages keep some answers for a few seconds, so such a statement may have run in another step.
-        let elsewhere = || few.iter().filter(|((_, other), _)| other == text).map(|(_, less)| less).max();
-        let less = few.get(key).or_else(elsewhere).copied().unwrap_or_default();
+    for ((step, id), (text, more)) in &many {
+        let most_in = |start: &str| {
+            let same = few.iter().filter(|((other_step, other), _)| other == id && other_step.starts_with(start));
+            same.map(|(_, (_, less))| *less).max()
+        };
+        // Both rounds count, because a pool's new connection reads the catalog in either. The pages keep some answers for a few
+        // seconds, so such a statement may have run in another step.
+        let less = most_in(step.trim_end_matches(UNDER_A_SNAPSHOT)).or_else(|| most_in("")).unwrap_or_default();
         if *more > FACTOR * less + SLACK {
-            let known = MAY_GROW.iter().find(|(start, piece, _)| step.starts_with(start) && text.contains(piece));
+            let known = MAY_GROW
+                .iter()
+                .find(|(start, piece, most, _)| step.starts_with(start) && text.contains(piece) && more <= most);
             match known {
                 Some((.., reason)) => println!("{step}: {less} and {more} buffers, because {reason}"),
                 None => growing.push(format!("{step}: {less} and {more} buffers: {text}")),

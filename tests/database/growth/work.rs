@@ -98,7 +98,7 @@ impl Site {
         self.visit(meter).await;
         meter.measure("claims and outcomes", self.deliver()).await;
         let audit = AuditPolicy { channels: self.channels.clone(), older_than: HOUR, rows: 100.try_into().unwrap() };
-        meter.measure("audit", self.queue.audit(&audit)).await.unwrap();
+        meter.measure("audit", queue::audit::audit(&mut self.host, &audit, HOUR)).await.unwrap();
 
         meter.measure("cleanup of nothing", self.queue.clean_up(&self.retention)).await.unwrap();
         // The same number of deliveries in each size are just too old.
