@@ -20,7 +20,7 @@ class Case:
 # The estimates come from these two. Both have two replicas, as a database should in production.
 QUIET = Case(1, 2, MILLION)
 BUSY = Case(1, 2, 100 * MILLION)
-CASES = [Case(1, 1, 100 * MILLION), Case(1, 4, 100 * MILLION), Case(2, 1, 100 * MILLION), BUSY, QUIET]
+CASES = [QUIET, Case(1, 1, 100 * MILLION), BUSY, Case(1, 4, 100 * MILLION), Case(2, 1, 100 * MILLION)]
 
 
 @dataclass(frozen=True)
@@ -32,6 +32,7 @@ class Cost:
     postrider_seconds: float
     wal_bytes: float
     stored_bytes: float
+    compacted_bytes: float
 
 
 def rounded(value: float) -> str:
@@ -60,10 +61,11 @@ def measured(costs: dict[Case, Cost]) -> str:
             f"{rounded(cost.postrider_seconds * 1000)} ms",
             size(cost.wal_bytes),
             size(cost.stored_bytes),
+            size(cost.compacted_bytes),
         ]
         for case, cost in costs.items()
     )
-    return table([*head, "storage"], rows)
+    return table([*head, "storage", "compacted"], rows)
 
 
 def estimated(costs: dict[Case, Cost]) -> str:
