@@ -1,6 +1,6 @@
 //! Supervision needs panics to unwind. A test compiles this file alone, so it must import nothing.
 
-/// The warning for a program in which they do not.
+/// Returns a warning if this program aborts on a panic.
 pub(crate) fn warning() -> Option<&'static str> {
     cfg!(panic = "abort").then_some(
         "this program is built with panic = \"abort\", so a panic in a channel, an observer or an actor ends the whole \

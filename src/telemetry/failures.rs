@@ -116,7 +116,7 @@ impl FailureLog {
     }
 }
 
-/// A log for code that a host may run without a subsystem. Its task starts at the first failure and ends with it.
+/// A log for code that a host may run without a subsystem. The first failure starts a task that writes the log.
 #[derive(Default)]
 #[cfg_attr(not(feature = "http"), allow(dead_code))]
 pub(crate) struct StandaloneFailureLog {

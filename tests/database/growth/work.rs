@@ -101,7 +101,7 @@ impl Site {
         meter.measure("audit", queue::audit::audit(&mut self.host, &audit, HOUR)).await.unwrap();
 
         meter.measure("cleanup of nothing", self.queue.clean_up(&self.retention)).await.unwrap();
-        // The same number of deliveries in each size are just too old.
+        // Choose the retention so that both sizes delete equally many deliveries.
         let age = "select date_part('epoch', now() - status_since) from postrider.deliveries
                     where status = 'succeeded' order by status_since offset 40 limit 1";
         let age: f64 = sqlx::query_scalar(age).fetch_one(&mut self.host).await.unwrap();

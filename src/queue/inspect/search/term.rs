@@ -29,7 +29,7 @@ impl Term {
         Self { owners: Some(owners.clone()), ..Self::without_index("d.owner = any ($0)", owners) }
     }
 
-    /// The deliveries that have one of `keys` in this index, in any letter case. Its key must be in lower case.
+    /// The deliveries that have one of `keys` in this index, in any letter case. The index's key must be in lower case.
     pub(crate) fn keys(index: &'static Index, keys: Vec<String>) -> Self {
         let Index { key, scope } = index;
         let condition = format!(
