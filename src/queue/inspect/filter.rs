@@ -6,6 +6,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, Reason, Status};
 use sqlx::PgConnection;
 
+use crate::model::time::{EmptyRange, Moment};
 use crate::queue::inspect::channels::channels_with_rows;
 
 /// Deliveries that match all fields that are set. The default matches every delivery.
@@ -35,6 +36,20 @@ pub struct Period {
     pub since: Option<DateTime<Utc>>,
     /// The end; `None` is now.
     pub until: Option<DateTime<Utc>>,
+}
+
+impl Period {
+    /// The period between two times that a person or a program gave. `now` is the database's time.
+    ///
+    /// # Errors
+    /// Nothing can be in it.
+    #[doc(hidden)]
+    pub fn between(since: Option<Moment>, until: Option<Moment>, now: DateTime<Utc>) -> Result<Self, EmptyRange> {
+        let [since, until] = [since, until].map(|moment| moment.map(|moment| moment.at(now)));
+        EmptyRange::check_order(since, until)?;
+        EmptyRange::check_beginning(since, None, now)?;
+        Ok(Self { since, until })
+    }
 }
 
 impl Filter {

@@ -13,7 +13,8 @@ use sqlx::postgres::PgConnectOptions;
 pub use self::connection::*;
 pub use self::migration::migrate;
 use super::failure::{Exit, Failure, is_denied};
-use super::settings::{Settings, duration};
+use super::settings::Settings;
+use crate::model::time::duration;
 use crate::primary::{Primary, UrlError};
 use crate::queue::{SchemaError, check_rights};
 

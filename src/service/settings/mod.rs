@@ -2,7 +2,6 @@
 
 pub mod addresses;
 pub mod clean;
-pub mod duration;
 pub mod given_keys;
 pub mod guarded;
 pub mod key_variables;
@@ -28,6 +27,7 @@ use self::given_keys::Key;
 use self::naming::Naming;
 use self::networks::Networks;
 use self::values::{backoff, max_age, number, signing_key, switch};
+use crate::model::time::duration;
 use crate::web::api::Api;
 
 // The headings of `serve --help`.
@@ -320,7 +320,7 @@ pub struct Settings {
 
     /// Hold an endpoint that has accepted nothing for this long. One that answers 410, or whose order is blocked, is held
     /// sooner. 0s holds none.
-    #[arg(long, env = "POSTRIDER_WEBHOOK_HOLD_AFTER", value_name = "TIME", default_value = "3d", value_parser = duration::parse)]
+    #[arg(long, env = "POSTRIDER_WEBHOOK_HOLD_AFTER", value_name = "TIME", default_value = "3d", value_parser = duration::parse_age)]
     #[arg(help_heading = WEBHOOKS)]
     pub webhook_hold_after: Duration,
 
@@ -425,17 +425,17 @@ pub struct Settings {
     pub backoff_cap: Duration,
 
     /// How long to keep succeeded deliveries.
-    #[arg(long, env = "POSTRIDER_KEEP_SUCCEEDED", value_name = "TIME", default_value = "7d", value_parser = duration::parse)]
+    #[arg(long, env = "POSTRIDER_KEEP_SUCCEEDED", value_name = "TIME", default_value = "7d", value_parser = duration::parse_age)]
     #[arg(help_heading = TIMING)]
     pub keep_succeeded: Duration,
 
     /// How long to keep failed and cancelled deliveries. A failed one blocks its ordering key for that long.
-    #[arg(long, env = "POSTRIDER_KEEP_FAILED", value_name = "TIME", default_value = "30d", value_parser = duration::parse)]
+    #[arg(long, env = "POSTRIDER_KEEP_FAILED", value_name = "TIME", default_value = "30d", value_parser = duration::parse_age)]
     #[arg(help_heading = TIMING)]
     pub keep_failed: Duration,
 
     /// How long to keep the rows of postrider.events, which include the acts of operators. Default: for ever.
-    #[arg(long, env = "POSTRIDER_KEEP_EVENTS", value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, env = "POSTRIDER_KEEP_EVENTS", value_name = "TIME", value_parser = duration::parse_age)]
     #[arg(help_heading = TIMING)]
     pub keep_events: Option<Duration>,
 

@@ -8,10 +8,10 @@ use clap::ValueEnum;
 use clap::builder::{EnumValueParser, OsStringValueParser, TypedValueParser};
 use postrider_actors::{Backoff, ChannelName};
 
-use super::duration;
 use super::given_keys::Key;
 use crate::channels::built_in;
 use crate::keys::signing::KeyFile;
+use crate::model::time::duration;
 
 /// The value of an on/off flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -65,7 +65,7 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 pub(super) fn max_age(text: &str) -> Result<(ChannelName, Duration), String> {
-    of_channel(text, "email=12h", time)
+    of_channel(text, "email=12h", |age| duration::parse_age(age).map_err(|error| error.to_string()))
 }
 
 pub(super) fn backoff(text: &str) -> Result<(ChannelName, Backoff), String> {

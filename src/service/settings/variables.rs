@@ -7,7 +7,8 @@ use clap::{Arg, Args, Command, FromArgMatches};
 
 use super::clean::with_clean_variables;
 use super::naming::Naming;
-use super::{Settings, duration, guarded, key_variables, refusal};
+use super::{Settings, guarded, key_variables, refusal};
+use crate::model::time::duration;
 use crate::service::failure::{Exit, Failure};
 
 /// The flags of `serve`. A host differs in two defaults: it migrates, and it opens no port.

@@ -1,20 +1,22 @@
 //! Reads the filters of the list from a query or a form.
 
-use chrono::{DateTime, Datelike, NaiveDateTime, Utc};
+use chrono::{DateTime, SecondsFormat, Utc};
 
 use super::fields::Fields;
 use super::problem::Problem;
 use crate::channels::search::{Criteria, Criterion};
+use crate::model::time::{EmptyRange, Moment};
 use crate::queue::Period;
 
 /// The filters that take any text.
-const TEXTS: [Criterion; 7] = [
+const TEXTS: [Criterion; 8] = [
     Criterion::To,
     Criterion::Customer,
     Criterion::Receiver,
     Criterion::EventType,
     Criterion::Reference,
     Criterion::MessageId,
+    Criterion::Announcement,
     Criterion::Text,
 ];
 
@@ -26,18 +28,36 @@ impl Fields {
             return Err(Problem::Unreadable("q"));
         }
         let period = Period { since: self.time("since")?, until: self.time("until")? };
-        if period.since.zip(period.until).is_some_and(|(since, until)| since >= until) {
-            return Err(Problem::Unreadable("until"));
-        }
+        EmptyRange::check_order(period.since, period.until)?;
         Ok(Criteria::new(self.filter()?, period).with(TEXTS.map(|criterion| (criterion, self.get(criterion.name())))))
     }
 
-    /// Reads a time. One without an offset is in UTC, as a browser's input sends it.
+    /// Replaces a time such as `3h` by the time itself, so that later pages and actions mean the same range.
+    pub(super) fn with_fixed_times(&self, now: DateTime<Utc>) -> Self {
+        ["since", "until"].into_iter().fold(self.clone(), |fields, name| {
+            match self.get(name).map(str::parse::<Moment>) {
+                Some(Ok(ago @ Moment::Ago(_))) => {
+                    fields.with(name, &ago.at(now).to_rfc3339_opts(SecondsFormat::Secs, true))
+                }
+                _ => fields,
+            }
+        })
+    }
+
+    /// Reads a time. A duration must have gone through [`Self::with_fixed_times`].
     pub(super) fn time(&self, name: &'static str) -> Result<Option<DateTime<Utc>>, Problem> {
-        let Some(text) = self.get(name) else { return Ok(None) };
-        let text = text.trim_end_matches(" UTC").replacen(' ', "T", 1);
-        let in_utc = |form| NaiveDateTime::parse_from_str(&text, form).ok().map(|time| time.and_utc());
-        let time = text.parse().ok().or_else(|| in_utc("%Y-%m-%dT%H:%M:%S%.f")).or_else(|| in_utc("%Y-%m-%dT%H:%M"));
-        time.filter(|time| (1..=9999).contains(&time.year())).map(Some).ok_or(Problem::Unreadable(name))
+        match self.get(name).map(str::parse::<Moment>).transpose() {
+            Ok(None) => Ok(None),
+            Ok(Some(Moment::At(time))) => Ok(Some(time)),
+            Ok(Some(Moment::Ago(_))) => Err(Problem::Unreadable(name)),
+            Err(why) => Err(Problem::Invalid(name, why.to_string())),
+        }
+    }
+}
+
+impl From<EmptyRange> for Problem {
+    fn from(empty: EmptyRange) -> Self {
+        let is_of_end = matches!(empty, EmptyRange::OneDate(_) | EmptyRange::Reversed { .. });
+        Self::Invalid(if is_of_end { "until" } else { "since" }, empty.to_string())
     }
 }

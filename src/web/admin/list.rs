@@ -16,6 +16,7 @@ use super::view::time;
 use super::visit::Visit;
 use crate::channels::receivers_named;
 use crate::channels::search::{Criterion, Reading, readings};
+use crate::model::time::EmptyRange;
 use crate::queue::{self, Counted};
 
 /// The number of deliveries on a page.
@@ -29,13 +30,14 @@ const PARAMETERS: [&str; 6] = ["q", "after", "further", "addresses", "id", "befo
 /// The fields that people type and that can be wrong.
 const FIELDS: [&str; 3] = ["error", "since", "until"];
 /// The inputs under "More filters", with their labels.
-const MORE: [(&str, &str); 10] = [
+const MORE: [(&str, &str); 11] = [
     ("to", "Recipient"),
     ("customer", "Customer"),
     ("receiver", "Receiver"),
     ("event_type", "Event type or template"),
     ("reference", "Reference"),
     ("message_id", "Message-ID"),
+    ("announcement", "Announcement"),
     ("owner", "Owner"),
     ("subject", "Subject"),
     ("key", "Ordering key"),
@@ -92,14 +94,17 @@ async fn answer(visit: &Visit) -> Result<Answer, Problem> {
     let (now, channels) = (queue::now(connection).await?, visit.channels(connection).await?);
     // An ending that several ids share has no filter of its own.
     let chosen = readings.first().filter(|reading| of_delivery(reading).is_none());
-    let mut fields = visit.query.without(&["q"]);
+    let mut fields = visit.query.without(&["q"]).with_fixed_times(now);
     match chosen {
         Some(reading) => fields = with(&fields, reading),
         None => fields = typed(visit).map_or(fields.clone(), |text| fields.with("text", text)),
     }
     let (wrong, results) = match results(visit, connection, &fields, &channels, now).await {
         // The operator sees the message at the field, and corrects it there.
-        Err(problem @ Problem::Unreadable(field)) if FIELDS.contains(&field) => (Some((field, problem.advice())), None),
+        Err(problem @ Problem::Unreadable(field)) if FIELDS.contains(&field) => {
+            (Some((field, problem.advice().to_owned())), None)
+        }
+        Err(Problem::Invalid(field, why)) if FIELDS.contains(&field) => (Some((field, sentence(&why))), None),
         results => (None, Some(results?)),
     };
     let other = |reading: &Reading| {
@@ -108,7 +113,7 @@ async fn answer(visit: &Visit) -> Result<Answer, Problem> {
     };
     let is_text = |reading: &Reading| reading.filters().iter().any(|(criterion, _)| *criterion == Criterion::Text);
     Ok(Answer::Page(json!({
-        "form": form(visit, &channels, now, wrong),
+        "form": form(visit, &channels, now, wrong.as_ref()),
         "reading": chosen.filter(|reading| !is_text(reading)).map(Reading::to_string),
         "unknown": chosen.is_some_and(is_text),
         "others": readings.iter().skip(chosen.iter().len()).map(other).collect::<Value>(),
@@ -119,6 +124,11 @@ async fn answer(visit: &Visit) -> Result<Answer, Problem> {
         "addresses": visit.shows_addresses(),
         "toggled": query(&as_typed(visit, &[]), visit.toggled_addresses()),
     })))
+}
+
+fn sentence(words: &str) -> String {
+    let mut letters = words.chars();
+    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).chain(['.']).collect()
 }
 
 /// The text in the box.
@@ -163,6 +173,7 @@ async fn results(
     now: DateTime<Utc>,
 ) -> Result<(Value, Value), Problem> {
     let criteria = fields.criteria()?;
+    EmptyRange::check_beginning(criteria.period.since, criteria.filter.older_than, now)?;
     if criteria.filter.channel.as_ref().is_some_and(|channel| channels.iter().all(|one| one != channel.as_str())) {
         return Err(Problem::Unreadable("channel"));
     }
@@ -195,12 +206,12 @@ async fn results(
 }
 
 /// Returns the form as the operator filled it in. `wrong` is a field and the message for it.
-fn form(visit: &Visit, channels: &[String], now: DateTime<Utc>, wrong: Option<(&str, &str)>) -> Value {
+fn form(visit: &Visit, channels: &[String], now: DateTime<Utc>, wrong: Option<&(&str, String)>) -> Value {
     let text = |name| visit.query.get(name).unwrap_or_default();
     let option =
         |name, value: &str, label: &str| json!({ "value": value, "label": label, "chosen": text(name) == value });
     let input = |name: &'static str, label: &str, kind: &str| {
-        let time = visit.query.time(name).ok().flatten().filter(|_| kind != "text");
+        let time = visit.query.with_fixed_times(now).time(name).ok().flatten().filter(|_| kind != "text");
         json!({
             "name": name,
             "label": label,

@@ -1,5 +1,5 @@
 //! Refuses the parameters and bodies that a route does not take. A filter that is ignored would show more than the caller
-//! asked for, such as the rows of other customers. Also refuses a token without the route's permission.
+//! asked for, such as the rows of other customers. Also refuses a token without the route's permission, and an empty period.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::MethodRouter;
 use serde_json::Value;
+use sqlx::PgConnection;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::path::{Operation, ParameterIn};
 
@@ -17,6 +18,8 @@ use super::call::Call;
 use super::limits::LARGEST_BODY;
 use super::problem::Refusal;
 use super::tokens::Permission;
+use crate::model::time::Moment;
+use crate::queue::{self, Period};
 
 /// The most characters of an unknown name that a refusal repeats.
 const LONGEST_NAME: usize = 40;
@@ -76,6 +79,19 @@ async fn check(State(inputs): State<Arc<Inputs>>, request: Request, next: Next) 
         return Err(Refusal::invalid("this route takes no fields; send it without a body"));
     }
     Ok(next.run(Request::from_parts(head, Body::empty())).await)
+}
+
+/// The period from `since` to `until`, by the database's clock.
+pub(super) async fn period(
+    connection: &mut PgConnection,
+    since: Option<Moment>,
+    until: Option<Moment>,
+) -> Result<Period, Refusal> {
+    if since.is_none() && until.is_none() {
+        return Ok(Period::default());
+    }
+    let period = Period::between(since, until, queue::now(connection).await?);
+    period.map_err(|empty| Refusal::new(StatusCode::BAD_REQUEST, empty))
 }
 
 /// Many clients send `{}` or `null` with a POST that has no body.

@@ -151,13 +151,17 @@ async fn a_file_gives_the_same_result_however_it_was_saved() {
 }
 
 /// The flag, its variable, a value as people type it, and a part of the message; an empty one if the value is accepted.
-const VALUES: [(&str, &str, &str, &str); 34] = [
+const VALUES: [(&str, &str, &str, &str); 38] = [
     ("--lease", "POSTRIDER_LEASE", "60 s", ""),
     ("--lease", "POSTRIDER_LEASE", "1M", ""),
     ("--lease", "POSTRIDER_LEASE", "1 minute", ""),
     ("--lease", "POSTRIDER_LEASE", "60", "write 60s"),
     ("--lease", "POSTRIDER_LEASE", "1.5m", "whole numbers"),
     ("--lease", "POSTRIDER_LEASE", "1,5m", "whole numbers"),
+    ("--keep-failed", "POSTRIDER_KEEP_FAILED", "3M", "minutes or months"),
+    ("--keep-succeeded", "POSTRIDER_KEEP_SUCCEEDED", "1M", "minutes or months"),
+    ("--keep-events", "POSTRIDER_KEEP_EVENTS", "2 years", "such as 730d"),
+    ("--max-age", "POSTRIDER_MAX_AGE", "email=1M", "minutes or months"),
     ("--batch", "POSTRIDER_BATCH", " 200 ", ""),
     ("--batch", "POSTRIDER_BATCH", "1,000", "invalid digit"),
     ("--listen", "POSTRIDER_LISTEN", "localhost:0", ""),

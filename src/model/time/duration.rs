@@ -1,0 +1,141 @@
+//! Parses durations as operators write them: `250ms`, `10s`, `5m`, `1h30m`, `7 days`.
+
+use std::time::Duration;
+
+/// The longest duration that a setting may have: ten years.
+pub(crate) const LONGEST: Duration = Duration::from_secs(3650 * 86_400);
+
+const MINUTE: u64 = 60_000;
+const DAY: u64 = 86_400_000;
+
+/// The reason why a text is not a duration.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NoDuration {
+    /// The text does not consist of numbers with units.
+    #[error("expected whole numbers with a unit (ms, s, m, h, d or w), such as 250ms, 10s or 1h30m")]
+    Malformed,
+    /// A number has no unit.
+    #[error("the unit is missing: write {0}s for seconds, or use ms, m, h or d")]
+    NoUnit(String),
+    /// The unit is a capital `M`.
+    #[error("M can mean minutes or months: write {0}m for minutes, or days such as {days}d", days = .0.saturating_mul(30))]
+    MinutesOrMonths(u64),
+    /// The unit is months or years.
+    #[error("months and years differ in length: write days, such as {0}d")]
+    OfCalendar(u64),
+    /// The duration is longer than ten years.
+    #[error("the longest duration is 3650d")]
+    TooLong,
+}
+
+/// Parses a timeout or a wait: whole numbers, each with its unit, in any letter case. None lasts for months, so `1M` is a minute.
+pub fn parse(text: &str) -> Result<Duration, NoDuration> {
+    sum(&parts(text)?)
+}
+
+/// Parses a duration that can last for months, such as how long deliveries are kept. It refuses `3M`.
+pub fn parse_age(text: &str) -> Result<Duration, NoDuration> {
+    let parts = parts(text)?;
+    // Units go from large to small, so `1H30M` and `1M 30S` have minutes.
+    let is_before_seconds = parts.get(1).is_some_and(|next| next.millis < MINUTE);
+    match parts.first() {
+        Some(&Part { number, unit: "M", .. }) if number > 0 && !is_before_seconds => {
+            Err(NoDuration::MinutesOrMonths(number))
+        }
+        _ => sum(&parts),
+    }
+}
+
+/// A number and its unit.
+struct Part<'a> {
+    number: u64,
+    unit: &'a str,
+    /// The length of the unit.
+    millis: u64,
+}
+
+/// There is at least one part.
+fn parts(text: &str) -> Result<Vec<Part<'_>>, NoDuration> {
+    let (mut parts, mut rest) = (Vec::new(), text.trim());
+    while !rest.is_empty() || parts.is_empty() {
+        let (digits, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
+        let (unit, after) = after.split_at(after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len()));
+        if digits.is_empty() {
+            return Err(NoDuration::Malformed);
+        }
+        // The text has only digits, so parsing fails only if the number is too large.
+        let (number, unit) = (digits.parse::<u64>().map_err(|_| NoDuration::TooLong)?, unit.trim());
+        let millis = match unit.to_lowercase().as_str() {
+            "ms" | "millisecond" | "milliseconds" => 1,
+            "s" | "sec" | "secs" | "second" | "seconds" => 1000,
+            "m" | "min" | "mins" | "minute" | "minutes" => MINUTE,
+            "h" | "hr" | "hrs" | "hour" | "hours" => 60 * MINUTE,
+            "d" | "day" | "days" => DAY,
+            "w" | "week" | "weeks" => 7 * DAY,
+            "mo" | "mon" | "mons" | "month" | "months" => {
+                return Err(NoDuration::OfCalendar(number.saturating_mul(30)));
+            }
+            "y" | "yr" | "yrs" | "year" | "years" => return Err(NoDuration::OfCalendar(number.saturating_mul(365))),
+            // In `1 000 s`, the advice to write `1s` would be wrong.
+            "" if after.is_empty() => return Err(NoDuration::NoUnit(digits.to_owned())),
+            _ => return Err(NoDuration::Malformed),
+        };
+        parts.push(Part { number, unit, millis });
+        rest = after;
+    }
+    Ok(parts)
+}
+
+fn sum(parts: &[Part<'_>]) -> Result<Duration, NoDuration> {
+    let millis = parts.iter().try_fold(0_u64, |sum, part| sum.checked_add(part.number.checked_mul(part.millis)?));
+    millis.map(Duration::from_millis).filter(|total| *total <= LONGEST).ok_or(NoDuration::TooLong)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_with_units_add_up() {
+        for read in [parse, parse_age] {
+            for (text, millis) in [
+                ("0s", 0),
+                ("250ms", 250),
+                ("10s", 10_000),
+                ("5m", 300_000),
+                ("1h30m", 5_400_000),
+                ("1H30M", 5_400_000),
+                ("7D", 604_800_000),
+                ("1 week", 604_800_000),
+            ] {
+                assert_eq!(read(text), Ok(Duration::from_millis(millis)), "{text}");
+            }
+            for text in ["90s", "90 s", "90\u{a0}s", " 1M 30S ", "1 minute 30 seconds", "1min30sec"] {
+                assert_eq!(read(text), Ok(Duration::from_secs(90)), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_capital_m_is_refused_where_it_can_mean_months() {
+        assert_eq!(parse("3M"), Ok(Duration::from_secs(180)));
+        for text in ["3M", "3 M", "3M 2d", "3M12H"] {
+            assert_eq!(parse_age(text), Err(NoDuration::MinutesOrMonths(3)), "{text}");
+        }
+        assert!(NoDuration::MinutesOrMonths(3).to_string().ends_with("write 3m for minutes, or days such as 90d"));
+        for (text, days) in [("3 months", 90), ("3mo", 90), ("1Y", 365)] {
+            assert_eq!(parse_age(text), Err(NoDuration::OfCalendar(days)), "{text}");
+        }
+    }
+
+    #[test]
+    fn all_else_is_refused() {
+        assert_eq!(parse("10"), Err(NoDuration::NoUnit("10".to_owned())));
+        for text in ["", "s", "-1s", "1.5s", "1,5s", "1 000 s", "10x", "ten"] {
+            assert_eq!(parse(text), Err(NoDuration::Malformed), "{text:?}");
+        }
+        for text in ["3651d", "99999999999999999999s", "18446744073709551615d"] {
+            assert_eq!(parse(text), Err(NoDuration::TooLong), "{text}");
+        }
+    }
+}
