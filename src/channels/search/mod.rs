@@ -2,8 +2,11 @@
 //! each one matches.
 
 mod indexes;
+mod meaning;
 mod reading;
+mod removed;
 mod selection;
+mod typed;
 
 use std::collections::BTreeMap;
 
@@ -12,6 +15,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 pub use self::reading::{Reading, readings};
+pub use self::selection::{Doubtful, Planning};
 use super::about::event_type;
 use super::{logout, scim, ssf, webhook};
 use crate::identity::Recipient;
@@ -28,16 +32,19 @@ pub enum Criterion {
     Channel,
     /// The last error.
     Error,
-    /// The whole event type, subject, ordering key, dedup key, destination or event id, or the ending of the id.
+    /// The whole event type, subject, ordering key, dedup key, destination or event id, or the ending of the id. Also two of
+    /// the former with a space between them.
     Text,
     /// An event type or a template. `invoice.*` matches all that begin so.
     EventType,
-    /// A customer of webhook endpoints. The letter case counts, because it separates tenants.
+    /// A customer of webhook endpoints, including removed ones. The letter case counts, because it separates tenants.
     Customer,
     /// A receiver's id, name or URL.
     Receiver,
     /// The caller's reference.
     Reference,
+    /// The id of an announcement.
+    Announcement,
     /// The recipient of an e-mail: an address, `@domain`, or an account's handle or id.
     To,
     /// The `Message-ID` of an e-mail.
@@ -58,6 +65,7 @@ impl Criterion {
             Self::Customer => "customer",
             Self::Receiver => "receiver",
             Self::Reference => "reference",
+            Self::Announcement => "announcement",
             Self::To => "to",
             Self::MessageId => "message_id",
             Self::Id => "id",
@@ -103,6 +111,10 @@ impl Criteria {
                 Criterion::Error => Reason::stored(value).map(|error| filter.error = Some(error)).is_ok(),
                 _ => false,
             };
+            // Other channels need not be read then.
+            if criterion == Criterion::Announcement {
+                filter.channel.get_or_insert_with(super::Announcement::channel_name);
+            }
             if !is_in_filter {
                 self.texts.insert(criterion, value.to_owned());
             }
@@ -115,24 +127,38 @@ impl Criteria {
     /// # Errors
     /// The database failed.
     pub async fn search(&self, connection: &mut PgConnection) -> Result<DeliverySearch, sqlx::Error> {
+        let gone = match self.texts.get(&Criterion::Customer) {
+            Some(customer) => removed::named(connection, customer).await?,
+            None => Vec::new(),
+        };
+        self.search_with(connection, gone.into_iter().filter(|one| one.is_endpoint).map(|one| one.id).collect()).await
+    }
+
+    /// Returns the search. `gone` lists the removed endpoints that may have been the customer's.
+    pub(crate) async fn search_with(
+        &self,
+        connection: &mut PgConnection,
+        gone: Vec<String>,
+    ) -> Result<DeliverySearch, sqlx::Error> {
         let mut search = DeliverySearch::new(self.filter.clone(), self.period);
         // A search that stops early says how far it got. In the index of another receiver or of a recipient, that would tell
         // a customer how many deliveries those get.
         let endpoints = match self.texts.get(&Criterion::Customer) {
-            Some(customer) => Some(endpoints_of(connection, customer).await?),
+            Some(customer) => Some([endpoints_of(connection, customer).await?, gone.clone()].concat()),
             None => None,
         };
         for (criterion, value) in &self.texts {
             let values = vec![value.clone()];
             search = match criterion {
-                Criterion::Text => search.and(Term::without_index(TEXT, values)),
+                Criterion::Text => search.and(of_text(value)),
                 Criterion::EventType => search.and(of_event_type(value)),
                 // A channel of the host may use an endpoint's id as its owner too.
-                Criterion::Customer => {
-                    search.and(Term::owners(endpoints.clone().unwrap_or_default()).if_also("d.channel = 'webhook'"))
-                }
+                Criterion::Customer => search
+                    .and(Term::without_index(IF_GONE_OF_CUSTOMER, [values, gone.clone()].concat()))
+                    .and(Term::owners(endpoints.clone().unwrap_or_default()).if_also("d.channel = 'webhook'")),
                 Criterion::Receiver => search.and(of_receiver(connection, value, endpoints.as_deref()).await?),
                 Criterion::Reference => search.and(Term::keys(&indexes::REFERENCE, values)),
+                Criterion::Announcement => search.and(Term::without_index(OF_ANNOUNCEMENT, values)),
                 Criterion::To | Criterion::MessageId if endpoints.is_some() => search.and(Term::owners(Vec::new())),
                 Criterion::To => search.and(of_recipient(connection, value).await?),
                 Criterion::MessageId => {
@@ -150,6 +176,9 @@ impl Criteria {
     }
 }
 
+/// Bulk mail has a subject of the host's choice, so the payload decides.
+const OF_ANNOUNCEMENT: &str =
+    "d.channel = 'announcement' and d.subject = pg_catalog.lower($0[1]) and d.payload ? 'announcement'";
 const IS_MAIL: &str = "d.channel in ('email', 'announcement')";
 const TEXT: &str = concat!(
     "pg_catalog.lower($0[1]) in (pg_catalog.lower(d.subject), pg_catalog.lower(d.ordering_key), pg_catalog.lower(d.dedup_key),
@@ -159,6 +188,25 @@ const TEXT: &str = concat!(
      or ($0[1] ~* '^[0-9a-f-]{6,36}$'
          and pg_catalog.lower($0[1]) in (d.event_id::text, pg_catalog.right(d.id::text, pg_catalog.length($0[1]))))"
 );
+
+/// Two of the values of [`TEXT`], with a space between them.
+const TWO_TEXTS: &str = concat!(
+    "exists (
+         select from (select array[d.subject, d.ordering_key, d.dedup_key, d.owner, d.event_id::text,
+                                   pg_catalog.split_part(d.destination, '?', 1), ",
+    event_type!(),
+    "] offset 0) as f (fields), pg_catalog.unnest(f.fields) as a (field)
+          where pg_catalog.starts_with(pg_catalog.lower($0[1]), pg_catalog.lower(a.field) || ' ')
+            and exists (select from pg_catalog.unnest(f.fields) as b (field)
+                         where pg_catalog.lower(a.field || ' ' || b.field) = pg_catalog.lower($0[1])))"
+);
+/// The name of a removed endpoint does not say where its customer's name ends. The subject of each delivery does.
+const IF_GONE_OF_CUSTOMER: &str = "d.owner <> all ($0[2:]) or d.subject = $0[1]";
+
+fn of_text(text: &str) -> Term {
+    let condition: &str = if text.contains(' ') { &format!("{TEXT} or {TWO_TEXTS}") } else { TEXT };
+    Term::without_index(condition, vec![text.to_owned()])
+}
 
 fn of_event_type(name: &str) -> Term {
     let (condition, name) = match name.strip_suffix('*') {
@@ -188,7 +236,8 @@ async fn of_receiver(
         }
         None => registered(connection, text).await?,
     };
-    let owners = found.into_iter().map(|receiver| receiver.id).chain(as_owner(text));
+    let gone = removed::named(connection, text).await?.into_iter().filter(|one| one.is_whole).map(|one| one.id);
+    let owners = found.into_iter().map(|receiver| receiver.id).chain(gone).chain(as_owner(text));
     Ok(Term::owners(owners.filter(|owner| endpoints.is_none_or(|ids| ids.contains(owner))).collect()))
 }
 
@@ -214,8 +263,7 @@ fn known_as(mut receivers: Vec<Receiver>, text: &str) -> Vec<Receiver> {
 }
 
 async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<Term, sqlx::Error> {
-    let to = to.trim();
-    let to = to.strip_suffix('>').and_then(|to| to.rsplit_once('<')).map_or(to, |(_, address)| address);
+    let to = &*typed::address(to);
     // The page masks an address as `…@example.com`.
     if let Some(domain) = to.trim_start_matches('…').strip_prefix('@') {
         let key = indexes::ADDRESS.key;

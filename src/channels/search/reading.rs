@@ -1,15 +1,13 @@
 //! Works out which filters an operator means by one text.
 
+use std::collections::HashMap;
 use std::fmt;
 
-use postrider_actors::{Reason, Status};
 use sqlx::PgConnection;
-use uuid::Uuid;
 
-use super::{Criteria, Criterion, as_owner, registered};
-use crate::channels::built_in;
-use crate::model::names;
-use crate::queue::{self, DeliverySearch, ShortId, Term, declared};
+use super::Criterion;
+use super::meaning::{Meaning, finds, guesses, known};
+use super::typed::{halves, plain};
 
 /// One meaning of a text: the filters that it stands for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +17,10 @@ impl Reading {
     /// The filters and their values.
     pub fn filters(&self) -> &[(Criterion, String)] {
         &self.0
+    }
+
+    fn id(&self) -> Option<&str> {
+        self.0.iter().find(|(criterion, _)| *criterion == Criterion::Id).map(|(_, id)| id.as_str())
     }
 }
 
@@ -30,134 +32,114 @@ impl fmt::Display for Reading {
     }
 }
 
-/// The meanings of a text, the most likely first. There is at least one. A text that names nothing as a whole may name
-/// two things, as `acme invoice 7` does.
+/// The meanings of a text, the most likely first. There is at least one. A text may name two things in either order, as
+/// `acme invoice 7` does.
 ///
 /// # Errors
 /// The database failed.
 pub async fn readings(connection: &mut PgConnection, text: &str) -> Result<Vec<Reading>, sqlx::Error> {
     let text = text.trim();
-    let whole = meanings(connection, text, true).await?;
-    if !whole.is_empty() {
-        return Ok(whole.into_iter().map(|meaning| Reading(vec![meaning])).collect());
+    let mut reader = Reader { connection, known: HashMap::new(), found: Vec::new(), not_found: Vec::new() };
+    let whole = alone(reader.known(text).await?);
+    let cuts = halves(text);
+    if whole.len() == 1 && cuts.is_empty() {
+        return Ok(whole);
     }
-    // The name of an endpoint ends with its description in brackets.
-    let end_of_first = text.find(") ").map(|at| at + 1).or_else(|| text.find(' '));
-    if let Some((first, rest)) = end_of_first.map(|at| text.split_at(at))
-        && let Some(first) = meanings(connection, first, true).await?.into_iter().next()
-    {
-        let rest = rest.trim_start_matches([' ', '·']);
-        let lacks_receiver = !matches!(first.0, Criterion::Customer | Criterion::Receiver | Criterion::To);
-        let second = meanings(connection, rest, lacks_receiver).await?.into_iter().find(|second| second.0 != first.0);
-        let second = second.unwrap_or_else(|| unknown(rest));
-        if second.0 != first.0 {
-            return Ok(vec![Reading(vec![first, second])]);
-        }
+    reader.try_all(whole.clone()).await?;
+    reader.pairs_of_known(&cuts).await?;
+    if reader.found.is_empty() {
+        reader.guess(text, &cuts).await?;
     }
-    Ok(vec![Reading(vec![unknown(text)])])
-}
-
-/// The filter for a text that no index knows.
-fn unknown(text: &str) -> (Criterion, String) {
-    let text = unmasked(text);
-    let is_address = text.contains('@') && !text.contains("://");
-    let is_in_brackets = message_id(&text).is_some_and(|id| id.starts_with('<'));
-    match (is_address, is_in_brackets) {
-        (true, true) => (Criterion::MessageId, message_id(&text).unwrap_or_default().to_owned()),
-        (true, false) => (Criterion::To, text),
-        (false, _) if text.ends_with('*') => (Criterion::EventType, text),
-        (false, _) => (Criterion::Text, text),
-    }
-}
-
-/// A URL without its query, which the page masks.
-fn unmasked(text: &str) -> String {
-    text.split('?').next().filter(|url| url.contains("://")).unwrap_or(text).to_owned()
-}
-
-/// The text without the name of the header, if it has the form of a `Message-ID`.
-fn message_id(text: &str) -> Option<&str> {
-    let named = text.split_once(':').filter(|(name, _)| name.eq_ignore_ascii_case("message-id"));
-    Some(named.map_or(text, |(_, id)| id.trim())).filter(|id| id.contains('@') && !id.contains(' '))
-}
-
-/// The filters that have this text as a value that exists.
-async fn meanings(
-    connection: &mut PgConnection,
-    text: &str,
-    may_be_receiver: bool,
-) -> Result<Vec<(Criterion, String)>, sqlx::Error> {
-    let mut found = Vec::new();
-    let short_id = text.parse::<ShortId>().ok();
-    // An ending alone needs a scan, and is more often a number of the host. So it is tried last.
-    let is_ending = matches!(&short_id, Some(ShortId::Ending(ending)) if !ending.contains('…'));
-    if let Some(id) = short_id.as_ref().filter(|_| !is_ending) {
-        found.extend(deliveries(connection, id).await?);
-    }
-    if !found.is_empty() {
+    let Reader { mut found, mut not_found, .. } = reader;
+    // A delivery's id says everything, and the page leads straight to it.
+    if found.first().is_some_and(|first| first.id().is_some()) {
+        found.retain(|reading| reading.id().is_some());
+        found.dedup_by(|one, other| one.id() == other.id());
         return Ok(found);
     }
-    if may_be_receiver {
-        found = receivers(connection, text).await?;
+    // A search without an index has seen only the latest deliveries, so a reading that found nothing may still be right.
+    if found.is_empty() {
+        found.push(not_found.remove(0));
+        found.extend(alone(guesses(text)).into_iter().take(usize::from(found[0].0.len() > 1)));
     }
-    for (criterion, value) in [
-        (Criterion::To, Some(text).filter(|text| text.parse::<Uuid>().is_err())),
-        (Criterion::MessageId, message_id(text)),
-        (Criterion::Reference, Some(text)),
-        (Criterion::EventType, Some(text)),
-    ] {
-        // Few addresses are a `Message-ID` too.
-        let is_needless = criterion == Criterion::MessageId && !found.is_empty();
-        let Some(value) = value.filter(|_| !is_needless) else { continue };
-        let search = Criteria::default().with([(criterion, Some(value))]).search(connection).await?;
-        if search.finds_at_once(connection).await? {
-            found.push((criterion, value.to_owned()));
+    let others: Vec<Reading> = whole.into_iter().filter(|reading| !found.contains(reading)).collect();
+    Ok([found, others].concat())
+}
+
+fn alone(meanings: Vec<Meaning>) -> Vec<Reading> {
+    meanings.into_iter().map(|meaning| Reading(vec![meaning])).collect()
+}
+
+/// Each meaning of the first half with each of the second. A search has only one value for each filter.
+fn pairs(firsts: &[Meaning], seconds: &[Meaning]) -> Vec<Reading> {
+    let all = firsts.iter().flat_map(|first| seconds.iter().map(move |second| (first, second)));
+    all.filter(|(first, second)| first.0 != second.0)
+        .map(|(first, second)| Reading(vec![first.clone(), second.clone()]))
+        .collect()
+}
+
+/// Tries readings from the most likely to the least, and sorts them by whether they find a delivery.
+struct Reader<'a> {
+    connection: &'a mut PgConnection,
+    known: HashMap<&'a str, Vec<Meaning>>,
+    found: Vec<Reading>,
+    not_found: Vec<Reading>,
+}
+
+impl<'a> Reader<'a> {
+    async fn known(&mut self, text: &'a str) -> Result<Vec<Meaning>, sqlx::Error> {
+        if let Some(meanings) = self.known.get(text) {
+            return Ok(meanings.clone());
         }
+        let meanings = known(self.connection, text).await?;
+        self.known.insert(text, meanings.clone());
+        Ok(meanings)
     }
-    found.extend(words(connection, &text.to_lowercase()).await?);
-    if let Some(id) = short_id.filter(|_| is_ending && found.is_empty()) {
-        found.extend(deliveries(connection, &id).await?);
+
+    async fn try_all(&mut self, readings: Vec<Reading>) -> Result<(), sqlx::Error> {
+        for reading in readings {
+            if !self.found.contains(&reading) && !self.not_found.contains(&reading) {
+                let list =
+                    if finds(self.connection, &reading.0).await? { &mut self.found } else { &mut self.not_found };
+                list.push(reading);
+            }
+        }
+        Ok(())
     }
-    Ok(found)
-}
 
-async fn deliveries(connection: &mut PgConnection, id: &ShortId) -> Result<Vec<(Criterion, String)>, sqlx::Error> {
-    let ids = match id {
-        ShortId::Whole(id) => queue::get(connection, *id).await?.map(|_| *id).into_iter().collect(),
-        ShortId::Ending(ending) => queue::find_by_ending(connection, ending).await?,
-    };
-    Ok(ids.into_iter().map(|id| (Criterion::Id, id.to_string())).collect())
-}
+    /// Tries the cuts whose halves both name something that exists.
+    async fn pairs_of_known(&mut self, cuts: &[[&'a str; 2]]) -> Result<(), sqlx::Error> {
+        for &[first, second] in cuts {
+            // The longer half is less likely to exist, and it is cheaper to look for among the names of receivers.
+            if !self.known(if first.len() > second.len() { first } else { second }).await?.is_empty() {
+                let both = pairs(&self.known(first).await?, &self.known(second).await?);
+                self.try_all(both).await?;
+            }
+        }
+        Ok(())
+    }
 
-/// The customers with this name in any letter case, the exact one first, and then other receivers.
-async fn receivers(connection: &mut PgConnection, text: &str) -> Result<Vec<(Criterion, String)>, sqlx::Error> {
-    let customers = sqlx::query_scalar(
-        "select e.owner from postrider.webhook_endpoints e where pg_catalog.lower(e.owner) = pg_catalog.lower($1)
-          group by e.owner order by e.owner <> $1, e.owner",
-    );
-    let customers: Vec<String> = customers.bind(text).fetch_all(&mut *connection).await?;
-    let name = unmasked(text);
-    let is_receiver = match registered(connection, &name).await?.as_slice() {
-        [] => DeliverySearch::default().and(Term::owners(as_owner(&name))).finds_at_once(connection).await?,
-        // An endpoint without a description has the name of its customer.
-        found => customers.is_empty() || found.iter().any(|receiver| receiver.channel.as_str() != names::WEBHOOK),
-    };
-    let customers = customers.into_iter().map(|customer| (Criterion::Customer, customer));
-    Ok(customers.chain(is_receiver.then_some((Criterion::Receiver, name))).collect())
-}
-
-/// The status, the error and the channel with this name.
-async fn words(connection: &mut PgConnection, word: &str) -> Result<Vec<(Criterion, String)>, sqlx::Error> {
-    // The page calls a pending delivery so after an error.
-    let status = if word == "retrying" { Some(Status::Pending) } else { word.parse().ok() };
-    let is_error =
-        word.parse::<Reason>().is_ok() || declared::error_kinds(connection).await?.iter().any(|kind| kind == word);
-    let is_channel = built_in().iter().any(|policy| policy.name.as_str() == word)
-        || queue::channels_with_rows(connection).await?.iter().any(|channel| channel == word);
-    let words = [
-        (Criterion::Status, status.map(Status::as_str)),
-        (Criterion::Error, is_error.then_some(word)),
-        (Criterion::Channel, is_channel.then_some(word)),
-    ];
-    Ok(words.into_iter().filter_map(|(criterion, word)| Some((criterion, word?.to_owned()))).collect())
+    /// Tries the readings with a value that no index knows. It tries at least one.
+    async fn guess(&mut self, text: &str, cuts: &[[&'a str; 2]]) -> Result<(), sqlx::Error> {
+        let (mut half_known, mut of_one_filter, mut unknown) = (Vec::new(), Vec::new(), alone(guesses(text)));
+        for &[first, second] in cuts {
+            let (firsts, seconds) = (self.known(first).await?, self.known(second).await?);
+            half_known.push((first.len(), pairs(&firsts, &guesses(second))));
+            half_known.push((second.len(), pairs(&guesses(first), &seconds)));
+            // An address and its account's handle are both the filter `to`.
+            let shared = |one: &Meaning, others: &[Meaning]| others.iter().any(|other| other.0 == one.0);
+            of_one_filter.extend(firsts.iter().filter(|one| shared(one, &seconds)).cloned());
+            of_one_filter.extend(seconds.iter().filter(|one| shared(one, &firsts)).cloned());
+            // The filter `text` takes two values itself.
+            unknown.push(Reading(vec![(Criterion::Text, format!("{} {}", plain(first), plain(second)))]));
+        }
+        half_known.sort_by_key(|(known_length, _)| std::cmp::Reverse(*known_length));
+        of_one_filter.retain(|(criterion, _)| *criterion != Criterion::Text);
+        for readings in half_known.into_iter().map(|(_, readings)| readings).chain([unknown, alone(of_one_filter)]) {
+            if self.found.is_empty() {
+                self.try_all(readings).await?;
+            }
+        }
+        Ok(())
+    }
 }

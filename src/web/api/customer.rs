@@ -4,6 +4,7 @@ use sqlx::PgConnection;
 
 use super::call::Call;
 use super::problem::Refusal;
+use crate::channels::search::Criteria;
 use crate::channels::webhook::has_former_customer;
 use crate::model::names;
 use crate::queue::{self, DeliveryRow, DeliverySearch, HoldKind, Term};
@@ -30,10 +31,15 @@ pub(super) async fn sees(call: &Call, connection: &mut PgConnection, row: &Deliv
     Ok(!is_anothers && owns(call, connection, &row.channel, &row.owner).await?)
 }
 
-/// Leaves the deliveries of former customers out of a search among the token's endpoints.
-pub(super) fn narrow(call: &Call, search: DeliverySearch) -> DeliverySearch {
-    let Some(customer) = call.customer() else { return search };
-    search.and(Term::without_index("d.subject is null or d.subject = $0[1]", vec![customer.to_owned()]))
+/// The search for the deliveries that the token [`sees`]: none of removed endpoints, and none of former customers.
+pub(super) async fn search(
+    call: &Call,
+    connection: &mut PgConnection,
+    criteria: &Criteria,
+) -> Result<DeliverySearch, sqlx::Error> {
+    let Some(customer) = call.customer() else { return criteria.search(connection).await };
+    let search = criteria.search_with(connection, Vec::new()).await?;
+    Ok(search.and(Term::without_index("d.subject is null or d.subject = $0[1]", vec![customer.to_owned()])))
 }
 
 /// Refuses a redirect that would send the token's customer the deliveries of a former one.

@@ -41,6 +41,7 @@ pub mod scripted;
 mod search;
 mod subjects;
 mod suspects;
+mod typed;
 
 mod laws_of_the_queue {
     postrider_actors::queue_laws!(

@@ -124,8 +124,8 @@ async fn actions_on_all_matches_take_the_filters_and_the_time_range_of_the_searc
     for (query, status, words) in [
         ("confirm?act=retry-all&q=acme", 400, "is not valid"),
         ("deliveries?tenant=acme", 400, "There is no filter “tenant”"),
-        ("deliveries?since=yesterday", 200, "Give a date and a time"),
-        ("deliveries?since=2026-02-01T00:00&until=2026-01-01T00:00", 200, "later than “Since”"),
+        ("deliveries?since=yesterday", 200, "Expected a time such as"),
+        ("deliveries?since=2026-02-01T00:00&until=2026-01-01T00:00", 200, "is not later than “since”"),
     ] {
         let answer = serve.get(&format!("/admin/{query}")).await;
         assert!(answer.0 == status && answer.2.contains(words), "{query}: {answer:?}");
@@ -144,6 +144,82 @@ async fn actions_on_all_matches_take_the_filters_and_the_time_range_of_the_searc
         ("--to", "ada@rcpt.example", "reset, bulk"),
     ] {
         assert_eq!(site.names_in(&site.run(&["deliveries", "list", flag, value]).await.ok()).await, names, "{flag}");
+    }
+}
+
+#[tokio::test]
+async fn the_command_line_the_page_and_the_api_read_a_time_alike() {
+    let (site, serve) = site().await;
+    let token = site.token(&["backend"]).await;
+    let api = Client { serve: &serve, token: &token };
+    let day = async |days: i32| site.sql(&format!("select (now() at time zone 'UTC')::date + {days}")).await;
+    let (before, after) = (day(-21).await, day(-2).await);
+    let old = Ok("acme 8");
+    for (since, until, expected) in [
+        (before.as_str(), after.as_str(), old),
+        (&format!("{before} 09:30"), &format!("{after}T09:30+01:00"), old),
+        ("3 weeks", "2d ago", old),
+        (&after, &after, Err(&*format!("for all of {after}, end it at {}", day(-1).await))),
+        ("1h", "3h", Err("is not later than")),
+        ("2999-01-01", "2999-02-01", Err("is in the future")),
+        ("28-12-26", "1h", Err("all four digits of its year")),
+        ("3M", "1h", Err("can mean minutes or months")),
+    ] {
+        let query = url::form_urlencoded::Serializer::new(String::new())
+            .extend_pairs([("since", since), ("until", until)])
+            .finish();
+        let listed = site.run(&["deliveries", "list", "--since", since, "--until", until]).await;
+        let page = serve.get(&format!("/admin/deliveries?{query}")).await.2;
+        let answer = api.ask(&format!("GET /deliveries?{query}")).await;
+        match expected {
+            Ok(names) => {
+                for text in [listed.ok(), page, answer.is(200).to_string()] {
+                    assert_eq!(site.names_in(&text).await, names, "{query}: {text}");
+                }
+            }
+            Err(cause) => {
+                listed.failed(2, &[cause]);
+                answer.refused(400, cause);
+                assert!(page.contains(cause) && page.contains("Nothing was searched"), "{query}: {page}");
+            }
+        }
+    }
+    let cancel = ["deliveries", "cancel", "--yes", "--older-than"];
+    site.run(&[&cancel[..], &["1M"]].concat()).await.failed(2, &["minutes or months"]);
+    site.run(&[&cancel[..], &["2d", "--since", "1d"]].concat()).await.failed(2, &["the range is empty"]);
+    // An action takes the time itself, so the range does not move until it is confirmed.
+    assert!(!serve.get("/admin/deliveries?since=30d").await.2.contains("value=\"30d\""));
+}
+
+#[tokio::test]
+async fn operators_find_the_deliveries_of_a_removed_endpoint_and_its_customer_does_not() {
+    let (site, serve) = site().await;
+    let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];
+    let [api, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
+    let endpoint = site.sql("select id from postrider.webhook_endpoints where owner = 'acme'").await;
+    acme.raw(&format!("DELETE /endpoints/{endpoint}"), "", "").await;
+    assert_eq!(site.sql("select count(*) from postrider.webhook_endpoints where owner = 'acme'").await, "0");
+    assert_eq!(site.names_in(&api.ids("/deliveries?customer=acme").await.join(" ")).await, "acme 7, acme 8");
+    assert_eq!(site.names_in(&typed(&serve, "“invoice 7” Acme").await).await, "acme 7");
+    assert!(acme.ids("/deliveries").await.is_empty());
+}
+
+#[tokio::test]
+async fn the_command_line_lists_mail_with_its_recipient() {
+    let site = Site::new().await;
+    let of_account = "select postrider.send_mail('{ada@rcpt.example}', 'Hi', 'Text', account => 'u_7')";
+    site.sql(&format!("{MESSAGES}; {of_account}; select pg_temp.call('of account')")).await;
+    let table = site.run(&["deliveries", "list"]).await.ok();
+    for (name, owner, address) in [
+        ("reset", "Ada@rcpt.example", "Ada@rcpt.example"),
+        ("of account", "Ada", "ada@rcpt.example"),
+        ("bulk", "u_8", "ada@rcpt.example"),
+        ("mime", "bob@other.example", "bob@other.example"),
+    ] {
+        let id = site.id_of(name).await;
+        let cells: Vec<&str> = table.lines().find(|line| line.starts_with(&id)).unwrap().split_whitespace().collect();
+        assert!(cells.windows(2).any(|cells| cells == [owner, address]), "{name}: {table}");
+        assert!(site.run(&["deliveries", "list", "--owner", owner]).await.ok().contains(&id), "{owner}");
     }
 }
 
@@ -208,6 +284,10 @@ async fn a_customer_cannot_tell_how_many_deliveries_others_get() {
     let token = site.token(&["acme", "--customer", "acme"]).await;
     for query in ["receiver=acme-bank", "to=ada@rcpt.example"] {
         let page = Client { serve: &serve, token: &token }.ask(&format!("GET /deliveries?{query}")).await.is(200);
-        assert_eq!(page, json!({ "items": [], "next": null, "searched_back_to": null }), "{query}");
+        assert_eq!(
+            page,
+            json!({ "items": [], "next": null, "searched_back_to": null, "held_channels": [] }),
+            "{query}"
+        );
     }
 }
