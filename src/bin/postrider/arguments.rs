@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod documented;
+pub(super) mod help;
 #[cfg(test)]
 mod promised;
 
@@ -20,7 +21,9 @@ use crate::commands::announce::AnnounceArguments;
 use crate::commands::audit::AuditArguments;
 use crate::commands::clients::ClientFlags;
 use crate::commands::deliveries::DeliveriesCommand;
+use crate::commands::erase::EraseArguments;
 use crate::commands::health::HealthArguments;
+use crate::commands::history::HistoryArguments;
 use crate::commands::keys::KeysCommand;
 use crate::commands::mail::MailCommand;
 use crate::commands::manuals::{CompletionsArguments, ManArguments};
@@ -114,18 +117,22 @@ pub(super) enum LogFormat {
 pub(super) enum Command {
     /// Create or update the tables of Postrider in the database.
     Migrate(MigrateCommand),
-    /// Send deliveries, and serve the admin page, metrics and health over HTTP.
+    /// Send deliveries, and serve the admin page, the API and metrics.
     Serve(Box<Settings>),
-    /// Develop against Postrider: catch all e-mail and webhooks, and show them in the browser. Needs no settings.
+    /// Catch all e-mail and webhooks, and show them in the browser. Needs no settings.
     Dev(Box<DevArguments>),
-    /// Try Postrider with local receivers that work, fail and hang. Takes about 15 seconds.
+    /// Deliver to local receivers that work, fail and hang. Takes about 15 seconds.
     Demo,
     /// List, explain, retry and cancel deliveries, and hold owners.
     #[command(subcommand)]
     Deliveries(Box<DeliveriesCommand>),
-    /// Send an announcement to every account, in its inbox and by e-mail.
+    /// Send an announcement to every account. It goes to its inbox and by e-mail.
     Announce(AnnounceArguments),
-    /// Check the live queue for broken guarantees. Changes and locks nothing.
+    /// List who did what, and what it changed.
+    History(HistoryArguments),
+    /// Erase a person's account, mail and address.
+    Erase(EraseArguments),
+    /// Check the stored deliveries for broken guarantees. Changes and locks nothing.
     Audit(AuditArguments),
     /// Manage the clients that are told of logouts.
     #[command(subcommand)]
@@ -133,16 +140,16 @@ pub(super) enum Command {
     /// Manage the receivers of security events.
     #[command(subcommand)]
     Streams(StreamsCommand),
-    /// Check the database, settings, name servers and mail relays. Changes nothing.
+    /// Start here: check the database, settings and mail relays. Changes nothing.
     Doctor(Box<DoctorArguments>),
-    /// Ask a running `serve` whether it is ready.
+    /// Ask a running `serve` whether it is ready, for probes.
     Health(HealthArguments),
     /// Watch the channels and actors of a running `serve`. Press q to quit.
     Top(TopArguments),
     /// Keep accounts and groups up to date in other services (SCIM).
     #[command(subcommand)]
     Scim(ScimCommand),
-    /// Send a test message through the queue, and print what came of it.
+    /// Send a test message through the queue, and print the result.
     #[command(subcommand)]
     Test(TestCommand),
     /// Manage the endpoints that receive webhooks.
@@ -151,10 +158,10 @@ pub(super) enum Command {
     /// Manage the tokens of the HTTP API.
     #[command(subcommand)]
     Tokens(TokensCommand),
-    /// Create signing keys, secrets and password hashes, and print public keys.
+    /// Create keys, secrets and password hashes; print public keys.
     #[command(subcommand)]
     Keys(KeysCommand),
-    /// Print a completion script for a shell, such as `postrider completions bash`.
+    /// Print a completion script for a shell. An example is `postrider completions bash`.
     Completions(CompletionsArguments),
     /// Write the manual pages.
     Man(ManArguments),

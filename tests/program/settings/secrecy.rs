@@ -30,8 +30,10 @@ struct Flag {
 
 /// The flags of a command and of all its subcommands.
 async fn flags(command: &[&str]) -> Vec<Flag> {
-    let help = run(&[command, &["-h"]].concat()).await.ok();
-    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let help = run(&[command, &["--help"]].concat()).await.ok();
+    // The program's own commands stand in groups.
+    let (first, end) = if command.is_empty() { ("Try:", "Options:") } else { ("Commands:", "") };
+    let listed = help.lines().skip_while(|line| *line != first).skip(1).take_while(|line| *line != end);
     let inner: Vec<&str> = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
     let mut found: Vec<Flag> = Vec::new();
     for name in inner.iter().filter(|name| !name.is_empty()) {
