@@ -6,7 +6,10 @@ pub(crate) mod functions;
 pub(crate) mod hold;
 pub mod limits;
 pub(crate) mod names;
+pub(crate) mod not_sent;
 pub mod policy;
 pub(crate) mod service;
 pub(crate) mod tables;
+#[doc(hidden)]
+pub mod time;
 pub(crate) mod tls_fault;

@@ -26,6 +26,7 @@ use crate::model::delivery::{InvalidDelivery, NewDelivery};
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 use crate::model::names;
+use crate::model::not_sent::NOT_A_RECIPIENT;
 use crate::queue::{Effect, Reads};
 
 /// Few, so that an announcement leaves a relay's connections to recovery links.
@@ -146,16 +147,16 @@ struct AnnouncementTransport {
 #[async_trait]
 impl Transport<Effect> for AnnouncementTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await.into()
+        self.send(lease, None).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await.into()
+        self.send(lease, Some(running)).await
     }
 }
 
 impl AnnouncementTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Outcome {
+    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer };
         post(attempt, self.prepare(lease)).await
     }
@@ -180,7 +181,7 @@ impl AnnouncementTransport {
             Ok(mail.map(|mail| (mail, language.unwrap_or_default())))
         };
         let found = found.await;
-        let Some((mail, language)) = reading.end(found)? else { return Ok(Prepared::Moot) };
+        let Some((mail, language)) = reading.end(found)? else { return Ok(Prepared::Moot(&NOT_A_RECIPIENT)) };
         let unsubscribe = (!mail.essential).then(|| {
             let token = links.keys.unsubscribe_token(account);
             links.pages.unsubscribe(&token)

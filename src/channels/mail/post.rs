@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Lease, Outcome, QueueError, Reason, RunningAttempt};
+use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt};
 use tokio::time::Instant;
 
 use crate::channels::left_for_newer;
@@ -13,7 +13,7 @@ use crate::channels::mail::smtp::{NO_RELAY, Pace, Patience, Priority, Wait};
 use crate::channels::mail::unsent::NoMessage;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::model::names;
-use crate::queue::{Reads, UNTIL_READABLE, was_served};
+use crate::queue::{Effect, Reads, UNTIL_READABLE, was_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
 
 /// By then, this process has usually stopped claiming.
@@ -37,8 +37,8 @@ pub(super) enum Prepared {
     Letter(Letter),
     /// Send this message, if it could be made.
     Message(Result<Message, NoMessage>),
-    /// There is nothing to send any more.
-    Moot,
+    /// There is nothing to send any more, for this reason.
+    Moot(&'static ErrorKind),
     /// This process has no relay, and no other is expected to send it.
     Dropped,
     /// This process has no relay, and another one has started with one since the last heartbeat.
@@ -116,18 +116,21 @@ impl Patience for Attempt<'_> {
 }
 
 /// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent.
-pub(super) async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Result<Prepared, QueueError>>) -> Outcome {
+pub(super) async fn post(
+    attempt: Attempt<'_>,
+    prepare: impl Future<Output = Result<Prepared, QueueError>>,
+) -> Attempted<Effect> {
     let Attempt { lease, mailer, .. } = attempt;
     let channel = &lease.delivery.channel;
     let prepare = async { if mailer.has_relay() { prepare.await } else { without_relay(&attempt).await } };
-    match prepare.await {
+    let outcome = match prepare.await {
         Ok(Prepared::Letter(letter)) => {
             send(&attempt, mailer.message_in(lease.delivery.id, &letter, "").map_err(NoMessage::from)).await
         }
         Ok(Prepared::Message(message)) => send(&attempt, message).await,
-        Ok(Prepared::Moot) => {
+        Ok(Prepared::Moot(why)) => {
             count_unsent(channel, Unsent::Moot);
-            Outcome::Succeeded
+            return Effect::not_sent(why, None);
         }
         Ok(Prepared::Dropped) => {
             count_unsent(channel, Unsent::NoRelay);
@@ -139,7 +142,8 @@ pub(super) async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Res
             tracing::warn!(delivery = %lease.delivery.id, %channel, error = %error, "cannot read the e-mail's data; the delivery waits and is tried again");
             Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }
         }
-    }
+    };
+    outcome.into()
 }
 
 async fn send(attempt: &Attempt<'_>, message: Result<Message, NoMessage>) -> Outcome {

@@ -17,6 +17,7 @@ use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::Secrets;
+use crate::model::not_sent::UP_TO_DATE;
 use crate::outbound::{Destination, HttpsClient};
 use crate::queue::{Effect, Reads, newer_waits};
 
@@ -116,8 +117,12 @@ impl Sending {
             provisioner.learn(Learnt::Has(subject, link.changed_there(None)));
         }
         provisioner.note_members();
-        let Provisioner { learnt, has_arrived, before, .. } = provisioner;
+        let Provisioner { learnt, has_arrived, before, peer, .. } = provisioner;
         let has_succeeded = outcome == Outcome::Succeeded;
+        // An earlier attempt may have sent the change.
+        let is_unsent = has_succeeded && lease.attempt == 1 && !peer.was_asked.into_inner();
+        let ended =
+            |effect| if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } };
         let concerns_groups = match subject {
             // Only this attempt knows of an arrival, whatever its outcome is. An earlier attempt may have ended between
             // the writing of its facts and the search for groups.
@@ -128,7 +133,7 @@ impl Sending {
             }
         };
         if learnt.is_empty() && !concerns_groups {
-            return outcome.into();
+            return ended(None);
         }
         let written = async {
             let mut reading = reads.connection().await?;
@@ -144,7 +149,7 @@ impl Sending {
             reading.end(written)
         };
         match written.await {
-            Ok(effect) => Attempted { outcome, effect },
+            Ok(effect) => ended(effect),
             Err(error) => unreadable(error).into(),
         }
     }
@@ -172,7 +177,14 @@ impl Sending {
             Outcome::retry(Reason::Secret)
         })?;
         let quirks = &self.quirks;
-        Ok(Peer { client: &self.client, base, authorization: secret.header_value(), delivery, quirks })
+        Ok(Peer {
+            client: &self.client,
+            base,
+            authorization: secret.header_value(),
+            delivery,
+            quirks,
+            was_asked: false.into(),
+        })
     }
 }
 

@@ -2,6 +2,8 @@
 
 use postrider_actors::ErrorKind;
 
+use crate::model::not_sent::UP_TO_DATE;
+
 pub(super) const WAITING_FOR_MEMBERS: ErrorKind =
     ErrorKind::new("waiting_for_members", "the group waits until the destination has its new members");
 pub(super) const WAITING_FOR_NAME: ErrorKind = ErrorKind::new(
@@ -19,4 +21,4 @@ pub(super) const UNCONFIRMED_DELETION: ErrorKind = ErrorKind::new(
 
 /// All of them, for the channel's policy.
 pub(crate) const ERRORS: &[ErrorKind] =
-    &[WAITING_FOR_MEMBERS, WAITING_FOR_NAME, COMPRESSED_ANSWER, ANSWER_TOO_LARGE, UNCONFIRMED_DELETION];
+    &[WAITING_FOR_MEMBERS, WAITING_FOR_NAME, COMPRESSED_ANSWER, ANSWER_TOO_LARGE, UNCONFIRMED_DELETION, UP_TO_DATE];

@@ -1,5 +1,7 @@
 //! Sends requests to one destination (RFC 7644 3).
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use chrono::{DateTime, Utc};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use postrider_actors::{Delivery, Outcome, Reason};
@@ -27,6 +29,8 @@ pub(super) struct Peer<'a> {
     /// The delivery that the requests belong to.
     pub(super) delivery: &'a Delivery,
     pub(super) quirks: &'a Quirks,
+    /// Set by the first request.
+    pub(super) was_asked: AtomicBool,
 }
 
 /// An answer, or the outcome of the whole attempt if there was none.
@@ -216,6 +220,7 @@ impl Peer<'_> {
         headers.extend(etag.and_then(|etag| HeaderValue::from_str(etag).ok()).map(|etag| (IF_MATCH, etag)));
         pass_on_trace(&mut headers, self.delivery);
         let body = body.map_or_else(Bytes::new, Bytes::from);
+        self.was_asked.store(true, Ordering::Relaxed);
         match self.client.send(method, &destination, headers, body).await {
             Ok(reply) => Ok(Answer::read(reply, wanted).await),
             Err(reason) => Err(judge(&Err(reason))),

@@ -6,6 +6,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::model::hold::HoldKind;
+use crate::model::not_sent;
 use crate::model::policy::BUILT_IN_FOR_PEOPLE;
 use crate::queue::claim::people::LARGE;
 use crate::queue::inspect::messages::{ago, at, error_in_words};
@@ -29,6 +30,8 @@ pub enum Why {
     /// The receiver has it since this time.
     Succeeded(DateTime<Utc>),
     /// It was cancelled at this time, for this kind of reason; `None`: by an operator.
+    ///
+    /// A delivery that succeeded without a send has this reason too, because its receiver got nothing.
     Cancelled(DateTime<Utc>, Option<String>),
     /// It failed at this time with this error, and stays so until an operator retries or cancels it.
     Failed(DateTime<Utc>, Option<String>),
@@ -77,6 +80,9 @@ impl Why {
         match self {
             Self::Succeeded(since) => format!("Delivered {}.", when(since)),
             Self::Cancelled(since, None) => format!("Cancelled by an operator {}.", when(since)),
+            Self::Cancelled(since, Some(error)) if not_sent::meaning(error).is_some() => {
+                format!("Not sent: {}. It ended as succeeded {}.", error_in_words(error), when(since))
+            }
             Self::Cancelled(since, Some(error)) => format!("Cancelled {}: {}.", when(since), error_in_words(error)),
             Self::Failed(since, error) => {
                 let error = error.as_deref().map_or_else(|| "no error was recorded".to_owned(), error_in_words);
@@ -182,6 +188,7 @@ struct Standing {
     attempt: i32,
     attempts_at_retry: i32,
     last_error: Option<String>,
+    stored_error: Option<String>,
     max_age_millis: Option<i64>,
     expires_at: Option<DateTime<Utc>>,
     cancelled_by_attempt: bool,
@@ -276,7 +283,7 @@ async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing
                 case when d.status = 'pending' then greatest(d.status_since, c.released_at, l.released_at) else d.status_since end as status_since,
                 d.ordering_key, d.ordinal, d.claimable or d.claim_token is not null as claimable,
                 d.parked and not d.claimable as in_lane, d.claim_token is not null as claimed, d.due_at, d.attempt,
-                d.attempts_at_retry,
+                d.attempts_at_retry, d.last_error as stored_error,
                 -- The channel's own error kinds are shown with the meaning that it declared.
                 coalesce((c.errors ->> d.last_error) || ' (' || d.last_error || ')',
                          case when d.last_error = 'tls' then ", tls_fault!(), " end, d.last_error) as last_error,
@@ -308,6 +315,7 @@ impl Standing {
     async fn reasons(&self, connection: &mut PgConnection, to: &mut Vec<Why>) -> Result<Option<Uuid>, sqlx::Error> {
         let error = self.last_error.clone();
         match self.status.as_str() {
+            "succeeded" if error.is_some() => to.push(Why::Cancelled(self.status_since, self.stored_error.clone())),
             "succeeded" => to.push(Why::Succeeded(self.status_since)),
             // An error that an attempt left behind is not the reason for the cancel.
             "cancelled" => {

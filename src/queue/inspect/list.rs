@@ -56,7 +56,7 @@ pub struct DeliveryRow {
     pub leased_until: Option<DateTime<Utc>>,
     /// Attempts so far.
     pub attempts: i32,
-    /// The last error, as a status code or a kind of error.
+    /// The last error, as a status code or a kind of error. A success has one only if it was [not sent](Self::not_sent).
     pub last_error: Option<String>,
     /// When it was recorded.
     pub created_at: DateTime<Utc>,
@@ -70,6 +70,12 @@ impl DeliveryRow {
     /// The caller's words for the search, such as `invoice 7`: the member `reference` of its metadata.
     pub fn reference(&self) -> Option<&str> {
         self.metadata.as_ref()?.get("reference")?.as_str()
+    }
+
+    /// Says in words why it succeeded without a send. `None` if it was sent, or has not succeeded.
+    pub fn not_sent(&self) -> Option<&str> {
+        let error = self.last_error.as_deref().filter(|_| self.status == Status::Succeeded.as_str())?;
+        Some(crate::model::not_sent::meaning(error).unwrap_or(error))
     }
 }
 

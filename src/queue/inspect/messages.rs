@@ -4,6 +4,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use postrider_actors::Reason;
 
+use crate::model::not_sent;
 use crate::model::tls_fault::TlsFault;
 use crate::queue::DeliveryRow;
 
@@ -16,7 +17,8 @@ pub(crate) fn at(time: DateTime<Utc>) -> String {
 /// of this release as it is.
 pub fn error_in_words(error: &str) -> String {
     let Ok(reason) = error.parse::<Reason>() else {
-        return TlsFault::stored(error).map_or(error, |fault| fault.words()).to_owned();
+        let fault = TlsFault::stored(error).map(|fault| fault.words());
+        return fault.or_else(|| not_sent::meaning(error)).unwrap_or(error).to_owned();
     };
     let words = match reason {
         Reason::Code(code) => match code.kind() {
@@ -76,6 +78,9 @@ pub fn error_in_words(error: &str) -> String {
 /// Where the delivery stands: `due in 12s`, `being sent, 43s left`, `owner held or limited`, `for 3m`. Take `now` from
 /// the database, whose clock sets the times of a delivery.
 pub fn when(row: &DeliveryRow, now: DateTime<Utc>) -> String {
+    if row.not_sent().is_some() {
+        return format!("not sent, {}", ago(row.status_since, now));
+    }
     if row.status != "pending" {
         return format!("for {}", length(now - row.status_since));
     }

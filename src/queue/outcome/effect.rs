@@ -5,7 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use postrider_actors::{Ended, Reason, ReplyCode, Verdict};
+use postrider_actors::{Attempted, Ended, ErrorKind, Outcome, Reason, ReplyCode, Verdict};
 use sqlx::PgConnection;
 
 use crate::model::tls_fault::TlsFault;
@@ -81,10 +81,12 @@ pub struct Effect {
     /// The code of the receiver's answer. It travels here because hosts build the engine's types, which can gain no field.
     code: Option<ReplyCode>,
     tls_fault: Option<TlsFault>,
+    /// Why a success needed no send.
+    not_sent: Option<&'static ErrorKind>,
 }
 
 impl Effect {
-    const NONE: Self = Self { closure: None, code: None, tls_fault: None };
+    const NONE: Self = Self { closure: None, code: None, tls_fault: None, not_sent: None };
 
     /// Creates an effect that runs `apply` on the recording connection.
     pub fn new(apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static) -> Self {
@@ -99,6 +101,17 @@ impl Effect {
     ) -> Option<Self> {
         let is_needed = effect.is_some() || code.is_some() || tls_fault.is_some();
         is_needed.then(|| Self { code, tls_fault, ..effect.unwrap_or(Self::NONE) })
+    }
+
+    /// A success without a send, for one of the reasons in [`not_sent`](crate::model::not_sent).
+    pub(crate) fn not_sent(why: &'static ErrorKind, effect: Option<Self>) -> Attempted<Self> {
+        let effect = Self { not_sent: Some(why), ..effect.unwrap_or(Self::NONE) };
+        Attempted { outcome: Outcome::Succeeded, effect: Some(effect) }
+    }
+
+    /// Why the attempt of this effect succeeded without a send.
+    pub(in crate::queue) fn why_not_sent(&self) -> Option<Reason> {
+        self.not_sent.map(Reason::declared)
     }
 
     pub(in crate::queue) const fn has_closure(&self) -> bool {

@@ -17,7 +17,7 @@ const SHOWN: usize = 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AttemptOutcome {
-    /// The receiver has it.
+    /// The receiver has it, unless the attempt has an error. That error says why nothing had to be sent.
     Succeeded,
     /// It failed, but another attempt may succeed.
     Retried,
@@ -104,6 +104,15 @@ impl From<Attempt> for AttemptRow {
 }
 
 impl Attempt {
+    /// The outcome as people read it.
+    #[doc(hidden)]
+    pub fn outcome_in_words(&self) -> String {
+        match self.outcome {
+            AttemptOutcome::Succeeded if self.error.is_some() => "not sent".to_owned(),
+            outcome => outcome.as_str().replace('_', " "),
+        }
+    }
+
     const fn unknown(number: u32, outcome: AttemptOutcome) -> Self {
         let (started_at, ended_at, code, duration_ms) = (None, None, None, None);
         Self { number, started_at, ended_at, outcome, error: None, replica: None, code, duration_ms, tls_fault: None }
@@ -139,6 +148,7 @@ struct Stored {
     succeeded_at: Option<DateTime<Utc>>,
     success_millis: Option<i32>,
     success_code: Option<i16>,
+    not_sent: Option<String>,
     under_way: bool,
 }
 
@@ -170,7 +180,7 @@ pub async fn attempt_logs(
 ) -> Result<HashMap<Uuid, Vec<Attempt>>, sqlx::Error> {
     let stored: Vec<Stored> = sqlx::query_as(
         "select d.id, d.history, d.attempt, case when d.status = 'succeeded' then d.status_since end as succeeded_at,
-                d.success_millis, d.success_code,
+                d.success_millis, d.success_code, case when d.status = 'succeeded' then d.last_error end as not_sent,
                 coalesce(d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp(), false) as under_way
            from postrider.deliveries d
           where d.id = any ($1)",
@@ -205,6 +215,7 @@ impl Stored {
         }
         if let Some(success) = attempts.last_mut().filter(|last| last.outcome == AttemptOutcome::Succeeded) {
             success.code = self.success_code.and_then(|code| code.try_into().ok());
+            success.error = success.error.take().or(self.not_sent);
         }
         attempts.split_off(attempts.len().saturating_sub(SHOWN))
     }
@@ -231,6 +242,7 @@ mod tests {
             succeeded_at,
             success_millis: None,
             success_code: None,
+            not_sent: None,
             under_way,
         }
         .attempts();

@@ -172,7 +172,7 @@ impl PgQueue {
         self.locked.forget(one.token);
         let (ended, settled) = (std::slice::from_ref(one), [settled]);
         self.meters.of(&channel.name).recorded(ended, &settled);
-        self.observers.tell_of(&channel.name, ended, &settled);
+        self.observers.tell_of(&channel.name, ended, &settled, Effect::why_not_sent);
         tracing::info!(channel = %channel.name, delivery = %one.delivery, outcome = ?settled[0], "the lock on the delivery's row was released; outcome recorded");
     }
 }

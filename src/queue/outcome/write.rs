@@ -118,7 +118,7 @@ type Columns = (Vec<Uuid>, Vec<&'static str>, Vec<PgInterval>, Vec<Option<String
 pub(super) fn columns(outcomes: &[&Ended<Effect>]) -> Columns {
     let row = |one: &&Ended<Effect>| {
         let (word, wait, reason) = match one.verdict {
-            Verdict::Succeeded => ("succeeded", Duration::ZERO, None),
+            Verdict::Succeeded => ("succeeded", Duration::ZERO, one.effect.as_ref().and_then(Effect::why_not_sent)),
             Verdict::Failed { reason } => ("failed", Duration::ZERO, Some(reason)),
             Verdict::Cancelled { reason } => ("cancelled", Duration::ZERO, Some(reason)),
             Verdict::Retry { reason, wait, .. } => ("retried", wait, Some(reason)),

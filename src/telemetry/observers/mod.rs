@@ -33,7 +33,7 @@ pub struct Transition {
     pub subject: Option<String>,
     /// The delivery's new status. `Pending` means that it is tried again later.
     pub status: Status,
-    /// The reason, if the attempt did not succeed.
+    /// The reason, if the attempt did not succeed, or succeeded without a send.
     pub reason: Option<Reason>,
     /// The number of the attempt, from 1. A deferral costs no attempt, so the next attempt has the same number.
     pub attempt: u32,

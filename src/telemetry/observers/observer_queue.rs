@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use postrider_actors::{ChannelName, Ended, Settled, Verdict};
+use postrider_actors::{ChannelName, Ended, Reason, Settled, Verdict};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -46,8 +46,14 @@ impl ObserverQueues {
         (Self { queues: queues.into(), failures: Arc::default() }, tasks)
     }
 
-    /// Tells the observers about each outcome that was recorded.
-    pub(crate) fn tell_of<E>(&self, channel: &ChannelName, ended: &[Ended<E>], settled: &[Settled]) {
+    /// Tells the observers about each outcome that was recorded. `why_not_sent` reads the effect of a success.
+    pub(crate) fn tell_of<E>(
+        &self,
+        channel: &ChannelName,
+        ended: &[Ended<E>],
+        settled: &[Settled],
+        why_not_sent: fn(&E) -> Option<Reason>,
+    ) {
         self.failures.note(channel, ended, settled);
         if self.queues.is_empty() {
             return;
@@ -55,7 +61,7 @@ impl ObserverQueues {
         for (one, settled) in ended.iter().zip(settled) {
             let Settled::Recorded(status) = *settled else { continue };
             let reason = match one.verdict {
-                Verdict::Succeeded => None,
+                Verdict::Succeeded => one.effect.as_ref().and_then(why_not_sent),
                 Verdict::Retry { reason, .. }
                 | Verdict::Defer { reason, .. }
                 | Verdict::Failed { reason }

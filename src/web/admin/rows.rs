@@ -37,7 +37,11 @@ pub(super) async fn rows(
             "reference": row.reference().map(|reference| visit.shown(reference)),
             "topic": visit.shown(topic.event_type.as_deref().unwrap_or(&row.channel)),
             "channel": row.channel,
-            "mark": if is_pending && row.attempts > 0 && row.last_error.is_some() { "retrying" } else { row.status.as_str() },
+            "mark": match row.last_error {
+                Some(_) if is_pending && row.attempts > 0 => "retrying",
+                _ if row.not_sent().is_some() => "not sent",
+                _ => row.status.as_str(),
+            },
             "when": if is_pending { when(row, now).into() } else { since["ago"].clone() },
             "since": since,
             "attempts": row.attempts,

@@ -55,6 +55,8 @@ async fn what_has_not_changed_is_settled_without_a_request() {
     site.arrives().await;
     assert_eq!(site.front.lines(), [""; 0]);
     assert_eq!(site.world.ends().await, ["succeeded"; 2]);
+    let errors: Vec<_> = site.world.rows().await.into_iter().map(|row| row.last_error).collect();
+    assert_eq!(errors, [None, Some("up_to_date".to_owned())]);
     subsystem.shut_down().await;
 }
 

@@ -178,11 +178,11 @@ impl World {
         rows
     }
 
-    /// The status and the last error of each delivery, oldest first.
+    /// The status and the last error of each delivery, oldest first. Whether a success needed a request often depends on timing.
     pub async fn ends(&self) -> Vec<String> {
         let end = |row: DeliveryRow| match row.last_error {
-            Some(error) => format!("{} {error}", row.status),
-            None => row.status,
+            Some(error) if error != "up_to_date" => format!("{} {error}", row.status),
+            _ => row.status,
         };
         self.rows().await.into_iter().map(end).collect()
     }

@@ -26,6 +26,7 @@ use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 use crate::model::names;
+use crate::model::not_sent::{RECOVERY_ENDED, VERIFICATION_ENDED};
 use crate::queue::{Effect, Reads};
 
 /// Each attempt needs a connection to a relay. Postfix allows a client 50; a relay that allows fewer gets fewer.
@@ -119,7 +120,7 @@ impl Transport<Effect> for EmailTransport {
 impl EmailTransport {
     async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer };
-        post(attempt, self.prepare(lease)).await.into()
+        post(attempt, self.prepare(lease)).await
     }
 
     /// Reads and composes the letter. No connection is held when this returns.
@@ -131,7 +132,7 @@ impl EmailTransport {
             (EmailMessage::VerificationLink { address }, Some(Linking { directory, links })) => {
                 let mut reading = self.reads.connection().await?;
                 let found = directory.verification(reading.get()?, payload.account, address).await;
-                let Some(to) = reading.end(found)? else { return Ok(Prepared::Moot) };
+                let Some(to) = reading.end(found)? else { return Ok(Prepared::Moot(&VERIFICATION_ENDED)) };
                 let token = links.keys.verification_token_for(address, &to.token_digest);
                 let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
                 let link = links.pages.verification(&token);
@@ -140,7 +141,7 @@ impl EmailTransport {
             (EmailMessage::RecoveryLink { recovery, address }, Some(Linking { directory, links })) => {
                 let mut reading = self.reads.connection().await?;
                 let found = directory.recovery(reading.get()?, recovery, address).await;
-                let Some(found) = reading.end(found)? else { return Ok(Prepared::Moot) };
+                let Some(found) = reading.end(found)? else { return Ok(Prepared::Moot(&RECOVERY_ENDED)) };
                 let (to, expires_at) = (found.to, found.expires_at);
                 let token = links.keys.recovery_token_for(recovery, &to.token_digest);
                 let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };

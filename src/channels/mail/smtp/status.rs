@@ -7,6 +7,7 @@ use postrider_actors::ErrorKind;
 
 use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY, SENDING_LIMIT, TOO_MANY_LOGINS};
 use crate::channels::mail::unsent;
+use crate::model::not_sent;
 
 /// A refusal that may pass by itself or through an operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +59,9 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
     unsent::TEMPLATE_FIELDS,
     unsent::BROKEN_SEAL,
     unsent::ERASED,
+    not_sent::VERIFICATION_ENDED,
+    not_sent::RECOVERY_ENDED,
+    not_sent::NOT_A_RECIPIENT,
 ];
 
 impl Passing {

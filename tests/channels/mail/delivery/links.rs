@@ -1,13 +1,20 @@
 //! Verification and recovery links, which are made at send time from the data of that moment.
 
+use std::error::Error;
+use std::sync::{Arc, Mutex};
+
+use async_trait::async_trait;
 use postrider::directory::Notice;
 use postrider::identity::{
     AccountState, cancel_recovery, remove_address, replace_address, set_state, use_recovery, verify_address,
 };
 use postrider::links::Links;
+use postrider::observers::{Observer, Observers, Transition};
+use postrider::{Subsystem, SubsystemConfig};
 
 use crate::mail::delivery::idp::Idp;
-use crate::mail::delivery::world::keys;
+use crate::mail::delivery::world::{SOON, keys};
+use support::eventually;
 
 /// The token at the end of the link to `page` in a text.
 fn token_of(text: &str, page: &str) -> String {
@@ -83,14 +90,35 @@ async fn no_verification_link_is_sent_once_there_is_nothing_to_verify() {
             Purged => idp.execute(format!("delete from postrider_identity.accounts where id = '{account}'")).await,
         }
     }
-    assert_no_link_is_sent(&idp, 6).await;
+    assert_no_link_is_sent(&idp, 6, "verification_ended").await;
 }
 
-/// Each of the pending links succeeds without a message.
-async fn assert_no_link_is_sent(idp: &Idp, links: i64) {
+/// An observer that keeps the reasons that it hears.
+#[derive(Default)]
+struct Reasons(Mutex<Vec<Option<String>>>);
+
+#[async_trait]
+impl Observer for Reasons {
+    fn name(&self) -> &'static str {
+        "reasons"
+    }
+
+    async fn settled(&self, transition: &Transition) -> Result<(), Box<dyn Error + Send + Sync>> {
+        self.0.lock().unwrap().push(transition.reason.map(|reason| reason.to_string()));
+        Ok(())
+    }
+}
+
+/// Each of the pending links succeeds without a message, and an observer hears `why`.
+async fn assert_no_link_is_sent(idp: &Idp, links: i64, why: &str) {
     // Some changes send notices of their own, which these tests leave out.
     idp.execute("delete from postrider.deliveries where payload #>> '{message,kind}' = 'notification'").await;
-    idp.deliver().await;
+    let reasons = Arc::new(Reasons::default());
+    let config = SubsystemConfig { observers: Observers::new(vec![reasons.clone()]), ..SubsystemConfig::default() };
+    let subsystem = Subsystem::spawn(idp.database.options(), idp.channels(), config).await.unwrap();
+    let heard = || reasons.0.lock().unwrap().iter().filter(|reason| reason.as_deref() == Some(why)).count();
+    eventually(SOON, "the observer has heard why", async || i64::try_from(heard()) == Ok(links)).await;
+    subsystem.shut_down().await;
     let recipients: Vec<String> = idp.mailbox.received().into_iter().map(|one| one.to).collect();
     assert_eq!(recipients, [""; 0]);
     assert_eq!(idp.counts("email").await["succeeded"], links);
@@ -123,7 +151,7 @@ async fn no_recovery_link_is_sent_once_it_is_used_cancelled_or_expired_or_the_ac
             }
         }
     }
-    assert_no_link_is_sent(&idp, 5).await;
+    assert_no_link_is_sent(&idp, 5, "recovery_ended").await;
 }
 
 /// The digest in the row tells which key made a link, even if another key is the first by now.
