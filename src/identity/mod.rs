@@ -27,6 +27,8 @@ mod recipient;
 mod recovery;
 mod reference_directory;
 mod secure;
+#[cfg(feature = "http")]
+pub(crate) mod sent_announcements;
 mod sessions;
 mod stream_directory;
 mod streams;

@@ -1,10 +1,62 @@
 //! Holds a whole channel: nothing of it is sent until it is released.
 
-use postrider_actors::ChannelName;
+use chrono::{DateTime, Utc};
+use postrider_actors::{ChannelName, ChannelPolicy};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
 use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::rows::interval;
+
+/// A channel that is held as a whole.
+#[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
+#[non_exhaustive]
+pub struct HeldChannel {
+    /// The channel's name.
+    pub channel: String,
+    /// The start of the hold.
+    pub held_since: DateTime<Utc>,
+    /// The author of the hold.
+    pub held_by: String,
+}
+
+/// Lists the held channels by name.
+///
+/// # Errors
+/// The database failed.
+pub async fn held_channels(connection: &mut PgConnection) -> Result<Vec<HeldChannel>, sqlx::Error> {
+    sqlx::query_as(
+        "select c.name as channel, c.held_since, coalesce(c.held_by, 'an operator') as held_by
+           from postrider.channels c
+          where c.held_since is not null
+          order by c.name",
+    )
+    .fetch_all(connection)
+    .await
+}
+
+/// Holds all of `channels` or none, also those that no process has served yet. Returns those that were not held before.
+pub(crate) async fn hold_channels(
+    connection: &mut PgConnection,
+    mut channels: Vec<ChannelPolicy>,
+    by: &Operator,
+) -> Result<Vec<ChannelName>, sqlx::Error> {
+    // A replica that starts locks the rows in this order too.
+    channels.sort_by(|one, other| one.name.cmp(&other.name));
+    let (mut transaction, mut held) = (connection.begin().await?, Vec::new());
+    for ChannelPolicy { name, max_age } in channels {
+        // `dev` takes any later time of declaration for the start of a real service.
+        let add =
+            "insert into postrider.channels (name, max_age, errors, declared_at) values ($1, $2, '{}', '-infinity')
+                       on conflict (name) do nothing";
+        sqlx::query(add).bind(name.as_str()).bind(interval(max_age)).execute(&mut *transaction).await?;
+        if hold_channel(&mut transaction, &name, by).await? {
+            held.push(name);
+        }
+    }
+    transaction.commit().await?;
+    Ok(held)
+}
 
 /// Holds all deliveries of `channel`, in all replicas. No attempt begins after this is committed, and attempts under way
 /// continue. MAX_AGE starts over at the release. Records a `channel_held` event with the operator's name. Returns false if

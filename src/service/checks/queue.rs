@@ -9,9 +9,11 @@ use sqlx::PgConnection;
 
 use super::check::{Check, Verdict};
 use crate::channels::built_in;
+use crate::channels::holds::notices;
 use crate::queue::audit::audit;
 use crate::queue::{
-    HoldKind, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema, holds,
+    HeldChannel, HoldKind, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema,
+    held_channels, holds,
 };
 use crate::schema::has_retired_indexes;
 use crate::service::database::{Database, check_schema, check_table_privileges};
@@ -64,6 +66,7 @@ pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::
         }
     };
     let mut checks = vec![rights, functions(connection).await?, owners, audited];
+    checks.extend(judge_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {
         checks.push(Check::warn(
             "indexes",
@@ -86,6 +89,13 @@ pub async fn functions(connection: &mut PgConnection) -> Result<Check, sqlx::Err
 fn judge_privileges(name: &'static str, checked: Result<(), sqlx::Error>, well: &str) -> Result<Check, sqlx::Error> {
     let Err(error) = checked else { return Ok(Check::pass(name, well)) };
     MissingRights::of(&error).map(|missing| Check::fail(name, &missing.problem, &missing.fix)).ok_or(error)
+}
+
+/// `None` if no channel is held.
+fn judge_channels(held: &[HeldChannel]) -> Option<Check> {
+    let told: Vec<String> = notices(held).iter().map(|notice| format!("{} {}", notice.what, notice.details)).collect();
+    let next = "`postrider deliveries held` has the command that releases it";
+    (!told.is_empty()).then(|| Check::warn("channels", told.join("; "), next))
 }
 
 /// Warns if any owner is held or its receiver asked for a wait. Deliveries of such an owner are not lost, but they are

@@ -12,8 +12,9 @@ use super::problem::{Problem, despite_locks};
 use super::rows::rows;
 use super::visit::{Acting, Visit};
 use super::wrong_now::wrong_now;
-use super::{receiver, test_message};
+use super::{announcements, holds, receiver, test_message};
 use crate::channels::receivers_of;
+use crate::model::names;
 use crate::queue::{self, Filter, Waiting};
 use crate::receivers::{self, Receivers};
 
@@ -52,7 +53,11 @@ async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
     };
     // The recipient of a mail may be known only from its deliveries.
     let known = parts["name"].as_str().or(latest[0]["receiver"].as_str());
+    let is_of_announcements = name == names::ANNOUNCEMENT && owner.is_none();
+    let going_out =
+        if is_of_announcements { announcements::going_out(visit, &mut connection, now).await? } else { Value::Null };
     Ok(json!({
+        "announcements": going_out,
         "channel": name,
         "owner": owner,
         "name": known.map_or_else(|| visit.shown(owner.unwrap_or(name)), str::to_owned),
@@ -85,8 +90,8 @@ fn tested(channel: &str, owner: Option<&str>) -> Option<&'static dyn Receivers> 
 fn done(word: &str) -> Option<&'static str> {
     match word {
         "send" => Some("Due now. The next free senders take them."),
-        "hold" => Some("Held. Deliveries that are being sent may still arrive."),
-        "release" => Some("Released. Deliveries are sent again, oldest first."),
+        "none_due" => Some("Nothing was changed: no delivery waits for a retry."),
+        "due_but_held" => Some("Due now, but nothing is sent until the hold ends."),
         "added" => Some("Added. It gets the events that are recorded from now on."),
         "added_without_secret" => Some(
             "Added. This page lacks the webhook key, so it cannot show the secret. Read it on the command line or through the API.",
@@ -94,7 +99,7 @@ fn done(word: &str) -> Option<&'static str> {
         "saved" => Some("Saved."),
         "redirected" => Some("Saved. Pending deliveries go to the new URL now, and failed ones when you retry them."),
         "unchanged" => Some("Nothing was changed."),
-        _ => None,
+        _ => holds::done(word),
     }
 }
 
@@ -123,16 +128,19 @@ async fn perform(acting: &Acting, name: &str) -> Result<String, Problem> {
         }
         (Some("send"), _) => {
             let error = acting.form.filter()?.error;
-            queue::make_all_due(&mut connection, &channel, owner, Waiting::Retries(error), by).await.map(|_| "send")
+            let made_due = queue::make_all_due(&mut connection, &channel, owner, Waiting::Retries(error), by).await?;
+            let is_held = queue::is_held(&mut connection, &channel, None).await?
+                || queue::is_held(&mut connection, &channel, owner).await?;
+            match made_due {
+                0 => "none_due",
+                _ if is_held => "due_but_held",
+                _ => "send",
+            }
         }
-        (Some("hold"), Some(owner)) => queue::hold(&mut connection, &channel, owner, by).await.map(|_| "hold"),
-        (Some("hold"), None) => queue::hold_channel(&mut connection, &channel, by).await.map(|_| "hold"),
-        (Some("release"), Some(owner)) => {
-            crate::channels::release_owner(&mut connection, &channel, owner, by).await.map(|_| "release")
-        }
-        (Some("release"), None) => queue::release_channel(&mut connection, &channel, by).await.map(|_| "release"),
+        (Some("hold"), _) => holds::hold(acting, &mut connection, &channel, owner).await?,
+        (Some("release"), _) => holds::release(acting, &mut connection, &channel, owner).await?,
         _ => return Err(Problem::Unreadable("action")),
-    }?;
+    };
     let owner = owner.map(|owner| ("owner", owner));
     Ok(format!("/channels/{name}?{}", query(&[], &owner.into_iter().chain([("done", done)]).collect::<Vec<_>>())))
 }

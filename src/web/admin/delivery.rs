@@ -7,14 +7,16 @@ use axum::response::Response;
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId, Status};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use super::fields::query;
+use super::holds;
 use super::json::indented;
 use super::problem::{Problem, despite_locks};
 use super::rows::rows;
 use super::view::{fact, time, timed_fact};
 use super::visit::{Acting, Visit};
-use crate::channels::{About, Withheld, about, can_send_again, old_url_note, receivers_of, release_owner, send_again};
+use crate::channels::{About, Withheld, about, can_send_again, old_url_note, receivers_of, send_again};
 use crate::model::names;
 use crate::queue::inspect::messages::error_in_words;
 use crate::queue::{self, Attempt, DeliveryRow, Why};
@@ -41,23 +43,31 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
     let (pending, failed) = (row.status == Status::Pending.as_str(), row.status == Status::Failed.as_str());
     let ordered = row.ordering_key.is_some();
     let held = reasons.iter().any(|why| matches!(why, Why::Held(..) | Why::ReceiverDead(..)));
+    // A hold of the whole channel is a reason too, but no release of the receiver ends it.
+    let receiver_is_held = match row.channel.parse() {
+        Ok(channel) => queue::is_held(&mut connection, &channel, Some(&row.owner)).await?,
+        Err(_) => false,
+    };
+    let is_announcement = row.channel == names::ANNOUNCEMENT && about.payload["announcement"].is_string();
     Ok(json!({
         "row": shown[0],
         "payload": indented(&about.payload_text, |text| visit.shown(text)),
         "withheld": about.withheld.map(withheld),
-        "why": reasons.iter().map(|why| reason(why, now)).collect::<Value>(),
+        "why": reasons.iter().map(|why| reason(visit, why, now)).collect::<Value>(),
         "facts": facts(visit, &row, &about, now),
         "old_url": old_url_note(&mut connection, id).await.inspect_err(log_old_url).unwrap_or_default(),
         "attempts": attempts.iter().map(|one| attempt(one, &meanings, now)).collect::<Value>(),
         "can_send": !held && row.due_at.is_some_and(|due| due > now),
         "can_send_again": can_send_again(&row),
-        "can_retry": failed || (row.status == Status::Cancelled.as_str() && !ordered),
+        "can_retry": !about.is_erased && row.status.parse().is_ok_and(|status| queue::BulkAction::Retry.allows(status, ordered)),
         "can_cancel": pending || failed,
         "under_way": row.leased_until.is_some_and(|until| until > now),
         "ordered": ordered,
-        "held": held,
+        "sealed": about.withheld == Some(Withheld::Sealed),
+        "held": receiver_is_held,
+        "announcement": row.subject.as_deref().and_then(|id| Uuid::try_parse(id).ok()).filter(|_| is_announcement),
         "addresses": visit.shows_addresses(),
-        "done": visit.query.get("done").and_then(done),
+        "done": visit.query.get("done").and_then(|word| done(word, held)),
     }))
 }
 
@@ -76,20 +86,19 @@ const fn withheld(reason: Withheld) -> &'static str {
 }
 
 /// Returns the message for a completed action, or `None` if the word names none.
-fn done(word: &str) -> Option<&'static str> {
+fn done(word: &str, is_held: bool) -> Option<&'static str> {
     match word {
+        "retry" | "send" | "again" if is_held => Some("Due now, but it is not sent until the hold ends."),
         "retry" | "send" => Some("Due now. The next free sender takes it."),
         "unchanged" => Some("Nothing was changed: it is due already, or it waits for its ordering key."),
         "again" => Some("This is the copy. The next free sender takes it."),
         "cancel" => Some("Cancelled."),
-        "hold" => Some("Receiver held. This channel sends nothing to it until you release it."),
-        "release" => Some("Receiver released. Its deliveries are sent again, oldest first."),
-        _ => None,
+        _ => holds::done(word),
     }
 }
 
-fn reason(why: &Why, now: DateTime<Utc>) -> Value {
-    let sentence = why.sentence(now);
+fn reason(visit: &Visit, why: &Why, now: DateTime<Utc>) -> Value {
+    let sentence = visit.shown(&why.sentence(now));
     let other = why.other().map(|other| other.to_string()).unwrap_or_default();
     // The id of the other delivery becomes a link within the sentence.
     let (before, after) = sentence.split_once(&other).filter(|_| !other.is_empty()).unwrap_or((&sentence, ""));
@@ -156,8 +165,8 @@ fn attempt(attempt: &Attempt, meanings: &HashMap<String, String>, now: DateTime<
         "number": attempt.number,
         "began": attempt.started_at.or(attempt.ended_at).map(clock),
         "took": attempt.duration_ms.map(took),
-        "outcome": attempt.outcome.as_str(),
-        "word": attempt.outcome.as_str().replace('_', " "),
+        "outcome": attempt.outcome_in_words().replace(' ', "_"),
+        "word": attempt.outcome_in_words(),
         "code": attempt.code,
         "error": error,
         "meaning": attempt.tls_fault.map(|fault| fault.words().to_owned()).or_else(|| error.map(meaning)),
@@ -183,11 +192,11 @@ async fn perform<'a>(acting: &Acting, id: &str, act: &'a str) -> Result<(Deliver
         "hold" | "release" => {
             let row = queue::get(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
             let channel: ChannelName = row.channel.parse().map_err(|_| Problem::Unreadable("channel"))?;
-            if act == "hold" {
-                queue::hold(&mut connection, &channel, &row.owner, by).await?;
-            } else {
-                release_owner(&mut connection, &channel, &row.owner, by).await?;
-            }
+            let done = match act {
+                "hold" => holds::hold(acting, &mut connection, &channel, Some(&row.owner)).await?,
+                _ => holds::release(acting, &mut connection, &channel, Some(&row.owner)).await?,
+            };
+            return Ok((id, done));
         }
         _ => return Err(Problem::Unreadable("action")),
     }

@@ -11,6 +11,7 @@ use super::replicas::{actor_state, tally};
 use super::view::{tile, time};
 use super::visit::Visit;
 use super::wrong_now::wrong_now;
+use super::{announcements, holds};
 use crate::queue::{self, ChannelOverview, Counted, ReplicaReport};
 
 /// The most replicas in trouble that the overview names.
@@ -35,9 +36,12 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     let range = Range::named(visit.query.get("range"));
     let activity = queue::activity(&mut connection, range.length(), range.step()).await?;
     let health = visit.admin.0.subsystem.as_ref().map(|subsystem| subsystem.health().tree);
+    let can_stop_mail = holds::can_stop_mail(visit, &channels);
+    let going_out = announcements::going_out(visit, &mut connection, now).await?;
     let channels = overview.iter().map(|one| {
         json!({
             "name": one.channel,
+            "is_held": visit.held_channels.get().into_iter().flatten().any(|held| held.channel == one.channel),
             "state": health.as_ref().map(|tree| state(tree, one)),
             "pending": one.pending.to_string(),
             "oldest": one.oldest_pending.map(|oldest| time(oldest, now)),
@@ -56,6 +60,8 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     Ok(json!({
         "now": time(now, now),
         "channels": channels.collect::<Value>(),
+        "can_stop_mail": can_stop_mail,
+        "announcements": going_out,
         "tiles": tiles,
         "chart": chart_with_times(&activity, range, now),
         "wrong": wrong,

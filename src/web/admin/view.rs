@@ -19,7 +19,7 @@ macro_rules! file {
     };
 }
 
-const TEMPLATES: [(&str, &str); 25] = [
+const TEMPLATES: [(&str, &str); 28] = [
     ("frame", file!("frame.html.hbs")),
     ("time", file!("time.html.hbs")),
     ("token", file!("token.html.hbs")),
@@ -43,6 +43,9 @@ const TEMPLATES: [(&str, &str); 25] = [
     ("confirm", file!("confirm.html.hbs")),
     ("operation", file!("operation.html.hbs")),
     ("holds", file!("holds.html.hbs")),
+    ("stop_mail", file!("stop_mail.html.hbs")),
+    ("announcements", file!("announcements.html.hbs")),
+    ("announcement", file!("announcement.html.hbs")),
     ("problem", file!("problem.html.hbs")),
     ("log_in", file!("log_in.html.hbs")),
 ];
@@ -84,6 +87,7 @@ struct Frame<'a, T> {
     token: &'a str,
     remark: Option<&'a str>,
     log_out: bool,
+    held: Vec<Value>,
     page: &'a T,
 }
 
@@ -101,7 +105,7 @@ pub(super) fn render<T: Serialize>(
         "list" | "delivery" | "confirm" | "operation" => "deliveries",
         "channel" if visit.is_some_and(|visit| visit.query.get("owner").is_some()) => "receivers",
         "edit" | "secret" => "receivers",
-        "channel" => "overview",
+        "channel" | "announcement" => "overview",
         other => other,
     };
     let frame = Frame {
@@ -113,6 +117,7 @@ pub(super) fn render<T: Serialize>(
         token: visit.map_or("", |visit| &visit.token),
         remark: admin.0.remark.as_deref(),
         log_out: admin.0.log_out && visit.is_some(),
+        held: visit.map(super::holds::notices).unwrap_or_default(),
         page,
     };
     html(&admin.0.templates, status, template, &frame)

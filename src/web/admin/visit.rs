@@ -1,5 +1,7 @@
 //! Identifies the visitor of each request and checks that changes come from the page itself.
 
+use std::sync::OnceLock;
+
 use axum::extract::{FromRequest, FromRequestParts, NestedPath, RawForm, Request};
 use axum::http::header::{COOKIE, HOST, ORIGIN, SET_COOKIE};
 use axum::http::request::Parts;
@@ -15,7 +17,7 @@ use super::fields::Fields;
 use super::mask::masked;
 use super::problem::Problem;
 use super::{Admin, Role, Visitor};
-use crate::queue::{Operator, channels_with_rows};
+use crate::queue::{HeldChannel, Operator, channels_with_rows, held_channels};
 
 /// The cookie with the token that every form must repeat.
 const TOKEN_COOKIE: &str = "postrider_admin_token";
@@ -30,6 +32,8 @@ pub(super) struct Visit {
     pub(super) query: Fields,
     pub(super) token: String,
     new_token: bool,
+    /// For the frame of the page. The first connection of the request reads them.
+    pub(super) held_channels: OnceLock<Vec<HeldChannel>>,
 }
 
 /// A form that came from the page itself, sent by a visitor who can change things.
@@ -51,7 +55,7 @@ impl FromRequestParts<Admin> for Visit {
         let new_token = known.is_none();
         let token = known.map_or_else(|| Uuid::new_v4().simple().to_string(), str::to_owned);
         let query = Fields::parse(parts.uri.query().unwrap_or_default().as_bytes());
-        Ok(Self { admin: admin.clone(), visitor, base, query, token, new_token })
+        Ok(Self { admin: admin.clone(), visitor, base, query, token, new_token, held_channels: OnceLock::new() })
     }
 }
 
@@ -99,7 +103,12 @@ pub(super) fn is_from_here(headers: &HeaderMap) -> bool {
 
 impl Visit {
     pub(super) async fn connection(&self) -> Result<PoolConnection<Postgres>, Problem> {
-        Ok(self.admin.0.pool.acquire().await?)
+        let mut connection = self.admin.0.pool.acquire().await?;
+        if self.held_channels.get().is_none() {
+            let held = held_channels(&mut connection).await?;
+            self.held_channels.get_or_init(|| held);
+        }
+        Ok(connection)
     }
 
     /// Returns whether the visitor may change things.

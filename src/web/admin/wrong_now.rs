@@ -94,8 +94,8 @@ fn urgency(item: &Item, now: DateTime<Utc>) -> u8 {
         (ProblemState::Failed, Age::Recent(latest)) if latest < now - NOW && item.problem.blocked == 0 => 3,
         (ProblemState::Retrying | ProblemState::Failed, _) => 1,
         (ProblemState::HeldAutomatically, _) if item.problem.since > now - RECENT => 1,
-        // A hold of a whole channel stops every receiver.
-        (ProblemState::Held, _) if item.problem.owner.is_none() => 1,
+        // A hold of a whole channel stops every receiver, so it must not be folded away.
+        (ProblemState::Held, _) if item.problem.owner.is_none() => 0,
         (ProblemState::Late, _) => 2,
         (
             ProblemState::Held | ProblemState::HeldByCustomer | ProblemState::HeldAutomatically | ProblemState::Paused,
@@ -141,11 +141,15 @@ impl Table<'_> {
         let mut items = items.to_vec();
         // Nothing is sent to a held receiver, whatever else is wrong with it.
         items.sort_by_key(|item| (!is_hold(item), urgency(item, self.now), Reverse(item.count.least)));
+        // A button takes one error or all. So beside failures that a row counts for many owners, each error needs its own row.
+        let shared = items.iter().filter(|item| has_failed(item) && item.problem.owner.is_none());
+        let by_error: Vec<&String> = shared.map(|&item| &item.problem.channel).collect();
         let mut rows = BTreeMap::new();
         for (nth, item) in items.into_iter().enumerate() {
             let problem = &item.problem;
             let stands_alone = self.of_one_owner || (problem.owner.is_none() && problem.error.is_none());
-            rows.entry((&problem.channel, &problem.owner, stands_alone.then_some(nth)))
+            let error = problem.error.as_ref().filter(|_| has_failed(item) && by_error.contains(&&problem.channel));
+            rows.entry((&problem.channel, &problem.owner, error, stands_alone.then_some(nth)))
                 .and_modify(|row: &mut Row<'a>| row.others.push(item))
                 .or_insert(Row { lead: item, others: Vec::new() });
         }
@@ -169,7 +173,8 @@ impl Table<'_> {
         let field = |name: &str, value: &str| Field { name: name.to_owned(), value: value.to_owned() };
         let mut fields = vec![field("channel", channel)];
         fields.extend(linked.map(|owner| field("owner", owner)));
-        let error = problem.error.as_deref().filter(|_| row.others.is_empty());
+        let error =
+            problem.error.as_deref().filter(|_| row.others.iter().all(|item| item.problem.error == problem.error));
         fields.extend(error.map(|error| field("error", error)));
         let mut of_failures = vec![("status", "failed")];
         if row.failures().all(|item| matches!(item.age, Age::Recent(_))) {
@@ -198,7 +203,7 @@ impl Table<'_> {
             "error": problem.error.as_deref().filter(|_| owner.is_none() || self.of_one_owner),
             // Most causes contain a status code already.
             "code": problem.error.as_deref().filter(|error| !problem.cause.contains(*error)),
-            "cause": problem.cause,
+            "cause": visit.shown(&problem.cause),
             "others": others(row),
             "waiting": count(row.waiting()),
             "blocked": row.items().map(|item| item.problem.blocked).sum::<u64>(),

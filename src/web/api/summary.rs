@@ -8,6 +8,7 @@ use utoipa::openapi::HttpMethod::Get;
 use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::call::Call;
+use super::holds::{HeldChannel, held_channels};
 use super::openapi::Route;
 use super::problem::Refusal;
 use crate::channels::name_receivers;
@@ -23,6 +24,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
 struct Summary {
     /// The channels that have deliveries.
     channels: Vec<ChannelSummary>,
+    /// The channels that are held as a whole, also those without deliveries.
+    held_channels: Vec<HeldChannel>,
     /// Those that hold up most come first.
     problems: Vec<DeliveryProblem>,
     /// The running replicas, and the latest 20 that fell silent within a day. Those with problems come first.
@@ -97,5 +100,6 @@ async fn summary(call: Call) -> Result<Json<Summary>, Refusal> {
     let mut problems = queue::problems(&mut connection).await?;
     name_receivers(&mut connection, &mut problems).await?;
     let replicas = queue::replica_reports(&mut connection).await?;
-    Ok(Json(Summary { channels, problems: problems.into_iter().map(Into::into).collect(), replicas }))
+    let held_channels = held_channels(&call, &mut connection).await?;
+    Ok(Json(Summary { channels, held_channels, problems: problems.into_iter().map(Into::into).collect(), replicas }))
 }

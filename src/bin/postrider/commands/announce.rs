@@ -14,6 +14,7 @@ use postrider::identity::{
     ActError, AnnouncementDraft, Reach, ReferenceDirectory, draft_announcement, preview_announcement, send_announcement,
 };
 use postrider::keys::text_file::{self, TextProblem};
+use postrider::queue;
 use sqlx::{Connection, PgConnection};
 
 use crate::arguments::Global;
@@ -98,7 +99,12 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
         progress.end();
         let reach = sent?;
         transaction.commit().await.map_err(failed("committing"))?;
-        tell("recorded; `postrider serve` sends the e-mails now");
+        let is_held = queue::is_held(connection, &Announcement::channel_name(), None).await.unwrap_or_default();
+        tell(match is_held {
+            true => "recorded; the e-mails wait, because the channel announcement is held",
+            false => "recorded; `postrider serve` sends the e-mails now",
+        });
+        tell(format!("to withdraw it: `postrider deliveries cancel --announcement {announcement}`"));
         Ok(format!("{announcement} reaches {}\n", words(&reach)))
     })
     .await

@@ -123,7 +123,14 @@ fn troubles(metrics: &str) -> Vec<Trouble> {
         let word = |name| label(labels, name).map(str::to_owned);
         let (channel, state, error) = (word("channel")?, word("state")?, word("error")?);
         let age_seconds = ages.get(labels).copied().unwrap_or_default();
-        (deliveries > 0.0).then_some(Trouble { channel, state, error, deliveries, age_seconds })
+        // A hold shows before any delivery waits for it.
+        (deliveries > 0.0 || (state == "held" && age_seconds > 0.0)).then_some(Trouble {
+            channel,
+            state,
+            error,
+            deliveries,
+            age_seconds,
+        })
     };
     let mut troubles: Vec<Trouble> = samples(metrics, "postrider_deliveries_in_trouble").filter_map(trouble).collect();
     troubles.sort_by(|one, next| next.deliveries.total_cmp(&one.deliveries));

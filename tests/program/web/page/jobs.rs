@@ -1,4 +1,4 @@
-//! Support's four daily jobs in Chromium, beside hundreds of endpoints. `tests/peers/admin/jobs.py` does the clicking.
+//! Support's four daily jobs and the two acts of an incident in Chromium, beside hundreds of endpoints. `tests/peers/admin/jobs.py` does the clicking.
 
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -53,6 +53,11 @@ async fn each_job_of_support_takes_at_most_four_clicks_and_axe_finds_nothing() {
     page.trouble("initech", 35, "503", None).await;
     page.trouble("umbrella", 112, "503", None).await;
     page.post("/holds", &[("act", "hold"), ("channel", "webhook"), ("owner", "umbrella")]).await;
+    // The newsletter waits for its time, so that the overview has no notice of a hold yet.
+    page.post("/channels/announcement", &[("act", "hold")]).await;
+    page.announce("Spring offers", 120).await;
+    page.sql("update postrider.deliveries set due_at = now() + '1 h', ready_at = now() + '1 h' where channel = 'announcement'").await;
+    page.post("/channels/announcement", &[("act", "release")]).await;
     let count = async |condition: &str| {
         page.sql(&format!("select count(*) from postrider.deliveries where {condition}")).await.remove(0)
     };
@@ -76,4 +81,6 @@ async fn each_job_of_support_takes_at_most_four_clicks_and_axe_finds_nothing() {
     .await;
     assert_eq!(count("status = 'failed' and status_since < now() - interval '18 days'").await, "160");
     assert_eq!(count("status = 'failed'").await, "160");
+    assert_eq!(count("status = 'cancelled' and channel = 'announcement'").await, "120");
+    assert_eq!(count("status = 'cancelled' and channel = 'email'").await, "0");
 }

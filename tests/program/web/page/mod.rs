@@ -1,6 +1,7 @@
 //! The admin page at the work of support: repairs, the overview, and the four daily jobs in a browser.
 
 mod jobs;
+mod mail;
 mod overview;
 mod payloads;
 mod repair;
@@ -20,7 +21,7 @@ struct Page {
     serve: Serve,
     cookie: String,
     token: String,
-    _mailbox: Mailbox,
+    mailbox: Mailbox,
     scratch: Scratch,
 }
 
@@ -33,7 +34,7 @@ impl Page {
         let flags = ["--database-url", &url, "--webhook-key", &key, "--link-key", &link, "--smtp-url", &relay];
         let serve = receiving.serve(&scratch, &[&flags[..], &["--ssf", "--scim"], &NO_RETRIES].concat()).await;
         let (cookie, token) = token(&serve, &[]).await;
-        Self { database, receiving, serve, cookie, token, _mailbox: mailbox, scratch }
+        Self { database, receiving, serve, cookie, token, mailbox, scratch }
     }
 
     async fn get(&self, path: &str) -> String {
@@ -76,6 +77,23 @@ impl Page {
     async fn sql(&self, statements: &str) -> Vec<String> {
         let rows = sqlx::raw_sql(AssertSqlSafe(statements)).fetch_all(self.database.pool()).await.unwrap();
         rows.iter().map(|row| row.get_unchecked::<Option<String>, _>(0).unwrap_or_default()).collect()
+    }
+
+    /// Runs a command of the program on the same database.
+    async fn run(&self, words: &[&str]) -> support::program::Done {
+        support::program::run(&[words, &["--database-url", &self.database.url()]].concat()).await
+    }
+
+    /// Adds the accounts `user1` and so on, unless they exist, and announces to them. Returns the announcement's id.
+    async fn announce(&self, subject: &str, accounts: u32) -> String {
+        self.sql(&format!(
+            "select postrider.put_account('u' || n, 'user' || n, 'user' || n || '@rcpt.example') from generate_series(1, {accounts}) n"
+        ))
+        .await;
+        let text = self.scratch.arg("announcement");
+        std::fs::write(&text, "We have news.").unwrap();
+        let told = self.run(&["announce", "--subject", subject, "--text-file", &text, "--by", "mia"]).await.ok();
+        told.split(' ').next().unwrap().to_owned()
     }
 
     /// Records `count` events for a customer that no sender takes, and gives them an error. They failed `ago`, or they wait for

@@ -5,7 +5,7 @@ use postrider::queue::{self, OperateError, Why};
 use postrider_actors::{ChannelName, DeliveryId, Reason};
 use sqlx::PgConnection;
 
-use super::{failed, operate};
+use super::{failed, hold, operate};
 use crate::failure::{Exit, Failure};
 use crate::shell::{quoted, visible};
 use crate::suggestions::completed;
@@ -57,6 +57,10 @@ async fn next_step(connection: &mut PgConnection, why: &Why, id: DeliveryId) -> 
     let channel: ChannelName = row.channel.parse().map_err(|error| Failure::of(Exit::Failed, &error))?;
     let of_owner = !matches!(why, Why::Held(..))
         || queue::is_held(connection, &channel, Some(&row.owner)).await.map_err(failed("reading the hold"))?;
+    // A release of the owner would not be enough.
+    if of_owner {
+        hold::tell_of_held_channels(connection, Some(&row.channel)).await?;
+    }
     let whose = if of_owner { format!("--owner {}", quoted(&row.owner)) } else { "--all".to_owned() };
     // Without an error, `make-due` would also send the deliveries that the host delayed on purpose.
     let error = error.map(|error| format!(" --error {error}")).unwrap_or_default();

@@ -2,9 +2,10 @@
 //! held owners.
 
 use clap::Args;
+use postrider::channels::holds::{self, Notice};
 use postrider::channels::{Announcement, Email, owners_meant, release_owner};
 use postrider::model::delivery::MAX_KEY_BYTES;
-use postrider::queue::{self, Operator, declared, messages};
+use postrider::queue::{self, Operator, messages};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
@@ -13,22 +14,25 @@ use super::table::{Column, Table};
 use super::{failed, known};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
-use crate::shell::quoted;
+use crate::shell::{quoted, visible};
 use crate::tell::tell;
 
-/// An owner in a channel, or the whole channel.
+/// An owner in a channel, the whole channel, or all mail.
 #[derive(Debug, Args)]
 pub(crate) struct Whose {
     /// The channel.
-    #[arg(long)]
-    channel: ChannelName,
+    #[arg(long, required_unless_present = "all_mail")]
+    channel: Option<ChannelName>,
     /// The owner, as `list` shows it, or a name that stands for all receivers with that name. For mail, also an address
     /// or the id of an account.
-    #[arg(long, value_parser = owner, required_unless_present = "all", conflicts_with = "all")]
+    #[arg(long, value_parser = owner, required_unless_present_any = ["all", "all_mail"], conflicts_with = "all")]
     owner: Option<String>,
     /// All owners: the whole channel.
     #[arg(long)]
     all: bool,
+    /// All mail at once: the channels email and announcement.
+    #[arg(long, conflicts_with_all = ["channel", "owner", "all"])]
+    all_mail: bool,
 }
 
 fn owner(text: &str) -> Result<String, String> {
@@ -48,7 +52,7 @@ const COLUMNS: [Column; 5] = [
 ];
 
 pub(super) async fn hold(connection: &mut PgConnection, whose: &Whose, by: &Operator) -> Result<String, Failure> {
-    let Whose { channel, owner, .. } = whose;
+    let Whose { channel: Some(channel), owner, .. } = whose else { return hold_all_mail(connection, by).await };
     known::refuse_unknown(connection, "--channel", channel).await?;
     let Some(owner) = owner else { return hold_channel(connection, channel, by).await };
     let owners = owners_meant(connection, channel, owner).await.map_err(failed("looking for the owner"))?;
@@ -70,13 +74,11 @@ async fn hold_person(
     owners: &[String],
     by: &Operator,
 ) -> Result<(), Failure> {
-    let mut is_known = false;
     for owner in owners {
         queue::hold(connection, channel, owner, by).await.map_err(failed("holding the owner"))?;
-        is_known |= known::has_deliveries(connection, channel, owner).await?;
     }
     let person = quoted(name);
-    if !is_known {
+    if !is_known(connection, channel, owners).await? {
         tell(format!("{person} has no deliveries in {channel} yet; check the spelling"));
     }
     tell(format!(
@@ -104,18 +106,50 @@ async fn hold_owner(
     owner: &str,
     by: &Operator,
 ) -> Result<(), Failure> {
-    if queue::hold(connection, channel, owner, by).await.map_err(failed("holding the owner"))? {
-        if !known::has_deliveries(connection, channel, owner).await? {
-            tell(format!(
-                "{owner} has no deliveries in {channel} yet; `postrider deliveries list --channel {channel}` shows the owners"
-            ));
-        }
+    let is_new = queue::hold(connection, channel, owner, by).await.map_err(failed("holding the owner"))?;
+    let release = format!("`postrider deliveries release --channel {channel} --owner {}`", quoted(owner));
+    // Scripts hold an owner before its first delivery, so this is no error.
+    if !is_known(connection, channel, &[owner.to_owned()]).await? {
+        tell(format!("nothing was stopped: {owner} has no deliveries in {channel}, and no receiver has this name"));
+        let similar =
+            holds::similar_names(connection, channel, owner).await.map_err(failed("looking for the owner"))?;
+        tell(match similar.is_empty() {
+            true => format!("`postrider deliveries list --channel {channel}` shows the owners"),
+            false => visible(&format!("did you mean {}?", similar.join(" or "))),
+        });
+        tell(format!("later deliveries to an owner with exactly this name are held; {release} ends that"));
+    } else if is_new {
         tell(format!("held {owner} in {channel}, by {}; deliveries that are being sent may still arrive", by.name()));
-        tell(format!("to start again: `postrider deliveries release --channel {channel} --owner {}`", quoted(owner)));
+        tell(format!("to start again: {release}"));
     } else {
         tell(format!("{owner} is already held in {channel}; see `postrider deliveries held`"));
     }
     Ok(())
+}
+
+async fn is_known(connection: &mut PgConnection, channel: &ChannelName, owners: &[String]) -> Result<bool, Failure> {
+    holds::any_is_known(connection, channel, owners).await.map_err(failed("looking for the owner"))
+}
+
+async fn hold_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<String, Failure> {
+    tell(match holds::hold_all_mail(connection, by).await.map_err(failed("holding all mail"))?.is_empty() {
+        true => "all mail is already held".to_owned(),
+        false => format!("held all mail, by {}; mail that is being sent may still arrive", by.name()),
+    });
+    tell("to start again: `postrider deliveries release --all-mail`");
+    Ok(String::new())
+}
+
+async fn release_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<String, Failure> {
+    let released = holds::release_all_mail(connection, by).await.map_err(failed("releasing all mail"))?;
+    if released.is_empty() {
+        return Err(
+            Failure::new(Exit::NotFound, "no channel of mail is held").advise("see `postrider deliveries held`")
+        );
+    }
+    let channels: Vec<&str> = released.iter().map(ChannelName::as_str).collect();
+    tell(format!("released all mail ({}), by {}; holds of single recipients stay", channels.join(", "), by.name()));
+    Ok(String::new())
 }
 
 async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: &Operator) -> Result<String, Failure> {
@@ -131,14 +165,23 @@ async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: 
         )
         .advise("hold it once a replica has started, or hold each of its owners now"));
     }
+    let held = queue::held_channels(connection).await.map_err(failed("listing held channels"))?;
+    if let Some(other) = holds::other_mail(channel.as_str())
+        && holds::notices(&held).iter().all(|notice| notice.channel.is_some())
+    {
+        tell(format!("{other} still go out; `postrider deliveries hold --all-mail` stops all mail"));
+    }
     Ok(String::new())
 }
 
 pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &Operator) -> Result<String, Failure> {
-    let Whose { channel, owner, .. } = whose;
+    let Whose { channel: Some(channel), owner, .. } = whose else { return release_all_mail(connection, by).await };
     let Some(owner) = owner else {
         if queue::release_channel(connection, channel, by).await.map_err(failed("releasing the channel"))? {
             tell(format!("released channel {channel}, by {}", by.name()));
+            if holds::is_mail(channel.as_str()) {
+                tell_of(connection, |notice| notice.channel.as_deref().is_some_and(holds::is_mail)).await?;
+            }
             return Ok(String::new());
         }
         return Err(Failure::new(Exit::NotFound, format!("channel {channel} is not held"))
@@ -154,6 +197,7 @@ pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &O
             is_released = true;
         }
     }
+    tell_of_held_channels(connection, Some(channel.as_str())).await?;
     if is_released {
         return Ok(String::new());
     }
@@ -170,10 +214,10 @@ pub(super) async fn held(
 ) -> Result<String, Failure> {
     let now = database_now(connection).await?;
     let owners = queue::holds(connection, channel, None, limit).await.map_err(failed("listing held owners"))?;
+    tell_of_held_channels(connection, channel.map(ChannelName::as_str)).await?;
     if json {
         return to_json(&owners);
     }
-    tell_of_held_channels(connection, channel).await.map_err(failed("listing held channels"))?;
     if owners.is_empty() {
         tell("no owner is held");
         return Ok(String::new());
@@ -188,14 +232,22 @@ pub(super) async fn held(
     Ok(table.fitted())
 }
 
-/// The list of owners would let an operator think that nothing else is held.
-async fn tell_of_held_channels(connection: &mut PgConnection, only: Option<&ChannelName>) -> Result<(), sqlx::Error> {
-    for channel in declared::policies(&mut *connection, &[]).await?.into_iter().map(|policy| policy.name) {
-        if only.is_none_or(|only| *only == channel) && queue::is_held(connection, &channel, None).await? {
-            tell(format!(
-                "the whole channel {channel} is held; `postrider deliveries release --channel {channel} --all` ends that"
-            ));
-        }
+/// Says on stderr which channels are held, or whether the `only` one is. A list or a result would otherwise let an operator
+/// think that its deliveries go out.
+pub(crate) async fn tell_of_held_channels(connection: &mut PgConnection, only: Option<&str>) -> Result<(), Failure> {
+    let covers =
+        |notice: &Notice, only: &str| notice.channel.as_deref().map_or(holds::is_mail(only), |held| held == only);
+    tell_of(connection, |notice| only.is_none_or(|only| covers(notice, only))).await
+}
+
+pub(super) async fn tell_of(connection: &mut PgConnection, is_wanted: impl Fn(&Notice) -> bool) -> Result<(), Failure> {
+    let held = queue::held_channels(connection).await.map_err(failed("listing held channels"))?;
+    for Notice { channel, what, details, .. } in holds::notices(&held).into_iter().filter(is_wanted) {
+        let release = match channel {
+            Some(channel) => format!("`postrider deliveries release --channel {channel} --all`"),
+            None => "`postrider deliveries release --all-mail`".to_owned(),
+        };
+        tell(format!("{what} {}; {release} ends that", visible(&details)));
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use sqlx::PgConnection;
 use super::list::database_now;
 use super::listed::Listed;
 use super::table::{Column, Table};
-use super::{failed, operate};
+use super::{failed, hold, operate};
 use crate::failure::Failure;
 use crate::json::to_json;
 use crate::shell::visible;
@@ -33,6 +33,7 @@ pub(super) async fn show(connection: &mut PgConnection, id: DeliveryId, json: bo
         Listed::read(connection, found.into_iter().collect()).await.map_err(failed("reading its details"))?;
     let listed = listed.pop().ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
     let attempts = queue::attempt_log(connection, id).await.map_err(failed("reading its attempts"))?;
+    hold::tell_of_held_channels(connection, Some(&listed.row.channel)).await?;
     if json {
         return to_json(&Shown { listed: &listed, history: &attempts });
     }
@@ -59,7 +60,7 @@ fn timeline(attempts: &[Attempt]) -> String {
             attempt.number.to_string(),
             time(attempt.started_at.or(attempt.ended_at)).unwrap_or_default(),
             attempt.duration_ms.map(|millis| format!("{millis} ms")).unwrap_or_default(),
-            attempt.outcome.as_str().replace('_', " "),
+            attempt.outcome_in_words(),
             attempt.code.map(|code| code.to_string()).unwrap_or_default(),
             attempt.error.clone().unwrap_or_default(),
             attempt.replica.clone().unwrap_or_default(),
@@ -68,7 +69,7 @@ fn timeline(attempts: &[Attempt]) -> String {
     format!("\n{}", table.render(None).unwrap_or_default())
 }
 
-fn text(Listed { row, event_type, metadata }: Listed, now: DateTime<Utc>) -> String {
+fn text(Listed { row, event_type, address, handle, metadata }: Listed, now: DateTime<Utc>) -> String {
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
@@ -77,8 +78,10 @@ fn text(Listed { row, event_type, metadata }: Listed, now: DateTime<Utc>) -> Str
         ("channel", Some(row.channel.clone())),
         ("event type", event_type),
         ("status", Some(format!("{}, {}", row.status, messages::when(&row, now)))),
+        ("not sent", row.not_sent().map(str::to_owned)),
         ("attempts", Some(row.attempts.to_string())),
         ("last error", row.last_error.clone()),
+        ("recipient", address.or(handle)),
         ("owner", Some(row.owner.clone())),
         ("subject", row.subject.clone()),
         ("ordering key", row.ordering_key.as_ref().map(|key| format!("{key}{ordinal}"))),

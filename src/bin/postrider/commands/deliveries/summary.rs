@@ -9,8 +9,8 @@ use postrider::queue::{self, Problem, ProblemState, ReplicaTrouble, messages::ag
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::failed;
 use super::list::database_now;
+use super::{failed, hold};
 use crate::failure::Failure;
 use crate::json::to_json;
 use crate::shell::{quoted, visible};
@@ -37,6 +37,8 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     let faults = replicas.faults();
     faults.iter().for_each(|fault| tell(visible(fault)));
     let troubles = queue::replicas_in_trouble(connection).await.map_err(failed("reading the replicas"))?;
+    // Each held channel is among the problems, but no command there releases all mail.
+    hold::tell_of(connection, |notice| notice.channel.is_none()).await?;
     if json {
         // Scripts rely on a channel in each element of the array, and a replica has none.
         troubles.iter().for_each(|trouble| tell(replica_lines(trouble).trim_end()));
@@ -79,6 +81,7 @@ fn lines(problem: &Problem, now: DateTime<Utc>) -> String {
     let receiver = match (receiver, owner) {
         (Some(name), _) => format!(" to {}", visible(name)),
         (None, Some(owner)) => format!(" to {}", visible(owner)),
+        (None, None) if *state == ProblemState::Held => ", the whole channel".to_owned(),
         (None, None) => String::new(),
     };
     let (count, since) = (problem.count(), ago(*since, now));

@@ -1,0 +1,127 @@
+//! Holds as the page, the API and the command line offer and describe them.
+
+use postrider_actors::ChannelName;
+use sqlx::{Connection, PgConnection};
+
+use super::{built_in, receiver_names, receivers_of};
+use crate::model::names::{ANNOUNCEMENT, EMAIL, named};
+use crate::queue::messages::at;
+use crate::queue::{self, Filter, HeldChannel, Operator};
+use crate::receivers;
+
+/// Sorted, because their rows are locked in this order.
+const MAIL: [&str; 2] = [ANNOUNCEMENT, EMAIL];
+/// The most names that are offered in place of a mistyped one.
+const SIMILAR: u32 = 3;
+
+/// Whether `channel` carries mail.
+pub fn is_mail(channel: &str) -> bool {
+    MAIL.contains(&channel)
+}
+
+/// Holds every channel that carries mail, in one transaction. Returns those that were not held before.
+///
+/// # Errors
+/// The database failed, and nothing was held.
+pub async fn hold_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<Vec<ChannelName>, sqlx::Error> {
+    let mail = built_in().into_iter().filter(|policy| is_mail(policy.name.as_str()));
+    queue::hold_channels(connection, mail.collect(), by).await
+}
+
+/// Releases every channel that carries mail, in one transaction. Returns those that were held. Holds of single recipients stay.
+///
+/// # Errors
+/// The database failed, and nothing was released.
+pub async fn release_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<Vec<ChannelName>, sqlx::Error> {
+    let (mut transaction, mut released) = (connection.begin().await?, Vec::new());
+    for channel in MAIL.map(named) {
+        if queue::release_channel(&mut transaction, &channel, by).await? {
+            released.push(channel);
+        }
+    }
+    transaction.commit().await?;
+    Ok(released)
+}
+
+/// Tells operators that a channel is held, or all mail.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Notice {
+    /// `None` stands for all mail.
+    pub channel: Option<String>,
+    /// Such as `all mail is held`.
+    pub what: String,
+    /// The hold's author and start, and the mail that still goes out.
+    pub details: String,
+}
+
+/// One notice for each of the `held` channels. The mail channels share the first if both are held.
+pub fn notices(held: &[HeldChannel]) -> Vec<Notice> {
+    let whose = |one: &HeldChannel| format!("by {} since {}", one.held_by, at(one.held_since));
+    let (mut notices, mut rest) = (Vec::new(), Vec::from_iter(held));
+    if let [one, other] = Vec::from_iter(held.iter().filter(|one| is_mail(&one.channel)))[..] {
+        let details = match one.held_by == other.held_by {
+            true => whose(if one.held_since > other.held_since { one } else { other }),
+            false => format!("{} in {}, and {} in {}", whose(one), one.channel, whose(other), other.channel),
+        };
+        notices.push(Notice { channel: None, what: "all mail is held".to_owned(), details });
+        rest.retain(|one| !is_mail(&one.channel));
+    }
+    notices.extend(rest.into_iter().map(|one| Notice {
+        channel: Some(one.channel.clone()),
+        what: format!("the whole channel {} is held", one.channel),
+        details: match other_mail(&one.channel) {
+            Some(other) => format!("{}, but {other} still go out", whose(one)),
+            None => whose(one),
+        },
+    }));
+    notices
+}
+
+/// The mail that a hold of `channel` does not stop. `None` if it carries no mail.
+pub fn other_mail(channel: &str) -> Option<&'static str> {
+    match channel {
+        EMAIL => Some("announcements and bulk mail"),
+        ANNOUNCEMENT => Some("resets, codes and other mail"),
+        _ => None,
+    }
+}
+
+/// Whether one of `owners` is a registered receiver or has deliveries. If not, their hold stops nothing now.
+///
+/// # Errors
+/// The database failed.
+pub async fn any_is_known(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owners: &[String],
+) -> Result<bool, sqlx::Error> {
+    for owner in owners {
+        let theirs = Filter { channel: Some(channel.clone()), owner: Some(owner.clone()), ..Filter::default() };
+        if !queue::search(&mut *connection, &theirs, 1).await?.rows.is_empty() {
+            return Ok(true);
+        }
+    }
+    let owners: Vec<_> = owners.iter().map(|owner| (channel.as_str(), owner.as_str())).collect();
+    // A role that may only use the queue cannot read the receivers.
+    Ok(receiver_names(connection, &owners).await.is_ok_and(|names| !names.is_empty()))
+}
+
+/// The names of some receivers of `channel` that contain `name`, in any letter case.
+///
+/// # Errors
+/// The database failed.
+pub async fn similar_names(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    name: &str,
+) -> Result<Vec<String>, sqlx::Error> {
+    // There are too many accounts to read them all.
+    let Some(kind) = receivers_of(channel.as_str()).filter(|kind| !kind.tests_addresses()) else {
+        return Ok(Vec::new());
+    };
+    let found = receivers::search(&[kind], connection, name, None, SIMILAR).await?;
+    let mut names: Vec<String> = found.into_iter().map(|receiver| receiver.name).collect();
+    names.dedup();
+    Ok(names)
+}
