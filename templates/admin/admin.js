@@ -5,16 +5,22 @@
   const PAUSE = 5000;
   const parts = () => document.querySelectorAll("[data-live]");
   const table = document.querySelector("table[data-rows]");
-  if (!parts().length) return;
+  // Every page has the notices of held channels, also one that must not be asked for again.
+  if (![...parts()].some((part) => part.dataset.live !== "held")) return;
 
   const button = document.createElement("button");
   button.type = "button";
   button.className = "plain";
   let paused = false;
   const label = () => { button.textContent = paused ? "Resume updates" : "Pause updates"; };
-  button.addEventListener("click", () => { paused = !paused; label(); });
+  button.addEventListener("click", () => {
+    paused = !paused;
+    label();
+    if (paused) showStale("Updates are paused."); else renew();
+  });
   label();
-  document.querySelector("footer").append(button);
+  const behind = document.createElement("span");
+  document.querySelector("footer").append(behind, button);
 
   // A card that the visitor has opened or closed stays so.
   const HEAD = "[data-live] details.card > summary";
@@ -66,36 +72,57 @@
     if (notice) notice.textContent = newer ? `${newer} changed meanwhile: show` : "";
   }
 
-  // Shown while the server does not answer, so that an old page does not look like good news.
+  // Shown while the page cannot update itself, so that an old page does not look like good news.
   const silent = document.createElement("p");
   silent.className = "attention silent";
   silent.setAttribute("role", "alert");
-  let answeredAt = new Date();
-  const heard = (isThere) => {
-    if (isThere) { answeredAt = new Date(); silent.remove(); return; }
-    const since = answeredAt.toISOString().slice(11, 19);
-    silent.textContent = `No answer from Postrider since ${since} UTC. What this page shows may be out of date.`;
-    if (!silent.isConnected) document.querySelector("main").prepend(silent);
-  };
+  const inWords = (time) => `${time.toISOString().slice(0, 19).replace("T", " ")} UTC`;
+  let renewedAt = new Date(performance.timeOrigin);
+  let wholeAt = renewedAt;
+
+  function showStale(why, remedy) {
+    const since = inWords(renewedAt);
+    const text = `${why} This page has not been updated since ${since}. `;
+    for (const well of document.querySelectorAll(".well")) well.textContent = `Nothing was wrong at ${since}.`;
+    // A screen reader repeats an alert at each change.
+    if (silent.isConnected && silent.firstChild.data === text) return;
+    silent.replaceChildren(text);
+    if (remedy) silent.append(Object.assign(document.createElement("a"), { href: location.href.split("#")[0], textContent: remedy }));
+    document.querySelector("main").prepend(silent);
+  }
 
   async function renew() {
     if (paused || document.hidden) return;
-    let answer;
+    const askedAt = new Date();
+    let answer, fresh;
     try {
       answer = await fetch(location.href, { headers: { accept: "text/html" }, signal: AbortSignal.timeout(20000) });
-    } catch { return heard(false); }
-    heard(answer.ok || answer.status < 500);
-    if (!answer.ok || answer.redirected) return;
-    const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
+      fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
+    } catch {
+      // A redirect to a login on another site ends here too.
+      return showStale("No answer from Postrider.", "Reload");
+    }
+    if (paused) return;
+    if (answer.status >= 500) return showStale("No answer from Postrider or its database.", "Reload");
+    if (!fresh.querySelector("header nav") && answer.status !== 404) return showStale("You are no longer signed in.", "Sign in again");
+    if (!answer.ok || answer.redirected) return showStale("Postrider no longer shows this page.", "Reload");
+    renewedAt = askedAt;
+    silent.remove();
+    let isWhole = true;
     for (const part of parts()) {
       const next = fresh.querySelector(`[data-live="${part.dataset.live}"]`);
-      if (next && !inUse(part)) renewPart(part, next);
+      if (next && inUse(part)) isWhole = false;
+      else if (next) renewPart(part, next);
     }
+    if (isWhole) wholeAt = renewedAt;
+    behind.textContent = isWhole ? "" : `The part that you are using has not been updated since ${inWords(wholeAt)}.`;
     if (table) renewRows(fresh);
   }
 
-  const again = () => setTimeout(() => renew().catch(() => {}).finally(again), PAUSE);
+  const again = () => setTimeout(() => renew().finally(again), PAUSE);
   again();
+  // A hidden tab is not updated.
+  document.addEventListener("visibilitychange", renew);
 })();
 
 // One checkbox for all of the page.

@@ -2,7 +2,8 @@
 
 jobs.py URL RECEIVER AXE FOLDER: tests/program/web/page/jobs.rs makes the data. RECEIVER is a URL that accepts
 everything, and AXE the script of axe-core. Each job starts at the overview and may take four clicks; a click into a
-field counts too. Pictures of each step, wide and narrow, go to FOLDER.
+field counts too. Stopping all mail and withdrawing a newsletter may take three.
+Pictures of each step, wide and narrow, go to FOLDER.
 """
 
 import json
@@ -12,6 +13,7 @@ import sys
 from chromium import started
 
 MOST_CLICKS = 4
+MOST_CLICKS_IN_AN_INCIDENT = 3
 LOADED = "!window.left && document.readyState === 'complete'"
 VIOLATIONS = """axe.run({ resultTypes: ['violations'] }).then(result => result.violations.map(
     one => `${one.id}: ${one.nodes[0].html} ${one.nodes[0].failureSummary}`))"""
@@ -22,12 +24,12 @@ class Support:
         self.browser, self.url, self.axe, self.folder = browser, url, axe, folder
         self.clicks, self.findings = 0, []
 
-    def job(self, steps, *arguments):
+    def job(self, steps, *arguments, most=MOST_CLICKS):
         self.clicks = 0
         self.browser.open(self.url)
         steps(*arguments)
         print(f"{steps.__name__}: {self.clicks} clicks")
-        assert self.clicks <= MOST_CLICKS, f"{steps.__name__} takes {self.clicks} clicks"
+        assert self.clicks <= most, f"{steps.__name__} takes {self.clicks} clicks"
 
     def click(self, selector, text="", row=(), loads=True):
         """Clicks the only visible element that has the text, in the table row that has all texts of `row`."""
@@ -115,6 +117,46 @@ class Support:
         self.sees("24 of 24 retried")
         self.check("3-night-3-done")
 
+    def stop_all_mail(self):
+        self.click("summary", "Stop all mail", loads=False)
+        self.check("5-stop-1-question", with_axe=False)
+        self.click("button", "Stop all mail")
+        self.sees("All mail is stopped", "All mail is held")
+        self.check("5-stop-2-holds")
+
+    def withdraw_a_newsletter(self):
+        self.sees("All mail is held")
+        self.check("6-withdraw-1-overview")
+        self.click("tbody th a", "Spring offers")
+        self.check("6-withdraw-2-announcement")
+        self.click("a", "Withdraw")
+        self.sees("Spring offers")
+        self.type("120")
+        self.check("6-withdraw-3-confirm", with_axe=False)
+        self.click("button", "Cancel 120 deliveries")
+        self.sees("120 of 120 cancelled")
+
+    def release_all_mail(self):
+        self.click("button", "Release all mail")
+        self.sees("Mail is sent again")
+        assert "All mail is held" not in self.text()
+
+    def page_without_its_login_says_since_when(self):
+        def update(headers):
+            self.browser.call("Network.setExtraHTTPHeaders", headers=headers)
+            self.browser.js("document.dispatchEvent(new Event('visibilitychange'))")
+
+        self.browser.open(f"{self.url}/channels/scim")
+        self.sees("Nothing is wrong now")
+        # Without credentials, serve does not know a visitor who comes through a proxy.
+        update({"X-Forwarded-For": "192.0.2.1"})
+        self.sees("You are no longer signed in", "has not been updated since 20", "Nothing was wrong at 20")
+        assert "Nothing is wrong now" not in self.text()
+        self.check("7-lost-login")
+        update({})
+        self.sees("Nothing is wrong now")
+        assert "signed in" not in self.text()
+
     def overview_fits_the_screen(self):
         self.browser.open(self.url)
         self.check("0-overview", with_axe=False)
@@ -163,6 +205,9 @@ def main(url, receiver, axe, folder):
         support.job(support.acme_did_not_get_invoice_7)
         support.job(support.correct_this_endpoint, receiver)
         support.job(support.retry_last_nights_failures)
+        for steps in (support.stop_all_mail, support.withdraw_a_newsletter, support.release_all_mail):
+            support.job(steps, most=MOST_CLICKS_IN_AN_INCIDENT)
+        support.page_without_its_login_says_since_when()
         support.other_pages()
         assert not support.findings, "\n".join(support.findings)
 
