@@ -170,7 +170,7 @@ impl Prepared {
         if database.is_private() {
             parts.primary = Some(database.primary.clone());
         }
-        super::checks::start::check(database, &settings, parts.needs_identity(&settings)).await?;
+        super::checks::start::check(database, &settings, &plan.channels, parts.needs_identity(&settings)).await?;
         if parts.installs_metrics {
             metrics::install()?;
         }

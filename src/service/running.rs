@@ -170,7 +170,7 @@ impl Postrider {
             let plan = planning.await.map_err(|error| Failure::of(Exit::Failed, &error))??;
             // The password or the hosts may have changed.
             let database = Database::of(&settings, parts.primary()).await?;
-            super::checks::start::check(&database, &settings, parts.needs_identity(&settings)).await?;
+            super::checks::start::check(&database, &settings, &plan.channels, parts.needs_identity(&settings)).await?;
             Generation::start(&database, &settings, parts, plan).await
         };
         // With this token, a shutdown that begins meanwhile also waits for the new actors.

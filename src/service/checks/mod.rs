@@ -2,6 +2,7 @@
 
 pub mod activity;
 pub mod check;
+mod copy;
 mod published_keys;
 pub mod queue;
 pub mod receivers;

@@ -6,7 +6,8 @@ use sqlx::{Connection, PgConnection};
 use tokio::time::timeout;
 
 use super::check::{Check, asked};
-use super::{activity, queue, receivers, server};
+use super::{activity, copy, queue, receivers, server};
+use crate::host::channel::Channels;
 use crate::queue::{SchemaError, check_schema, has_identity_schema};
 use crate::service::database::{
     ANSWER_TIMEOUT, Database, Patience, check_table_privileges, connect, no_identity_schema, schema_failure,
@@ -19,6 +20,7 @@ use crate::service::settings::Settings;
 pub(crate) async fn check(
     database: &Database,
     settings: &Settings,
+    channels: &Channels,
     needs_identity: Option<&str>,
 ) -> Result<(), Failure> {
     let mut connection = connect(database, Patience::UntilTimeout).await?;
@@ -30,7 +32,7 @@ pub(crate) async fn check(
     let checked = timeout(ANSWER_TIMEOUT, checked).await.map_err(|_| database.no_answer(ANSWER_TIMEOUT))?;
     let checked = match (checked, needs_identity) {
         (Ok(false), Some(flag)) => Err(no_identity_schema(database, flag)),
-        (Ok(_), _) => examine(&mut connection, settings).await,
+        (Ok(_), _) => examine(&mut connection, settings, channels).await,
         (Err(error), _) => Err(schema_failure(database, &error)),
     };
     // The checks are done, so an error while closing does not matter.
@@ -39,7 +41,7 @@ pub(crate) async fn check(
 }
 
 /// A fault that stops every delivery is the error, and all others are logged.
-async fn examine(connection: &mut PgConnection, settings: &Settings) -> Result<(), Failure> {
+async fn examine(connection: &mut PgConnection, settings: &Settings, channels: &Channels) -> Result<(), Failure> {
     let mut checks = asked("server", server::examine(connection)).await;
     checks.extend(asked("functions", async { Ok(vec![queue::functions(connection).await?]) }).await);
     checks.extend(asked("connections", async { Ok(vec![activity::room(connection).await?]) }).await);
@@ -49,6 +51,10 @@ async fn examine(connection: &mut PgConnection, settings: &Settings) -> Result<(
         if let Check { found, mend: Some(mend), stops_all: true, .. } = check {
             return Err(Failure::new(Exit::Usage, found).advise(mend));
         }
+    }
+    // This comes last, because it writes. `dev` catches all messages, and has keys of its own.
+    if settings.send && !settings.networks.is_confined {
+        asked("copy", copy::examine(connection, channels)).await.iter().for_each(|check| check.log(settings.naming));
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! `src/bin/postrider/serve`: its start, its work, its metrics and its end.
 
 mod causes;
+mod copy;
 mod dev;
 mod either;
 mod ends;
