@@ -53,6 +53,9 @@ pub struct About {
     pub metadata_text: Option<String>,
     /// Set if a part of the payload is left out.
     pub withheld: Option<Withheld>,
+    /// Its secret part is gone, so it cannot be retried.
+    #[serde(skip)]
+    pub(crate) is_erased: bool,
 }
 
 /// The SQL for [`Topic::event_type`] of a delivery `d`.
@@ -109,7 +112,7 @@ pub async fn about(connection: &mut PgConnection, id: DeliveryId) -> Result<Opti
     let topic = topics(connection, &[id]).await?.remove(&id).unwrap_or_default();
     let (payload, withheld) = without_secrets(&channel, &text, is_erased);
     let payload_text = if withheld.is_some() { payload.to_string() } else { text };
-    Ok(Some(About { topic, payload, payload_text, metadata_text, withheld }))
+    Ok(Some(About { topic, payload, payload_text, metadata_text, withheld, is_erased }))
 }
 
 fn without_secrets(channel: &str, text: &str, is_erased: bool) -> (Value, Option<Withheld>) {

@@ -74,6 +74,30 @@ impl BulkAction {
         }
     }
 
+    /// Checks the status that a filter names.
+    ///
+    /// # Errors
+    /// No delivery in that status can be changed so. The error says so in words.
+    pub fn check(self, status: Option<Status>) -> Result<(), String> {
+        match status {
+            Some(status) if !self.allows(status, false) => {
+                Err(format!("{status} deliveries cannot be {}", self.done()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The effect on all deliveries, for an operator who is about to confirm it.
+    pub const fn effect(self) -> &'static str {
+        match self {
+            Self::Retry => {
+                "They are sent again now, which cannot be taken back, and their maximum age starts over. Receivers may get \
+                 them twice, with the same ids. If a receiver has a new URL, they go there, and so do those behind them in order."
+            }
+            Self::Cancel => "They are not sent. Those that are being sent may still arrive.",
+        }
+    }
+
     /// Changes the deliveries of `batch`, except those that have changed since they were selected `at`.
     ///
     /// # Errors

@@ -5,9 +5,12 @@ pub(super) mod bulk_action;
 pub(super) mod expire;
 pub(super) mod make_due;
 pub(super) mod metadata;
+pub(super) mod plan;
 pub(super) mod purge;
 pub(super) mod redirect;
 pub(super) mod relocate;
 mod retry;
 pub(super) mod select;
 pub(super) mod single;
+#[cfg(feature = "http")]
+pub(super) mod stored_plan;

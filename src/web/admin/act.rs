@@ -1,24 +1,22 @@
-//! Retries or cancels many deliveries. The operator selects them and confirms their exact number, and the work runs in
-//! the background.
+//! Retries or cancels many deliveries. The operator reads a plan and confirms it, and the work runs in the background.
 
 use std::time::Duration;
 
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
-use chrono::{DateTime, SecondsFormat, Utc};
-use postrider_actors::{DeliveryId, Status};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use super::fields::{Fields, query};
-use super::operations::{End, Operation};
-use super::problem::Problem;
+use super::problem::{Problem, despite_locks};
 use super::visit::{Acting, Visit};
-use crate::queue::{self, BulkAction, Selected};
+use crate::channels::search::{Doubtful, Planning};
+use crate::queue::{self, BulkAction, Plan, PlanState, Remark, StoredPlan};
 
-/// The most deliveries that one operation can change.
-const MOST: u32 = 100_000;
 /// The number of deliveries from which on the operator must type the number to confirm.
 const TYPED: usize = 100;
+/// Leaves a request the time to store the plan.
+const PLANNING: Duration = Duration::from_secs(10);
 /// An operation that ends within this time is answered with its result instead of its progress.
 const AT_ONCE: Duration = Duration::from_secs(2);
 
@@ -40,7 +38,7 @@ fn asked(fields: &Fields) -> Result<(BulkAction, Scope), Problem> {
     Ok((act.parse().map_err(|()| Problem::Unreadable("action"))?, scope))
 }
 
-/// Shows the deliveries that the action would apply to. Changes nothing.
+/// Shows the plan of the action. Changes no delivery.
 pub(super) async fn confirm(visit: Visit) -> Response {
     let page = question(&visit).await;
     visit.answer("confirm", "Confirm", page)
@@ -48,136 +46,115 @@ pub(super) async fn confirm(visit: Visit) -> Response {
 
 async fn question(visit: &Visit) -> Result<Value, Problem> {
     let (act, scope) = asked(&visit.query)?;
-    let (selected, note) = choose(visit, &visit.query, act, scope, Duration::ZERO).await?;
-    let fields = visit.query.of_filter();
-    let ids: Vec<String> = match scope {
-        Scope::Selected => selected.ids.iter().map(ToString::to_string).collect(),
-        Scope::All => Vec::new(),
-    };
-    let asked_for = visit.query.ids()?.len();
+    let plan = plan(visit, act, scope).await?;
+    let (count, fields) = (plan.ids.len(), visit.query.of_filter());
     let mut connection = visit.connection().await?;
+    let stored = if count > 0 && visit.acts() { Some(plan.store(&mut connection).await?) } else { None };
     let channels = visit.channels(&mut connection).await?;
+    let same = [fields.clone(), visit.query.only(&["act", "id", "include"])].concat();
+    let remark = |remark: &Remark, may_include: bool| {
+        let Remark { rule, count } = remark;
+        let include = may_include && rule.name.parse::<Doubtful>().is_ok();
+        let include = include.then(|| query(&same, &[("include", rule.name)]));
+        json!({ "title": rule.title, "count": count, "why": rule.why, "include": include })
+    };
     Ok(json!({
-        "act": visit.query.get("act"),
+        "plan": stored,
         "word": act.word(),
         "done": act.done(),
-        "count": selected.ids.len(),
-        "one": selected.ids.len() == 1,
-        "none": selected.ids.is_empty(),
-        "left_out": if scope == Scope::Selected { asked_for.saturating_sub(selected.ids.len()) } else { 0 },
-        "note": note,
-        "more": selected.more,
+        "count": count,
+        "one": count == 1,
+        "none": count == 0,
+        "parts": plan.parts.iter().map(ToString::to_string).collect::<Value>(),
+        "warnings": plan.warnings.iter().map(|one| remark(one, false)).collect::<Value>(),
+        "left_out": plan.left_out.iter().map(|one| remark(one, true)).collect::<Value>(),
+        "effect": act.effect(),
+        "more": plan.more,
         "all": scope == Scope::All,
-        "typed": selected.ids.len() >= TYPED,
+        "typed": count >= TYPED,
         "retry": act == BulkAction::Retry,
-        "at": selected.at.to_rfc3339_opts(SecondsFormat::Micros, true),
         "receiver": visit.filtered_receiver(&mut connection, &channels).await,
+        "announcement": super::announcements::filtered(visit, &mut connection).await?,
         "back": query(&fields, &[]),
-        "fields": if scope == Scope::All { fields } else { Vec::new() },
-        "ids": ids,
+        "fields": fields,
     }))
 }
 
-/// Returns the deliveries that the action can apply to. `elapsed` is the time since the operator first saw them;
-/// deliveries that match only since then are left out. The text is a note for the operator.
-async fn choose(
-    visit: &Visit,
-    fields: &Fields,
-    act: BulkAction,
-    scope: Scope,
-    elapsed: Duration,
-) -> Result<(Selected, Option<String>), Problem> {
+async fn plan(visit: &Visit, action: BulkAction, scope: Scope) -> Result<Plan, Problem> {
+    let include: Result<Vec<Doubtful>, _> = visit.query.all("include").map(str::parse).collect();
+    let include = include.map_err(|_| Problem::Unreadable("include"))?;
+    let planning = Planning { action, include: &include, within: PLANNING };
     let mut connection = visit.connection().await?;
-    if scope == Scope::All {
-        let mut criteria = fields.criteria()?;
-        let filter = &mut criteria.filter;
-        if let Some(status) = filter.status.filter(|status| !act.allows(*status, false)) {
-            return Err(Problem::NotAllowed(format!("{status} deliveries cannot be {}", act.done())));
-        }
-        filter.older_than = match (filter.older_than, elapsed) {
-            (None, Duration::ZERO) => None,
-            (older_than, elapsed) => Some(older_than.unwrap_or_default().saturating_add(elapsed)),
-        };
-        return Ok(criteria.select(&mut connection, act, MOST).await?);
+    if scope == Scope::Selected {
+        return Ok(planning.of_ids(&mut connection, &visit.query.ids()?).await?);
     }
-    let at = queue::now(&mut connection).await?;
-    let mut ids: Vec<DeliveryId> = Vec::new();
-    for id in fields.ids()? {
-        let Some(row) = queue::get(&mut connection, id).await? else { continue };
-        let status = row.status.parse::<Status>().ok();
-        if status.is_some_and(|status| act.allows(status, row.ordering_key.is_some())) && !ids.contains(&id) {
-            ids.push(id);
-        }
-    }
-    ids.sort_unstable();
-    Ok((Selected { ids, at, more: false }, None))
+    let criteria = visit.query.with_fixed_times(queue::now(&mut connection).await?).criteria()?;
+    action.check(criteria.filter.status).map_err(Problem::NotAllowed)?;
+    Ok(planning.of_matches(&mut connection, &criteria).await?)
 }
 
 pub(super) async fn begin(acting: Acting) -> Response {
-    let operation = match start(&acting).await {
-        Ok(operation) => operation,
-        Err(problem) => return acting.visit.problem(&problem),
-    };
-    // Answer with the result here if possible. The next request may reach another process, which does not know the
-    // operation.
-    if tokio::time::timeout(AT_ONCE, operation.ended()).await.is_ok() {
-        return acting.visit.answer("operation", "Operation", Ok(shown(&operation)));
-    }
-    acting.visit.redirect(Ok(format!("/operations/{}", operation.id)))
+    start(&acting).await.unwrap_or_else(|problem| acting.visit.problem(&problem))
 }
 
-async fn start(acting: &Acting) -> Result<std::sync::Arc<Operation>, Problem> {
-    let form = &acting.form;
-    let (act, scope) = asked(form)?;
-    let at: DateTime<Utc> = form.read("at")?.ok_or(Problem::Unreadable("at"))?;
-    let count: usize = form.read("count")?.ok_or(Problem::Unreadable("count"))?;
-    if count >= TYPED && form.read("typed")? != Some(count) {
+async fn start(acting: &Acting) -> Result<Response, Problem> {
+    let (visit, admin, by) = (&acting.visit, &acting.visit.admin.0, acting.by());
+    let StoredPlan { id, planned, state, .. } = find(visit, acting.form.get("plan").unwrap_or_default()).await?;
+    if state == PlanState::Planned && planned >= TYPED && acting.form.read("typed")? != Some(planned) {
         return Err(Problem::NotConfirmed);
     }
-    let now = {
-        let mut connection = acting.visit.connection().await?;
-        queue::now(&mut connection).await?
+    let place = admin.operations.place()?;
+    despite_locks(|| async { Ok(StoredPlan::confirm(&mut *visit.connection().await?, id, by).await?) }).await?;
+    let running = admin.operations.run(place, admin.pool.clone(), id, by.clone());
+    let Ok(Ok(problem)) = tokio::time::timeout(AT_ONCE, running).await else {
+        return Ok(visit.redirect(Ok(format!("/operations/{id}"))));
     };
-    let elapsed = (now - at).to_std().map_err(|_| Problem::Unreadable("at"))?;
-    let (chosen, _) = choose(&acting.visit, form, act, scope, elapsed).await?;
-    // Use the time that the operator confirmed. Deliveries whose status has changed since then are left alone.
-    let selected = Selected { at, ..chosen };
-    let (pool, by) = (acting.visit.admin.0.pool.clone(), acting.by().clone());
-    acting.visit.admin.0.operations.begin(pool, act, selected, by)
+    let plan = find(visit, &id.to_string()).await?;
+    Ok(visit.answer("operation", "Operation", Ok(shown(visit, &plan, problem.as_ref()))))
+}
+
+async fn find(visit: &Visit, id: &str) -> Result<StoredPlan, Problem> {
+    let id: Uuid = id.parse().map_err(|_| Problem::NoOperation)?;
+    StoredPlan::find(&mut *visit.connection().await?, id).await?.ok_or(Problem::NoOperation)
 }
 
 pub(super) async fn progress(visit: Visit, Path(id): Path<String>) -> Response {
-    let Some(operation) = visit.admin.0.operations.find(&id) else { return visit.problem(&Problem::NoOperation) };
-    let runs = operation.progress().end.is_none();
-    let page = visit.answer("operation", "Operation", Ok(shown(&operation)));
+    let plan = find(&visit, &id).await;
+    let runs = plan.as_ref().is_ok_and(|plan| plan.state == PlanState::Running && !plan.is_stalled);
+    let page = visit.answer("operation", "Operation", plan.map(|plan| shown(&visit, &plan, None)));
     // This reloads the page without JavaScript too.
     if runs { ([("refresh", "1")], page).into_response() } else { page }
 }
 
 pub(super) async fn stop(Path(id): Path<String>, acting: Acting) -> Response {
-    let operation = acting.visit.admin.0.operations.find(&id).ok_or(Problem::NoOperation);
-    acting.visit.redirect(operation.map(|operation| {
-        operation.stop();
-        format!("/operations/{}", operation.id)
-    }))
+    let stop = || async {
+        let id = find(&acting.visit, &id).await?.id;
+        StoredPlan::stop(&mut *acting.visit.connection().await?, id).await?;
+        Ok(format!("/operations/{id}"))
+    };
+    acting.visit.redirect(despite_locks(stop).await)
 }
 
-fn shown(operation: &Operation) -> Value {
-    let progress = operation.progress();
-    let end = progress.end.map(|end| match end {
-        End::Done => "Done.",
-        End::Stopped => "Stopped. The finished part stays; start it again for the rest.",
-        End::Failed => "Stopped by a database error. The finished part stays; start it again for the rest.",
-    });
+/// `problem` has just interrupted the plan.
+fn shown(visit: &Visit, plan: &StoredPlan, problem: Option<&Problem>) -> Value {
+    let end = match (plan.state, problem) {
+        (PlanState::Planned, _) => Some("Not confirmed.".to_owned()),
+        (PlanState::Done, _) => Some("Done.".to_owned()),
+        (PlanState::Stopped, _) => Some("Stopped. The finished part stays; start it again for the rest.".to_owned()),
+        (PlanState::Running, Some(problem)) => Some(format!("Interrupted. {}.", problem.in_short())),
+        (PlanState::Running, None) => plan
+            .is_stalled
+            .then(|| "Interrupted: its process has ended or lost the database. The finished part stays.".to_owned()),
+    };
     json!({
-        "id": operation.id,
-        "done_word": operation.act.done(),
-        "by": operation.by.name(),
-        "total": operation.total,
-        "seen": progress.seen,
-        "done": progress.done,
-        "left_alone": progress.seen - progress.done,
-        "under_way": progress.under_way,
+        "id": plan.id,
+        "done_word": plan.action.done(),
+        "by": plan.run_by.as_deref().map(|by| visit.shown(by)),
+        "total": plan.planned,
+        "seen": plan.result.seen,
+        "done": plan.result.done,
+        "notes": plan.result.notes(),
+        "can_continue": plan.state == PlanState::Running && end.is_some(),
         "end": end,
     })
 }

@@ -34,11 +34,13 @@ pub(super) enum Problem {
     NoReceiver(&'static str),
     /// This field cannot be parsed.
     Unreadable(&'static str),
+    /// This field is refused, for this reason.
+    Invalid(&'static str, String),
     /// The list has no filter with this name.
     UnknownFilter(String),
     /// The delivery does not exist.
     NoDelivery(DeliveryId),
-    /// This process does not know the operation.
+    /// The plan of the operation does not exist, or has expired.
     NoOperation,
     /// The status of the delivery does not allow the action.
     NotAllowed(String),
@@ -123,7 +125,7 @@ impl Problem {
             Self::Database(_) | Self::TooMuch | Self::Busy | Self::Locked | Self::ReadOnly => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
-            Self::Unreadable(_) | Self::UnknownFilter(_) | Self::Refused(_) | Self::NotConfirmed => {
+            Self::Unreadable(_) | Self::Invalid(..) | Self::UnknownFilter(_) | Self::Refused(_) | Self::NotConfirmed => {
                 StatusCode::BAD_REQUEST
             }
             Self::NoDelivery(_) | Self::NoOperation | Self::NoReceiver(_) | Self::NoIdentitySchema => {
@@ -187,11 +189,11 @@ impl Problem {
             Self::NotTested(why) => {
                 return (format!("Saved, but not tested: {why}"), "The receiver's page can send a test message later.");
             }
+            Self::Invalid(field, why) => return (format!("“{field}” is not valid: {why}"), "Go back and correct it."),
             Self::Unreadable(field) => {
                 let advice = match *field {
                     "error" => "An error is a status code such as 503, or a kind such as timeout or connection.",
-                    "since" => "Give a date and a time in UTC.",
-                    "until" => "Give a date and a time in UTC that is later than “Since”.",
+                    "since" | "until" => "Give a date and a time in UTC.",
                     "channel" => "There is no such channel. The filter of the list offers the existing ones.",
                     "kind" => "The kinds of receivers are endpoint, client, stream and destination.",
                     _ => "Go back and correct it.",
@@ -206,8 +208,8 @@ impl Problem {
                 return (format!("There is no delivery {id}"), advice);
             }
             Self::NoOperation => (
-                "This process does not know the operation",
-                "It ended long ago, or runs in another process. Its results are recorded in the events deliveries_retried and deliveries_cancelled.",
+                "The plan is unknown or has expired",
+                "A plan is kept for an hour. The history shows what it has changed. To make a new one, start again from the list.",
             ),
             Self::NotAllowed(why) => {
                 return (

@@ -315,7 +315,7 @@ async fn a_sealed_body_is_erased_when_it_can_no_longer_be_sent() {
     assert_eq!(text(&database, kept).await, "refused waits");
     run(&["deliveries", "retry", &ids[4], "--database-url", &url]).await.failed(5, &["sealed content was erased"]);
     let retried = run(&["deliveries", "retry", "--channel", "email", "--yes", "--database-url", &url]).await;
-    assert!(retried.stderr.contains("skipped 2") && retried.stdout == "retried 1 delivery\n", "{retried:?}");
+    assert!(retried.stderr.contains("left out: Erased: 2.") && retried.stdout == "retried 1 delivery\n", "{retried:?}");
     run(&["deliveries", "cancel", "--channel", "email", "--yes", "--database-url", &url]).await.ok();
     assert_eq!(text(&database, &format!("select coalesce(({kept}), 'none')")).await, "none");
 }

@@ -2,7 +2,7 @@
 
 use mail_parser::{MessageParser, MimeHeaders};
 use postrider::channels::mail::{Attachment, Mail};
-use postrider::channels::search::{Criteria, Criterion};
+use postrider::channels::search::{Criteria, Criterion, Planning};
 use postrider::channels::{Withheld, about};
 use postrider::queue::{self, BulkAction, Operator, PgQueue};
 use postrider_actors::{Queue, Retention};
@@ -172,12 +172,12 @@ async fn cancelling_a_newsletter_leaves_out_the_large_mail_of_an_earlier_release
     Mail::new("News", "Text").to("eve@rcpt.example").bulk().send(connection).await.unwrap();
 
     let all = Criteria::default().with([(Criterion::Channel, Some("announcement"))]);
-    let (selected, note) = all.select(connection, BulkAction::Cancel, 10).await.unwrap();
-    assert!(selected.ids.len() == 2 && selected.ids.iter().all(|id| id.to_string() != invoice), "{selected:?}");
-    assert!(note.unwrap().contains("left out: 1."));
-    let named = all.with([(Criterion::Reference, Some("invoice 7"))]);
-    let (selected, note) = named.select(connection, BulkAction::Cancel, 10).await.unwrap();
-    assert_eq!((selected.ids[0].to_string(), note), (invoice, None));
+    let planning = Planning { action: BulkAction::Cancel, include: &[], within: PATIENCE };
+    let plan = planning.of_matches(connection, &all).await.unwrap();
+    assert!(plan.ids.len() == 2 && plan.ids.iter().all(|id| id.to_string() != invoice), "{plan:?}");
+    assert!(plan.left_out[0].to_string().starts_with("Large mails: 1."));
+    let plan = planning.of_matches(connection, &all.with([(Criterion::Reference, Some("invoice 7"))])).await.unwrap();
+    assert_eq!((plan.ids[0].to_string(), plan.left_out), (invoice, Vec::new()));
 }
 
 #[tokio::test]

@@ -83,6 +83,8 @@ impl Host {
         sqlx::query(replaced).execute(&mut *connection).await.unwrap();
         let budget = "insert into postrider.relay_budgets (relay) values ('smtps://relay.example:465')";
         sqlx::query(budget).execute(&mut *connection).await.unwrap();
+        let plan = "insert into postrider.operator_plans values (gen_random_uuid(), 'retry', now(), uuid_send(gen_random_uuid()), 1)";
+        sqlx::query(plan).execute(&mut *connection).await.unwrap();
         let repeatable = "insert into postrider.api_requests values (sha256('key'), sha256('request'), '1')";
         sqlx::query(repeatable).execute(&mut *connection).await.unwrap();
     }

@@ -58,6 +58,11 @@ pub(super) async fn token(serve: &Serve, headers: &[(&str, &str)]) -> (String, S
     (cookie, token)
 }
 
+/// The id of the plan that a confirmation page offers.
+pub(super) fn plan_in(page: &str) -> &str {
+    &page.split_once("name=\"plan\" value=\"").unwrap_or_else(|| panic!("no plan in {page}")).1[..36]
+}
+
 async fn fail_all(database: &TestDatabase) {
     let fail =
         "update postrider.deliveries set status = 'failed', last_error = '410', status_since = statement_timestamp()";
@@ -119,13 +124,11 @@ async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
     let cookie = [("Cookie", cookie.as_str())];
     let asked = send(&serve, "GET /admin/confirm?act=retry-all&error=410", &cookie, "").await;
     assert!(asked.2.contains("Retry 3 deliveries?"), "{}", asked.2);
-    let (_, at) = asked.2.split_once("name=\"at\" value=\"").unwrap();
-    let at = at.split('"').next().unwrap();
     // The confirmed act leaves out a delivery that was recorded after the question.
     let late = waiting(&database).await;
     let fail = "update postrider.deliveries set status = 'failed', last_error = '410', status_since = statement_timestamp() where id = $1";
     sqlx::query(fail).bind(late).execute(database.pool()).await.unwrap();
-    let form = format!("token={token}&act=retry-all&error=410&count=3&at={at}");
+    let form = format!("token={token}&plan={}", plan_in(&asked.2));
     let mut done = send(&serve, "POST /admin/operations", &cookie, &form).await;
     // An operation that takes over two seconds gets a page of its own.
     if done.0 == 303 && !support::is_full() {

@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use super::DeliverySearch;
 use super::ids::Ids;
+use crate::model::not_sent;
 use crate::queue::rows::interval;
 
 const FIRST_OF_TERMS: usize = 15;
@@ -44,8 +45,9 @@ pub(in crate::queue) struct Statements<'a> {
 impl<'a> Statements<'a> {
     pub(super) fn new(search: &'a DeliverySearch, channels: Vec<String>) -> Self {
         let mut statuses = search.filter.statuses(&Status::ALL);
-        // A success clears the error.
-        statuses.retain(|status| search.filter.error.is_none() || *status != Status::Succeeded);
+        // A success has an error only if it was not sent.
+        let may_succeed = search.filter.error.is_none_or(|error| not_sent::meaning(&error.to_string()).is_some());
+        statuses.retain(|status| may_succeed || *status != Status::Succeeded);
         let terms = search.terms.iter().zip(FIRST_OF_TERMS..);
         let terms =
             terms.map(|(term, number)| format!(" and ({})", term.condition.replace("$0", &format!("${number}"))));
@@ -76,6 +78,46 @@ impl<'a> Statements<'a> {
             "order by d.status_since, d.id limit $11",
         ];
         self.ids(connection, &statement, self.search.ids(), most, NO_LISTS).await
+    }
+
+    /// The channels of the search, each with those of `statuses` that can match.
+    pub(in crate::queue) fn pairs(&self, statuses: &[Status]) -> Vec<(&str, Status)> {
+        let statuses = statuses.iter().copied().filter(|status| self.statuses.contains(status));
+        self.channels
+            .iter()
+            .flat_map(|channel| statuses.clone().map(move |status| (channel.as_str(), status)))
+            .collect()
+    }
+
+    /// Finds the next `most` matches that have had this status since `until` or longer, the longest first. Returns their ids,
+    /// the value of the expression `marks` for each, and the last one's time. That time and id are the next `after`.
+    pub(in crate::queue) async fn marked(
+        &self,
+        connection: &mut PgConnection,
+        (channel, status): (&str, Status),
+        (after, until): (Option<(DateTime<Utc>, Uuid)>, DateTime<Utc>),
+        marks: &str,
+        most: u32,
+    ) -> Result<(Vec<Uuid>, Vec<i32>, Option<DateTime<Utc>>), sqlx::Error> {
+        // Arrays are read much faster than as many rows.
+        let statement = [
+            "select coalesce(pg_catalog.array_agg(m.id order by m.status_since, m.id), '{}'),
+                    coalesce(pg_catalog.array_agg(m.marks order by m.status_since, m.id), '{}'), pg_catalog.max(m.status_since)
+               from (select d.id, d.status_since,",
+            marks,
+            "as marks from postrider.deliveries d
+              where d.channel = $13[1] and d.status = $13[2] and d.status <> 'succeeded'
+                and (d.status_since, d.id) > (coalesce($14[1], '-infinity'), $12[1]::uuid) and d.status_since <= $14[2] and",
+            IN_IDS,
+            "and",
+            &self.condition,
+            "order by d.status_since, d.id limit $11) m",
+        ];
+        let (since, id) = after.unzip();
+        let (id, pair) = ([id.unwrap_or_default().to_string()], [channel.to_owned(), status.to_string()]);
+        let mut rows =
+            self.rows(connection, &statement, self.search.ids(), most, (&id, &pair, &[since, Some(until)])).await?;
+        rows.pop().ok_or(sqlx::Error::RowNotFound)
     }
 
     pub(super) async fn ids(

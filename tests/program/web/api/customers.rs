@@ -27,6 +27,7 @@ fn body_for(operation: &Value) -> Value {
         ("Destination", json!({ "name": "other", "url": url, "authorization": "file:other" })),
         ("NewEvent", json!({ "customer": "globex", "event_type": "invoice.paid", "data": {} })),
         ("NewMail", json!({ "recipients": ["ada@globex.example"], "subject": "Hello", "text": "Hello" })),
+        ("NewPlan", json!({ "action": "cancel" })),
         ("NewToken", json!({ "customer": "globex" })),
         ("Replay", json!({ "since": "2020-01-01T00:00:00Z" })),
         ("null", Value::Null),
@@ -59,6 +60,7 @@ async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a
     let (own_delivery, delivery) = (site.send("acme").await, site.send("globex").await);
     site.sql(&format!("update postrider.deliveries set status = 'failed', last_error = '410' where id = '{delivery}'"))
         .await;
+    let plan = operator.add("/plans", json!({ "action": "retry" })).await;
     let before = site.sql(STATE).await;
 
     let document = acme.ask("GET /openapi.json").await.is(200);
@@ -71,6 +73,7 @@ async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a
             "streams" => &stream,
             "destinations" => &destination,
             "deliveries" => &delivery,
+            "plans" => &plan,
             "tokens" => token["id"].as_str().unwrap(),
             other => panic!("give the other customer one of {other}"),
         };

@@ -33,9 +33,9 @@ async fn the_server_ends_a_stalled_request_within_a_second_and_the_request_start
     api.ask(&format!("POST /deliveries/{id}/cancel")).await.is(200);
     relay.lose_commits(1);
     post(&format!("/deliveries/{id}/retry"), "").await;
-    let at = site.sql("select replace(to_json(now()) #>> '{}', '+', '%2B')").await;
+    let asked = serve.get(&format!("/admin/confirm?act=cancel-selected&id={id}")).await.2;
     relay.lose_commits(1);
-    post("/operations", &format!("&act=cancel-selected&id={id}&count=1&at={at}")).await;
+    post("/operations", &format!("&plan={}", admin::plan_in(&asked))).await;
 
     let acts = "select string_agg(kind, ' ' order by kind collate \"C\") from postrider.events where silence between '1ms' and '999ms'";
     let expected = "deliveries_cancelled delivery_cancelled delivery_retried";

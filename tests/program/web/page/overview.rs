@@ -74,3 +74,23 @@ async fn receivers_that_share_an_error_keep_their_rows_until_they_are_many() {
     assert_eq!(tables(&overview), [["webhook 57 0"]]);
     shows(&overview, &["29 receivers"], &[]);
 }
+
+#[tokio::test]
+async fn a_button_retries_only_the_failures_of_its_row_beside_errors_that_many_share() {
+    let page = Page::start().await;
+    page.sql(
+        "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status, last_error)
+         select gen_random_uuid(), gen_random_uuid(), 'other', coalesce(owner, 'o' || n), 'd', '{}', 'failed', error
+           from (values (null, '403', 30), (null, '404', 40), ('own', '403', 1), ('own', '401', 7), ('own', '400', 2)) v (owner, error, count),
+                generate_series(1, count) n",
+    )
+    .await;
+    let mut counts = Vec::new();
+    for row in page.get("").await.split("<tr>").filter(|row| row.contains("act=retry-all")) {
+        let count = between(between(row, "data-label=\"Failed\">", "</td>"), "\">", "<");
+        let asked = page.get(&format!("/confirm{}", super::unescaped(between(row, "/admin/confirm", "\"")))).await;
+        shows(&asked, &[&format!("Retry {count} deliveries?")], &[]);
+        counts.push(count.to_owned());
+    }
+    assert_eq!(counts, ["40", "31", "7", "2"]);
+}

@@ -274,8 +274,6 @@ async fn an_action_with_the_largest_age_changes_nothing() {
     let page = Page::start().await;
     page.add_endpoint(&[("url", "https://acme.example.com/")]).await;
     page.trouble("acme", 1, "404", Some("2 hours")).await;
-    let (age, at) = (u64::MAX.to_string(), (chrono::Utc::now() - chrono::TimeDelta::minutes(1)).to_rfc3339());
-    let answer = page.post("/operations", &[("act", "cancel-all"), ("count", "1"), ("age", &age), ("at", &at)]).await;
-    assert!([200, 303].contains(&answer.0), "{}", answer.2);
-    assert_eq!(page.sql("select status from postrider.deliveries").await, ["failed"]);
+    let asked = page.get(&format!("/confirm?act=cancel-all&age={}", u64::MAX)).await;
+    shows(&asked, &["Nothing to cancel"], &[]);
 }

@@ -1,10 +1,11 @@
-//! `postrider deliveries retry` and `cancel` of many deliveries: selects them once and changes them in batches.
+//! `postrider deliveries retry` and `cancel` of many deliveries: shows a plan, and carries it out in batches.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use clap::Args;
-use postrider::queue::{self, BulkAction, OperateError, Operator, Selected};
+use postrider::channels::search::{Criteria, Doubtful, Planning};
+use postrider::queue::{self, BulkAction, OperateError, Operator, Plan, PlanResult};
 use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;
 
@@ -21,8 +22,6 @@ use crate::unless_interrupted;
 
 /// The limit for the whole command, including the time for the confirmation.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(3600);
-/// The most deliveries that one command changes.
-const MOST: u32 = 1_000_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct BulkArguments {
@@ -31,7 +30,7 @@ pub(crate) struct BulkArguments {
     ids: Vec<DeliveryId>,
     #[command(flatten)]
     filter: FilterArguments,
-    /// Print the number of deliveries and change nothing.
+    /// Print the plan and change nothing.
     #[arg(long)]
     dry_run: bool,
     /// Do not ask for confirmation.
@@ -39,6 +38,32 @@ pub(crate) struct BulkArguments {
     yes: bool,
     #[command(flatten)]
     pub(super) by: By,
+}
+
+/// The choice about deliveries that a retry can send, but usually should not.
+#[derive(Debug, Default, Args)]
+pub(crate) struct DoubtfulArguments {
+    /// Also retry these kinds, which the question on a terminal leaves out: expired (past their own max_age), bounced
+    /// (mail that was refused for good).
+    #[arg(long, value_name = "KINDS", value_delimiter = ',')]
+    include: Vec<Doubtful>,
+    /// Leave out these kinds, which --yes and --dry-run include.
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', conflicts_with = "include")]
+    leave_out: Vec<Doubtful>,
+}
+
+impl DoubtfulArguments {
+    pub(super) fn is_given(&self) -> bool {
+        !self.include.is_empty() || !self.leave_out.is_empty()
+    }
+
+    /// Scripts of earlier releases retry all kinds, so only a person who is asked gets the cautious default.
+    fn included(&self, is_asked: bool) -> Vec<Doubtful> {
+        if !self.include.is_empty() || (is_asked && !self.is_given()) {
+            return self.include.clone();
+        }
+        Doubtful::ALL.into_iter().filter(|kind| !self.leave_out.contains(kind)).collect()
+    }
 }
 
 impl BulkArguments {
@@ -53,6 +78,7 @@ pub(super) async fn run(
     global: &Global,
     act: BulkAction,
     arguments: &BulkArguments,
+    doubtful: &DoubtfulArguments,
     signals: &mut Signals,
 ) -> Result<String, Failure> {
     let by = arguments.by.operator()?;
@@ -60,38 +86,72 @@ pub(super) async fn run(
     let described = arguments.filter.is_given();
     if described != arguments.ids.is_empty() {
         let what = if described { "both ids and filters" } else { "neither ids nor filters" };
-        return Err(Failure::new(Exit::Usage, format!("cannot {}: {what} were given", act.word())).advise(
-            "pass either ids, or filters such as --channel and --status; --dry-run prints how many deliveries match",
-        ));
+        return Err(Failure::new(Exit::Usage, format!("cannot {}: {what} were given", act.word()))
+            .advise("pass either ids, or filters such as --channel and --status; --dry-run prints the plan"));
     }
-    if let Some(status) = filter.status.filter(|status| !act.allows(*status, false)) {
-        let what = format!("--status {status}: {status} deliveries cannot be {}", act.done());
-        return Err(Failure::new(Exit::Usage, what));
+    if let Some((status, why)) = filter.status.zip(act.check(filter.status).err()) {
+        return Err(Failure::new(Exit::Usage, format!("--status {status}: {why}")));
     }
+    let is_asked = !arguments.yes && !arguments.dry_run && is_terminal();
+    let include = doubtful.included(is_asked);
+    let planning = Planning { action: act, include: &include, within: COMMAND_TIMEOUT };
     change_for(COMMAND_TIMEOUT, global, "run the command again to continue", async |connection| {
-        let selecting = async {
-            match arguments.ids.as_slice() {
-                [] => by_filter(connection, act, &arguments.filter).await,
-                ids => by_id(connection, act, ids).await,
-            }
-        };
-        let selected = unless_interrupted(signals, selecting).await?;
-        let count = counted(selected.ids.len(), selected.more);
+        let plan = unless_interrupted(signals, plan(connection, planning, arguments)).await?;
+        describe(&plan, is_asked || arguments.dry_run);
+        if act == BulkAction::Retry {
+            super::hold::tell_of_held_channels(connection, None).await?;
+        }
+        let count = counted(plan.ids.len(), plan.more);
         if arguments.dry_run {
             return Ok(format!("would {} {count}\n", act.word()));
         }
-        if selected.ids.is_empty() {
-            tell("no deliveries match");
+        if plan.ids.is_empty() {
+            tell(if plan.left_out.is_empty() { "no deliveries match" } else { "all matches are left out" });
             return Ok(String::new());
+        }
+        if is_asked {
+            tell(act.effect());
         }
         let question = format!("{} {count}?", capitalized(act.word()));
         unless_interrupted(signals, confirm(&question, arguments.yes)).await?;
-        in_batches(connection, act, &selected, &by, signals).await
+        carry_out(connection, &plan, &by, signals).await
     })
     .await
 }
 
-pub(super) fn counted(count: usize, more: bool) -> String {
+async fn plan(
+    connection: &mut PgConnection,
+    planning: Planning<'_>,
+    arguments: &BulkArguments,
+) -> Result<Plan, Failure> {
+    let plan = if arguments.ids.is_empty() {
+        let criteria = known_criteria(connection, &arguments.filter).await?;
+        planning.of_matches(connection, &criteria).await
+    } else {
+        check_ids(connection, planning.action, &arguments.ids).await?;
+        planning.of_ids(connection, &arguments.ids).await
+    };
+    plan.map_err(failed("selecting deliveries"))
+}
+
+/// Tells what a plan warns of and leaves out, and `with_parts` also what it changes.
+fn describe(plan: &Plan, with_parts: bool) {
+    plan.parts.iter().filter(|_| with_parts).for_each(tell);
+    for (label, remarks, flag) in
+        [("warning", &plan.warnings, "--leave-out"), ("left out", &plan.left_out, "--include")]
+    {
+        for remark in remarks {
+            let name = remark.rule.name;
+            let choice = name.parse::<Doubtful>().map(|_| format!(" To change that, pass {flag} {name}."));
+            tell(format!("{label}: {remark}{}", choice.unwrap_or_default()));
+        }
+    }
+    if plan.more {
+        tell(format!("more deliveries match than the {} of one plan", Plan::MOST));
+    }
+}
+
+pub(crate) fn counted(count: usize, more: bool) -> String {
     let deliveries = if count == 1 && !more { "delivery" } else { "deliveries" };
     format!("{count}{} {deliveries}", if more { "+" } else { "" })
 }
@@ -101,25 +161,16 @@ fn capitalized(word: &str) -> String {
     first.to_uppercase() + rest
 }
 
-async fn by_filter(
-    connection: &mut PgConnection,
-    act: BulkAction,
-    arguments: &FilterArguments,
-) -> Result<Selected, Failure> {
+async fn known_criteria(connection: &mut PgConnection, arguments: &FilterArguments) -> Result<Criteria, Failure> {
     let mut criteria = arguments.criteria(connection).await?;
     let filter = &mut criteria.filter;
     known::refuse_unknown_in(connection, filter).await?;
     filter.owner = known::one_owner(connection, filter.channel.as_ref(), filter.owner.as_deref()).await?;
-    let (selected, note) = criteria.select(connection, act, MOST).await.map_err(failed("selecting deliveries"))?;
-    if let Some(note) = note {
-        tell(note);
-    }
-    Ok(selected)
+    Ok(criteria)
 }
 
-/// Selects deliveries by id. If one is missing or its status does not allow the action, nothing is changed.
-async fn by_id(connection: &mut PgConnection, act: BulkAction, ids: &[DeliveryId]) -> Result<Selected, Failure> {
-    let at = super::list::database_now(connection).await?;
+/// If a named delivery is missing or its status does not allow the action, nothing is changed.
+async fn check_ids(connection: &mut PgConnection, act: BulkAction, ids: &[DeliveryId]) -> Result<(), Failure> {
     for id in ids.iter().copied() {
         let row = queue::get(connection, id).await.map_err(failed("reading a delivery"))?;
         let row = row.ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
@@ -129,10 +180,11 @@ async fn by_id(connection: &mut PgConnection, act: BulkAction, ids: &[DeliveryId
             return Err(operate::failure(&OperateError::NotAllowed { id, status, ordered, wish: act.done() }));
         }
     }
-    let mut ids = ids.to_vec();
-    ids.sort_unstable();
-    ids.dedup();
-    Ok(Selected { ids, at, more: false })
+    Ok(())
+}
+
+fn is_terminal() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 /// Asks for confirmation on a terminal. Elsewhere, only `--yes` confirms.
@@ -140,7 +192,7 @@ pub(crate) async fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+    if !is_terminal() {
         return Err(Failure::new(Exit::Usage, format!("confirmation needed, but this is not a terminal: {question}"))
             .advise("pass --yes to confirm, or --dry-run to only count them"));
     }
@@ -155,54 +207,44 @@ pub(crate) async fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     }
 }
 
-async fn in_batches(
+async fn carry_out(
     connection: &mut Session<'_>,
-    act: BulkAction,
-    selected: &Selected,
+    plan: &Plan,
     by: &Operator,
     signals: &mut Signals,
 ) -> Result<String, Failure> {
-    let total = selected.ids.len();
-    let mut progress = Progress::new("", act.done(), total as u64);
-    let (mut seen, mut done, mut under_way, mut stop) = (0, 0, 0, false);
-    let so_far = |done: usize| format!("{} {done} of {}", act.done(), counted(total, false));
-    for batch in selected.ids.chunks(BulkAction::BATCH) {
-        let perform = async |connection: &mut PgConnection| act.perform(connection, batch, selected.at, by).await;
-        let mut performing = std::pin::pin!(connection.transact(perform));
-        let operated = loop {
+    let (done, total) = (plan.action.done(), plan.ids.len());
+    let mut progress = Progress::new("", done, total as u64);
+    let (mut result, mut stop) = (PlanResult::default(), false);
+    let so_far = |result: PlanResult| format!("{done} {} of {}", result.done, counted(total, false));
+    while result.seen < total {
+        if stop {
+            progress.end();
+            return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", so_far(result)))
+                .advise("run the command again to continue"));
+        }
+        let advance = async move |connection: &mut PgConnection| plan.advance(connection, result, by).await;
+        let mut advancing = std::pin::pin!(connection.transact(advance));
+        let advanced = loop {
             tokio::select! {
                 biased;
-                operated = &mut performing => break operated,
+                advanced = &mut advancing => break advanced,
                 () = signals.next() => {
                     if stop {
-                        return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", so_far(done))));
+                        return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", so_far(result))));
                     }
                     stop = true;
                     tell("stopping after this batch; press Ctrl-C again to stop at once");
                 }
             }
         };
-        let operated = operated.map_err(|error| {
+        result = advanced.map_err(|error| {
             progress.end();
-            failed("the next batch")(error).advise(format!("{}; run the command again to continue", so_far(done)))
+            failed("the next batch")(error).advise(format!("{}; run the command again to continue", so_far(result)))
         })?;
-        seen += batch.len();
-        done += operated.done.len();
-        under_way += operated.under_way;
-        progress.draw(done as u64);
-        if stop && seen < total {
-            progress.end();
-            return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", so_far(done)))
-                .advise("run the command again to continue"));
-        }
+        progress.draw(result.done as u64);
     }
     progress.end();
-    if done < total {
-        let erased = if act == BulkAction::Retry { ", or their sealed content was erased" } else { "" };
-        tell(format!("skipped {}: they changed meanwhile, or another session locks them{erased}", total - done));
-    }
-    if under_way > 0 {
-        tell(format!("{under_way} were being sent and may still reach their receivers"));
-    }
-    Ok(format!("{} {}\n", act.done(), counted(done, false)))
+    result.notes().into_iter().for_each(tell);
+    Ok(format!("{done} {}\n", counted(result.done, false)))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::channels::search::{Criteria, readings};
 use postrider::identity::owner_of_mail;
-use postrider::queue::{DeliveryRow, messages};
+use postrider::queue::{Counted, DeliveryRow, DeliverySearch, messages};
 use sqlx::PgConnection;
 
 use super::listed::Listed;
@@ -19,6 +19,8 @@ use crate::tell::tell;
 
 /// How long a search goes on if no index finds its deliveries.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// The count of the matches stops at this number.
+const COUNTED: u32 = 10_000;
 
 /// The least widths leave ids, numbers and times whole.
 const COLUMNS: [Column; 9] = [
@@ -45,6 +47,7 @@ pub(super) async fn list(
     if let Some(text) = text {
         criteria = with_text(connection, criteria, text).await.map_err(failed("reading the text"))?;
     }
+    super::hold::tell_of_held_channels(connection, criteria.filter.channel.as_ref().map(|name| name.as_str())).await?;
     let now = database_now(connection).await?;
     let rows = search(connection, &criteria, limit).await.map_err(failed("listing deliveries"))?;
     if let Some(to) = arguments.to.as_ref().filter(|_| rows.is_empty())
@@ -72,8 +75,8 @@ pub(super) async fn list(
             row.attempts.to_string(),
             messages::when(row, now),
             row.last_error.clone().unwrap_or_default(),
-            row.owner.clone(),
-            row.destination.clone(),
+            listed.owner().to_owned(),
+            listed.destination(),
             listed.message(),
         ]);
     }
@@ -91,17 +94,24 @@ async fn with_text(connection: &mut PgConnection, criteria: Criteria, text: &str
 }
 
 async fn search(connection: &mut PgConnection, criteria: &Criteria, limit: u32) -> Result<Vec<Listed>, sqlx::Error> {
-    let mut page = criteria.search(connection).await?.for_up_to(PATIENCE).first(connection, limit).await?;
+    let search = criteria.search(connection).await?;
+    let mut page = search.clone().for_up_to(PATIENCE).first(connection, limit).await?;
+    let mut searches = vec![search];
     if let Some(name) = criteria.filter.owner.as_ref().filter(|_| page.rows.is_empty()) {
         for owner in known::other_owners(connection, criteria.filter.channel.as_ref(), name).await? {
             let mut theirs = criteria.clone();
             theirs.filter.owner = Some(owner);
-            let theirs = theirs.search(connection).await?.first(connection, limit).await?;
+            let search = theirs.search(connection).await?;
+            let theirs = search.first(connection, limit).await?;
+            searches.push(search);
             page.rows.extend(theirs.rows);
             page.back_to = page.back_to.max(theirs.back_to);
         }
         page.rows.sort_by_key(|row| std::cmp::Reverse(row.id));
         page.rows.truncate(limit as usize);
+    }
+    if page.rows.len() == limit as usize {
+        tell_of_more(connection, &searches, limit).await?;
     }
     if let Some(back_to) = page.back_to {
         let back_to = back_to.to_rfc3339_opts(SecondsFormat::Secs, true);
@@ -112,6 +122,26 @@ async fn search(connection: &mut PgConnection, criteria: &Criteria, limit: u32) 
     Listed::read(connection, page.rows).await
 }
 
+/// Says so if a full list lacks matches, because `retry` and `cancel` would change those too.
+async fn tell_of_more(
+    connection: &mut PgConnection,
+    searches: &[DeliverySearch],
+    limit: u32,
+) -> Result<(), sqlx::Error> {
+    let mut matches = Counted::default();
+    for search in searches {
+        let count = search.count(connection, COUNTED).await?;
+        matches = Counted { least: matches.least + count.least, more: matches.more || count.more };
+    }
+    let advice = "raise --limit, or add a filter";
+    if matches.least > u64::from(limit) {
+        tell(format!("listed the newest {limit} of {matches} matches; {advice}"));
+    } else if matches.more {
+        tell(format!("listed the newest {limit}, and more may match; {advice}"));
+    }
+    Ok(())
+}
+
 /// Prints two lines for each delivery, if the terminal is too narrow for the table.
 fn stacked(rows: &[Listed], now: DateTime<Utc>, width: usize) -> String {
     let lines = rows.iter().flat_map(|listed @ Listed { row, .. }| {
@@ -119,7 +149,8 @@ fn stacked(rows: &[Listed], now: DateTime<Utc>, width: usize) -> String {
         let first = format!("{}  {}, {}{error}", row.id, row.status, messages::when(row, now));
         let message =
             Some(listed.message()).filter(|message| !message.is_empty()).map(|message| format!(" ({message})"));
-        let (message, DeliveryRow { channel, attempts, owner, destination, .. }) = (message.unwrap_or_default(), row);
+        let (message, DeliveryRow { channel, attempts, .. }) = (message.unwrap_or_default(), row);
+        let (owner, destination) = (listed.owner(), listed.destination());
         let second = format!("  {channel}{message}, attempts: {attempts}, for {owner}: {destination}");
         [first, second]
     });

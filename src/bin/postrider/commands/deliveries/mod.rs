@@ -2,7 +2,7 @@
 
 pub(crate) mod bulk;
 mod explain;
-mod hold;
+pub(crate) mod hold;
 mod known;
 mod list;
 mod listed;
@@ -19,7 +19,7 @@ use postrider::queue::{BulkAction, ShortId, find_by_ending};
 use postrider_actors::{ChannelName, DeliveryId, Reason};
 use sqlx::PgConnection;
 
-use self::bulk::BulkArguments;
+use self::bulk::{BulkArguments, DoubtfulArguments};
 use self::hold::Whose;
 use self::relocate::MoveArguments;
 use self::which::FilterArguments;
@@ -67,8 +67,13 @@ pub(crate) enum DeliveriesCommand {
         id: ShortId,
     },
     /// Send failed deliveries again, or cancelled ones that have no ordering key. Receivers may get them twice.
-    Retry(BulkArguments),
-    /// Cancel pending or failed deliveries. Those with an ordering key cannot be retried afterwards.
+    Retry {
+        #[command(flatten)]
+        arguments: BulkArguments,
+        #[command(flatten)]
+        doubtful: DoubtfulArguments,
+    },
+    /// Cancel pending or failed deliveries. Sealed mail and those with an ordering key cannot be retried afterwards.
     Cancel(BulkArguments),
     /// Send deliveries now that wait for a retry, even after a Retry-After. With an owner and no error, also those that were delayed.
     MakeDue {
@@ -99,7 +104,7 @@ pub(crate) enum DeliveriesCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Stop sending to an owner, or in a whole channel. Deliveries wait until `release` and do not expire meanwhile.
+    /// Stop sending to an owner, in a whole channel, or all mail. Deliveries wait until `release` and do not expire meanwhile.
     Hold {
         #[command(flatten)]
         whose: Whose,
@@ -160,17 +165,27 @@ pub(crate) async fn run(
             })
             .await
         }
-        DeliveriesCommand::Retry(arguments) => one_or_many(global, BulkAction::Retry, arguments, signals).await,
-        DeliveriesCommand::Cancel(arguments) => one_or_many(global, BulkAction::Cancel, arguments, signals).await,
+        DeliveriesCommand::Retry { arguments, doubtful } => {
+            one_or_many(global, BulkAction::Retry, arguments, doubtful, signals).await
+        }
+        DeliveriesCommand::Cancel(arguments) => {
+            one_or_many(global, BulkAction::Cancel, arguments, &DoubtfulArguments::default(), signals).await
+        }
         DeliveriesCommand::MakeDue { channel, owner, error, by } => {
             let (by, owner) = (by.operator()?, owner.as_deref());
-            let work =
-                async |connection: &mut Session<'_>| owners::make_due(connection, channel, owner, *error, &by).await;
+            let work = async |connection: &mut Session<'_>| {
+                hold::tell_of_held_channels(connection, Some(channel.as_str())).await?;
+                owners::make_due(connection, channel, owner, *error, &by).await
+            };
             change_briefly(global, signals, work).await
         }
         DeliveriesCommand::Owners { channel, after, limit, json } => {
             let page = (after.as_deref(), *limit);
-            ask_briefly(global, signals, async |connection| owners::list(connection, channel, page, *json).await).await
+            let work = async |connection: &mut PgConnection| {
+                hold::tell_of_held_channels(connection, Some(channel.as_str())).await?;
+                owners::list(connection, channel, page, *json).await
+            };
+            ask_briefly(global, signals, work).await
         }
         DeliveriesCommand::Hold { whose, by } => {
             let by = by.operator()?;
@@ -226,12 +241,18 @@ async fn one_or_many(
     global: &Global,
     act: BulkAction,
     arguments: &BulkArguments,
+    doubtful: &DoubtfulArguments,
     signals: &mut Signals,
 ) -> Result<String, Failure> {
-    let Some(id) = arguments.only_id() else { return bulk::run(global, act, arguments, signals).await };
+    let Some(id) = arguments.only_id().filter(|_| !doubtful.is_given()) else {
+        return bulk::run(global, act, arguments, doubtful, signals).await;
+    };
     let by = arguments.by.operator()?;
     let work = async |connection: &mut Session<'_>| match act {
-        BulkAction::Retry => operate::retry(connection, id, &by).await,
+        BulkAction::Retry => {
+            hold::tell_of_held_channels(connection, None).await?;
+            operate::retry(connection, id, &by).await
+        }
         BulkAction::Cancel => operate::cancel(connection, id, &by).await,
     };
     change_briefly(global, signals, work).await

@@ -1,6 +1,6 @@
 //! `postrider deliveries retry` and `cancel` of a single delivery.
 
-use postrider::channels::old_url_note;
+use postrider::channels::{Withheld, about, old_url_note};
 use postrider::queue::{self, OperateError, Operator};
 use postrider_actors::DeliveryId;
 
@@ -21,6 +21,8 @@ pub(super) async fn retry(connection: &mut Session<'_>, id: DeliveryId, by: &Ope
 
 pub(super) async fn cancel(connection: &mut Session<'_>, id: DeliveryId, by: &Operator) -> Result<String, Failure> {
     let before = queue::get(connection, id).await.map_err(failed("reading the delivery"))?;
+    let about = about(connection, id).await.map_err(failed("reading the delivery"))?;
+    let is_sealed = about.is_some_and(|about| about.withheld == Some(Withheld::Sealed));
     connection
         .transact(async |connection| queue::cancel(connection, id, by).await)
         .await
@@ -28,6 +30,9 @@ pub(super) async fn cancel(connection: &mut Session<'_>, id: DeliveryId, by: &Op
     tell(format!("cancelled delivery {id}, by {}", by.name()));
     if before.is_some_and(|row| row.leased_until.is_some()) {
         tell("it was being sent and may still reach the receiver");
+    }
+    if is_sealed {
+        tell("its sealed content is erased, so it cannot be retried");
     }
     Ok(String::new())
 }

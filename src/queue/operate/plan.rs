@@ -1,0 +1,220 @@
+//! The plan of a bulk retry or cancel, and its result. The admin page, the API and the command line share both.
+//!
+//! A plan lists the ids of its deliveries. Filters could not bound it: a delivery can come to match them later, or commit
+//! late with an older id and time.
+
+use std::fmt;
+use std::time::{Duration, Instant};
+
+use chrono::{DateTime, Utc};
+use postrider_actors::{DeliveryId, Status};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::queue::connection::session::now;
+use crate::queue::inspect::search::DeliverySearch;
+use crate::queue::operate::bulk::Operated;
+use crate::queue::operate::bulk_action::BulkAction;
+use crate::queue::operate::single::Operator;
+
+/// The matches that the first statement reads. Each further one reads eight times as many, up to [`LONGEST_STEP`].
+const FIRST_STEP: u32 = 1_000;
+/// One statement must stay far below the time limit of a page.
+const LONGEST_STEP: u32 = 64_000;
+
+/// A reason to leave deliveries out of a plan, or to warn of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rule {
+    /// The word for programs.
+    pub name: &'static str,
+    /// The deliveries in a few words.
+    pub title: &'static str,
+    /// The reason, in whole sentences.
+    pub why: &'static str,
+    /// SQL about a delivery `d`.
+    pub(crate) condition: &'static str,
+}
+
+/// The number of deliveries that a rule applies to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Remark {
+    /// The rule.
+    pub rule: Rule,
+    /// Never zero.
+    pub count: usize,
+}
+
+impl fmt::Display for Remark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}. {}", self.rule.title, self.count, self.rule.why)
+    }
+}
+
+/// The deliveries of a plan that have the same channel and status.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlanPart {
+    /// Their channel.
+    pub channel: String,
+    /// Their status before the act.
+    pub status: Status,
+    /// Never zero.
+    pub count: usize,
+}
+
+impl fmt::Display for PlanPart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} in {}", self.count, self.status, self.channel)
+    }
+}
+
+/// The deliveries that an act would change. Making a plan changes nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Plan {
+    /// The act.
+    pub action: BulkAction,
+    /// By channel and status, and then the longest in their status first.
+    pub ids: Vec<DeliveryId>,
+    /// When the plan was made, by the database's clock.
+    pub at: DateTime<Utc>,
+    /// The plan reached its limit of size or time, so more deliveries may match.
+    pub more: bool,
+    /// Their numbers by channel and status.
+    pub parts: Vec<PlanPart>,
+    /// The deliveries of the plan for which the act does harm or is final. One can count in several.
+    pub warnings: Vec<Remark>,
+    /// The matches that are not in the plan. Each counts for the first reason that it has.
+    pub left_out: Vec<Remark>,
+}
+
+/// The changes that a plan has made so far.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct PlanResult {
+    /// The deliveries that were changed or skipped.
+    pub seen: usize,
+    /// The deliveries that were changed.
+    pub done: usize,
+    /// The changed deliveries that had an attempt under way.
+    pub under_way: usize,
+}
+
+impl PlanResult {
+    /// The deliveries that had changed since the plan was made, or were locked.
+    pub const fn skipped(&self) -> usize {
+        self.seen - self.done
+    }
+
+    /// Sentences about the ways in which the result differs from the plan.
+    pub fn notes(&self) -> Vec<String> {
+        let (skipped, under_way) = (self.skipped(), self.under_way);
+        let notes = [
+            (skipped, format!("Skipped {skipped}: they changed meanwhile, or another session locks them.")),
+            (under_way, format!("{under_way} were being sent and may still reach their receivers.")),
+        ];
+        notes.into_iter().filter(|(count, _)| *count > 0).map(|(_, note)| note).collect()
+    }
+
+    pub(super) fn after(self, batch: &[DeliveryId], operated: &Operated) -> Self {
+        Self {
+            seen: self.seen + batch.len(),
+            done: self.done + operated.done.len(),
+            under_way: self.under_way + operated.under_way,
+        }
+    }
+}
+
+impl Plan {
+    /// The most deliveries in one plan.
+    pub const MOST: usize = 1_000_000;
+
+    /// Changes the batch that follows `so_far`, in one transaction. The plan is carried out when the result has seen all ids.
+    ///
+    /// # Errors
+    /// The database failed. Nothing of this batch has changed.
+    pub async fn advance(
+        &self,
+        connection: &mut PgConnection,
+        so_far: PlanResult,
+        by: &Operator,
+    ) -> Result<PlanResult, sqlx::Error> {
+        let rest = self.ids.get(so_far.seen..).unwrap_or_default();
+        let batch = &rest[..rest.len().min(BulkAction::BATCH)];
+        Ok(so_far.after(batch, &self.action.perform(connection, batch, self.at, by).await?))
+    }
+
+    /// Adds a match unless it is left out. `marks` has a bit for each remark, first for those of `left_out`.
+    fn add(&mut self, channel: &str, status: Status, id: Uuid, marks: i32) {
+        let is_marked = |bit: usize| marks & (1 << bit) != 0;
+        if let Some(bit) = (0..self.left_out.len()).find(|bit| is_marked(*bit)) {
+            self.left_out[bit].count += 1;
+            return;
+        }
+        if self.ids.len() == Self::MOST {
+            self.more = true;
+            return;
+        }
+        self.ids.push(DeliveryId::from_uuid(id));
+        for (warning, bit) in self.warnings.iter_mut().zip(self.left_out.len()..) {
+            warning.count += usize::from(is_marked(bit));
+        }
+        match self.parts.last_mut().filter(|part| part.status == status && part.channel == channel) {
+            Some(part) => part.count += 1,
+            None => self.parts.push(PlanPart { channel: channel.to_owned(), status, count: 1 }),
+        }
+    }
+}
+
+/// The instructions for making a plan. The queue knows nothing of payloads, so channels bring the rules.
+pub(crate) struct Planner {
+    pub(crate) action: BulkAction,
+    pub(crate) statuses: Vec<Status>,
+    pub(crate) leaves_out: Vec<Rule>,
+    pub(crate) warns_of: Vec<Rule>,
+    /// After this time, the plan ends with the deliveries that it has.
+    pub(crate) within: Duration,
+}
+
+impl Planner {
+    /// Reads the matches of `search` in short statements, so that a large plan holds no snapshot for long.
+    pub(crate) async fn plan(
+        &self,
+        connection: &mut PgConnection,
+        search: &DeliverySearch,
+    ) -> Result<Plan, sqlx::Error> {
+        let began = Instant::now();
+        let remarks = |rules: &[Rule]| rules.iter().map(|rule| Remark { rule: *rule, count: 0 }).collect();
+        let mut plan = Plan {
+            action: self.action,
+            ids: Vec::new(),
+            at: now(connection).await?,
+            more: false,
+            parts: Vec::new(),
+            warnings: remarks(&self.warns_of),
+            left_out: remarks(&self.leaves_out),
+        };
+        let rules = self.leaves_out.iter().chain(&self.warns_of).enumerate();
+        let marks: String =
+            rules.map(|(bit, rule)| format!(" + case when {} then {} else 0 end", rule.condition, 1 << bit)).collect();
+        let marks = format!("0{marks}");
+        let statements = search.statements(connection).await?;
+        for (channel, status) in statements.pairs(&self.statuses) {
+            let (mut after, mut step) = (None, FIRST_STEP);
+            while !plan.more {
+                let (ids, marked, last) =
+                    statements.marked(connection, (channel, status), (after, plan.at), &marks, step).await?;
+                after = last.zip(ids.last().copied());
+                let is_last = ids.len() < step as usize;
+                ids.into_iter().zip(marked).for_each(|(id, marks)| plan.add(channel, status, id, marks));
+                if is_last {
+                    break;
+                }
+                plan.more |= began.elapsed() >= self.within;
+                step = (step * 8).min(LONGEST_STEP);
+            }
+        }
+        plan.warnings.retain(|remark| remark.count > 0);
+        plan.left_out.retain(|remark| remark.count > 0);
+        Ok(plan)
+    }
+}

@@ -1,0 +1,196 @@
+//! Keeps a plan in the database between two requests, so that any replica can carry it out, show it and stop it.
+//!
+//! Each batch commits together with the plan's counters. So a repeated confirmation changes no delivery twice.
+
+use chrono::{DateTime, Utc};
+use postrider_actors::DeliveryId;
+use sqlx::{Connection, PgConnection};
+use uuid::Uuid;
+
+use crate::queue::operate::bulk_action::BulkAction;
+use crate::queue::operate::plan::{Plan, PlanResult};
+use crate::queue::operate::single::Operator;
+
+/// Each visit of a confirmation page makes a plan. Beyond these limits, the oldest unconfirmed ones expire early.
+const KEPT_PLANS: i64 = 1_000;
+const KEPT_DELIVERIES: i64 = 5_000_000;
+const ID_BYTES: usize = 16;
+
+macro_rules! columns {
+    () => {
+        "p.id, p.action, p.planned, p.state, p.run_by, p.seen, p.done, p.under_way,
+         p.state = 'running' and p.touched_at < pg_catalog.statement_timestamp() - interval '30 seconds' as is_stalled"
+    };
+}
+
+macro_rules! is_current {
+    () => {
+        "p.touched_at > pg_catalog.statement_timestamp() - interval '1 hour'"
+    };
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
+#[sqlx(type_name = "text", rename_all = "lowercase")]
+pub(crate) enum PlanState {
+    /// Nobody has confirmed it.
+    Planned,
+    Running,
+    Stopped,
+    Done,
+}
+
+/// A stored plan without its ids.
+#[derive(Debug, Clone)]
+pub(crate) struct StoredPlan {
+    pub(crate) id: Uuid,
+    pub(crate) action: BulkAction,
+    /// The number of its deliveries.
+    pub(crate) planned: usize,
+    pub(crate) state: PlanState,
+    /// It is running, but no batch has ended lately. Its process has probably ended or lost the database.
+    pub(crate) is_stalled: bool,
+    pub(crate) run_by: Option<String>,
+    pub(crate) result: PlanResult,
+}
+
+#[derive(sqlx::FromRow)]
+struct Row {
+    id: Uuid,
+    action: String,
+    planned: i32,
+    state: PlanState,
+    run_by: Option<String>,
+    seen: i32,
+    done: i32,
+    under_way: i32,
+    is_stalled: bool,
+}
+
+impl Row {
+    fn read(self) -> Result<StoredPlan, sqlx::Error> {
+        let Self { id, action, planned, state, run_by, seen, done, under_way, is_stalled } = self;
+        let action = action.parse().map_err(|()| sqlx::Error::Decode("the plan has an unknown action".into()))?;
+        let [planned, seen, done, under_way] = [planned, seen, done, under_way].map(|one| one.unsigned_abs() as usize);
+        let result = PlanResult { seen, done, under_way };
+        Ok(StoredPlan { id, action, planned, state, is_stalled, run_by, result })
+    }
+}
+
+fn int(count: usize) -> i32 {
+    i32::try_from(count).unwrap_or(i32::MAX)
+}
+
+impl Plan {
+    /// Stores the plan for an hour and returns its id. Deletes the plans that have expired.
+    pub(crate) async fn store(&self, connection: &mut PgConnection) -> Result<Uuid, sqlx::Error> {
+        sqlx::query(concat!(
+            "delete from postrider.operator_plans
+              where id = any (array(
+                    select p.id
+                      from postrider.operator_plans p
+                     where not ",
+            is_current!(),
+            "           or (p.state = 'planned' and p.id in (
+                           select o.id
+                             from (select o.id, pg_catalog.count(*) over newer as plans, pg_catalog.sum(o.planned) over newer as ids
+                                     from postrider.operator_plans o
+                                    where o.state = 'planned'
+                                   window newer as (order by o.touched_at desc, o.id)) o
+                            where o.plans >= $1 or o.ids >= $2))
+                       for update skip locked))"
+        ))
+        .bind(KEPT_PLANS)
+        .bind(KEPT_DELIVERIES)
+        .execute(&mut *connection)
+        .await?;
+        let (id, mut ids) = (Uuid::new_v4(), Vec::with_capacity(self.ids.len() * ID_BYTES));
+        self.ids.iter().for_each(|id| ids.extend_from_slice(id.as_uuid().as_bytes()));
+        sqlx::query(
+            "insert into postrider.operator_plans (id, action, planned_at, deliveries, planned) values ($1, $2, $3, $4, $5)",
+        )
+        .bind(id)
+        .bind(self.action.word())
+        .bind(self.at)
+        .bind(ids)
+        .bind(int(self.ids.len()))
+        .execute(connection)
+        .await?;
+        Ok(id)
+    }
+}
+
+impl StoredPlan {
+    /// Reads a plan, unless it has expired.
+    pub(crate) async fn find(connection: &mut PgConnection, id: Uuid) -> Result<Option<Self>, sqlx::Error> {
+        let find =
+            concat!("select ", columns!(), " from postrider.operator_plans p where p.id = $1 and ", is_current!());
+        sqlx::query_as(find).bind(id).fetch_optional(connection).await?.map(Row::read).transpose()
+    }
+
+    /// Lets the plan run, unless it has ended or expired. Returns it as it is afterwards.
+    pub(crate) async fn confirm(
+        connection: &mut PgConnection,
+        id: Uuid,
+        by: &Operator,
+    ) -> Result<Option<Self>, sqlx::Error> {
+        let confirm = sqlx::query(concat!(
+            "update postrider.operator_plans p set state = 'running', run_by = $2, touched_at = pg_catalog.statement_timestamp()
+              where p.id = $1 and p.state in ('planned', 'running') and ",
+            is_current!()
+        ));
+        confirm.bind(id).bind(by.name()).execute(&mut *connection).await?;
+        Self::find(connection, id).await
+    }
+
+    /// Changes the next batch if the plan is running, in one transaction. Returns the plan as it is afterwards.
+    pub(crate) async fn advance(
+        connection: &mut PgConnection,
+        id: Uuid,
+        by: &Operator,
+    ) -> Result<Option<Self>, sqlx::Error> {
+        let mut transaction = connection.begin().await?;
+        let next: Option<(DateTime<Utc>, Vec<u8>)> = sqlx::query_as(
+            "select p.planned_at, pg_catalog.substr(p.deliveries, p.seen * $2 + 1, $3 * $2)
+               from postrider.operator_plans p
+              where p.id = $1 and p.state = 'running'
+                for update",
+        )
+        .bind(id)
+        .bind(int(ID_BYTES))
+        .bind(int(BulkAction::BATCH))
+        .fetch_optional(&mut *transaction)
+        .await?;
+        let (at, ids, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
+            (Some((at, ids)), Some(plan)) => (at, ids, plan),
+            (_, plan) => return transaction.commit().await.map(|()| plan),
+        };
+        let ids = ids.as_chunks::<ID_BYTES>().0.iter();
+        let batch: Vec<DeliveryId> = ids.map(|id| DeliveryId::from_uuid(Uuid::from_bytes(*id))).collect();
+        plan.result = plan.result.after(&batch, &plan.action.perform(&mut transaction, &batch, at, by).await?);
+        plan.state = if plan.result.seen < plan.planned { PlanState::Running } else { PlanState::Done };
+        sqlx::query(
+            "update postrider.operator_plans
+                set state = $2, seen = $3, done = $4, under_way = $5, touched_at = pg_catalog.statement_timestamp(),
+                    deliveries = case when $2 = 'done' then '' else deliveries end
+              where id = $1",
+        )
+        .bind(id)
+        .bind(plan.state)
+        .bind(int(plan.result.seen))
+        .bind(int(plan.result.done))
+        .bind(int(plan.result.under_way))
+        .execute(&mut *transaction)
+        .await?;
+        transaction.commit().await?;
+        Ok(Some(Self { is_stalled: false, ..plan }))
+    }
+
+    /// Ends a running plan after its current batch.
+    pub(crate) async fn stop(connection: &mut PgConnection, id: Uuid) -> Result<(), sqlx::Error> {
+        let stop = sqlx::query(
+            "update postrider.operator_plans set state = 'stopped', deliveries = '', touched_at = pg_catalog.statement_timestamp()
+              where id = $1 and state = 'running'",
+        );
+        stop.bind(id).execute(connection).await.map(drop)
+    }
+}

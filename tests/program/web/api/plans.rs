@@ -1,0 +1,402 @@
+//! One plan, then one result: on the admin page, in the API and on the command line.
+
+use std::collections::BTreeSet;
+use std::process::Stdio;
+
+use serde_json::{Value, json};
+use sqlx::{AssertSqlSafe, PgConnection};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::{Client, Site};
+use crate::web::admin::{self, header, plan_in};
+use support::program::{PATIENCE, Serve};
+use support::{eventually, sized};
+
+/// Two replicas that send nothing. The first makes each plan, and the second carries it out.
+struct Desk {
+    site: Site,
+    replicas: [Serve; 2],
+    token: String,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Way {
+    Page,
+    Api,
+    Prompt,
+}
+
+const WAYS: [Way; 3] = [Way::Page, Way::Api, Way::Prompt];
+
+/// A plan that waits for its confirmation.
+struct Asked {
+    way: Way,
+    count: usize,
+    /// All that the operator was told.
+    text: String,
+    id: String,
+    terminal: Option<Child>,
+}
+
+/// The number behind the last `words`.
+#[track_caller]
+fn number_after(text: &str, words: &str) -> usize {
+    let (_, rest) = text.rsplit_once(words).unwrap_or_else(|| panic!("{words} is missing in {text}"));
+    rest.split(|sign: char| !sign.is_ascii_digit()).next().unwrap().parse().unwrap_or_else(|_| panic!("{text}"))
+}
+
+async fn read_until(terminal: &mut Child, end: &str) -> String {
+    let (mut shown, mut more) = (Vec::new(), [0; 4096]);
+    while !String::from_utf8_lossy(&shown).contains(end) {
+        let read = timeout(PATIENCE, terminal.stdout.as_mut().unwrap().read(&mut more)).await.unwrap().unwrap();
+        assert!(read > 0, "{end} is missing in {}", String::from_utf8_lossy(&shown));
+        shown.extend(&more[..read]);
+    }
+    String::from_utf8_lossy(&shown).into_owned()
+}
+
+impl Desk {
+    async fn new() -> Self {
+        let site = Site::new().await;
+        let replicas = [site.serve_idle(&[]).await, site.serve_idle(&[]).await];
+        Self { token: site.token(&["support"]).await, replicas, site }
+    }
+
+    fn api(&self, replica: usize) -> Client<'_> {
+        Client { serve: &self.replicas[replica], token: &self.token }
+    }
+
+    async fn post(&self, path: &str, fields: &str) -> admin::Answer {
+        let serve = &self.replicas[1];
+        let (cookie, token) = admin::token(serve, &[]).await;
+        admin::send(serve, &format!("POST /admin{path}"), &[("Cookie", &cookie)], &format!("token={token}&{fields}"))
+            .await
+    }
+
+    /// Inserts a failed mail for each row of `values`: an owner, an error, a payload, `expires_at` and `erased_at`.
+    async fn fail(&self, values: &str) {
+        self.site
+            .sql(&format!(
+                "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status, last_error, expires_at, erased_at)
+                 select gen_random_uuid(), gen_random_uuid(), 'email', owner, 'd', payload::jsonb, 'failed', error,
+                        expires_at::timestamptz, erased_at::timestamptz
+                   from ({values}) v (owner, error, payload, expires_at, erased_at)"
+            ))
+            .await;
+    }
+
+    async fn owners(&self, status: &str) -> String {
+        let owners = "select string_agg(owner, ' ' order by owner) from postrider.deliveries";
+        self.site.sql(&format!("{owners} where status = '{status}'")).await
+    }
+
+    async fn ask(&self, way: Way, action: &str, (name, value): (&str, &str), include: &[&str]) -> Asked {
+        let (count, text, id, terminal) = match way {
+            Way::Page => {
+                let include: String = include.iter().map(|kind| format!("&include={kind}")).collect();
+                let path = format!("/admin/confirm?act={action}-all&{name}={value}{include}");
+                let page = self.replicas[0].get(&path).await.2;
+                (number_after(&page, "name=\"count\" value=\""), page.clone(), plan_in(&page).to_owned(), None)
+            }
+            Way::Api => {
+                let body = json!({ "action": action, "include": include });
+                let plan = self.api(0).send(&format!("POST /plans?{name}={value}"), body).await.is(201);
+                let count = plan["deliveries"].as_u64().unwrap() as usize;
+                (count, plan.to_string(), plan["id"].as_str().unwrap().to_owned(), None)
+            }
+            Way::Prompt => {
+                let include: String = include.iter().map(|kind| format!(" --include {kind}")).collect();
+                let (program, url) = (env!("CARGO_BIN_EXE_postrider"), self.site.database.url());
+                let line =
+                    format!("{program} deliveries {action} --{name} {value}{include} --by ada --database-url '{url}'");
+                let mut script = Command::new("script");
+                script.args(["--quiet", "--return", "--command", &line, "/dev/null"]).env_remove("DATABASE_URL");
+                let mut terminal =
+                    script.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+                let text = read_until(&mut terminal, "[y/N]").await;
+                (number_after(&text, &format!("{} ", &action[1..])), text, String::new(), Some(terminal))
+            }
+        };
+        Asked { way, count, text, id, terminal }
+    }
+
+    /// Returns the number of changed deliveries that the operator is told.
+    async fn confirm(&self, Asked { way, count, id, terminal, .. }: Asked) -> usize {
+        match way {
+            Way::Page => {
+                let answer = self.post("/operations", &format!("plan={id}&typed={count}")).await;
+                assert!(answer.0 == 200 || header(&answer, "location").ends_with(&id), "{answer:?}");
+                let mut page = String::new();
+                eventually(PATIENCE, "the other replica shows the end", async || {
+                    page = self.replicas[0].get(&format!("/admin/operations/{id}")).await.2;
+                    page.contains("Done.")
+                })
+                .await;
+                number_after(&page, "<h1>")
+            }
+            Way::Api => {
+                let mut result = Value::Null;
+                eventually(PATIENCE, "the plan is done", async || {
+                    result = self.api(1).ask(&format!("POST /plans/{id}/run")).await.is(200);
+                    result["state"] == "done"
+                })
+                .await;
+                assert_eq!(self.api(0).ask(&format!("GET /plans/{id}")).await.is(200), result);
+                result["changed"].as_u64().unwrap() as usize
+            }
+            Way::Prompt => {
+                let mut terminal = terminal.unwrap();
+                let mut keys = terminal.stdin.take().unwrap();
+                keys.write_all(b"y\n").await.unwrap();
+                let output = timeout(PATIENCE, terminal.wait_with_output()).await.unwrap().unwrap();
+                let shown = String::from_utf8(output.stdout).unwrap();
+                assert!(output.status.success(), "{shown}");
+                number_after(shown.lines().last().unwrap(), "ed ")
+            }
+        }
+    }
+}
+
+async fn ids(connection: &mut PgConnection, statements: &str) -> BTreeSet<Uuid> {
+    let rows = sqlx::raw_sql(AssertSqlSafe(statements)).fetch_all(connection).await.unwrap();
+    rows.iter().filter_map(|row| sqlx::Row::try_get(row, "id").ok()).collect()
+}
+
+/// Inserts random deliveries. The ids are in no order, and many rows share the time of their status.
+fn random_deliveries(count: &str, since: &str) -> String {
+    format!(
+        "insert into postrider.deliveries
+                (id, event_id, channel, owner, destination, payload, status, last_error, status_since, expires_at, erased_at)
+         select id, id, channel, 'o', 'd', '{{}}', status, error, {since} - interval '1 minute' * floor(random() * 3),
+                case when random() < 0.1 then now() - interval '1 hour' end, case when random() < 0.1 and status = 'failed' then now() end
+           from (select md5(random()::text)::uuid as id, case when random() < 0.85 then 'email' else 'other' end as channel,
+                        ('{{failed,failed,failed,failed,pending,pending,cancelled}}'::text[])[1 + floor(random() * 7)] as status,
+                        ('{{503,503,503,502,550}}'::text[])[1 + floor(random() * 5)] as error
+                   from generate_series(1, {count})) r;"
+    )
+}
+
+/// The action, its filter, and the deliveries of its plan in SQL.
+const ACTS: [(&str, (&str, &str), &str); 4] = [
+    ("cancel", ("error", "503"), "status in ('pending', 'failed') and last_error = '503'"),
+    (
+        "retry",
+        ("channel", "email"),
+        "status = 'failed' and channel = 'email' and last_error <> '550' and expires_at is null and erased_at is null",
+    ),
+    ("cancel", ("status", "pending"), "status = 'pending'"),
+    (
+        "retry",
+        ("error", "503"),
+        "status = 'failed' and last_error = '503' and expires_at is null and erased_at is null",
+    ),
+];
+
+#[tokio::test]
+async fn whatever_happens_between_plan_and_act_nothing_outside_the_plan_is_touched() {
+    let desk = Desk::new().await;
+    let (queue, slow) = (&mut desk.site.database.connect().await, &mut desk.site.database.connect().await);
+    for (seed, way) in (0..sized(4, 40)).flat_map(|seed: usize| WAYS.map(|way| (seed, way))) {
+        let (action, filter, in_plan) = ACTS[seed % ACTS.len()];
+        let (case, old) = (format!("seed {seed}, {way:?}"), "now() - interval '10 minutes'");
+        // The largest need several statements for their plan, and several batches.
+        let fill = random_deliveries(if seed % 5 == 1 { "3000" } else { "150 + (random() * 150)::int" }, old);
+        ids(queue, &format!("select setseed({seed} / 1000.0); delete from postrider.deliveries; {fill}")).await;
+        // This transaction commits after the plan is made, with rows that look older than the plan.
+        let late = format!(
+            "begin; select setseed(-({seed} + 1) / 1000.0); savepoint host; {} release host;
+             update postrider.deliveries set status = 'failed', last_error = '503'
+              where status = 'cancelled' and id::text < '4'",
+            random_deliveries("40", old)
+        );
+        ids(slow, &late).await;
+        let planned = ids(queue, &format!("select id from postrider.deliveries where {in_plan}")).await;
+        let asked = desk.ask(way, action, filter, &[]).await;
+        assert_eq!(asked.count, planned.len(), "{case}: {}", asked.text);
+
+        ids(slow, "commit").await;
+        let some =
+            "id in (select id from (select id from postrider.deliveries order by id offset 0) d where random() < 0.1)";
+        let moved = format!(
+            "{} update postrider.deliveries set last_error = '503', expires_at = null where {some};
+             update postrider.deliveries set last_error = 'timeout' where {some};
+             update postrider.deliveries set status = 'succeeded', status_since = clock_timestamp() where {some} returning id;
+             update postrider.deliveries set status = 'failed', status_since = clock_timestamp() where {some} returning id;
+             update postrider.deliveries set status = 'pending', status_since = clock_timestamp() where {some} returning id;
+             delete from postrider.deliveries where {some} returning id;
+             drop table if exists pg_temp.before; create temporary table before as table postrider.deliveries",
+            random_deliveries("40", "now()")
+        );
+        let moved = ids(queue, &moved).await;
+        let matching = ids(queue, &format!("select id from postrider.deliveries where {in_plan}")).await;
+        assert!(!matching.is_subset(&planned) && !moved.is_disjoint(&planned), "{case} proves nothing");
+
+        let reported = desk.confirm(asked).await;
+        let touched = "select id from ((table before except table postrider.deliveries)
+                                       union all (table postrider.deliveries except table before)) d";
+        let (touched, expected) = (ids(queue, touched).await, &planned - &moved);
+        assert_eq!((&touched - &planned).len(), 0, "{case}: touched outside the plan");
+        assert!(touched == expected, "{case}: {} changed instead of {}", touched.len(), expected.len());
+        assert_eq!(reported, expected.len(), "{case}");
+    }
+}
+
+/// A mail of each kind, named by its owner.
+const FAILURES: &str = r#"values ('plain', 'timeout', '{}', null, null), ('login', '535', '{}', '2999-01-01', null),
+    ('expired', 'expired', '{}', '2020-01-01', null), ('bounced', '550', '{}', null, null),
+    ('erased', 'expired', '{}', '2020-01-01', '2020-01-01')"#;
+
+#[tokio::test]
+async fn a_retry_leaves_out_expired_bounced_and_erased_mail_unless_asked_but_a_script_retries_as_before() {
+    let desk = Desk::new().await;
+    let cases =
+        [(&[][..], "login plain"), (&["bounced"], "bounced login plain"), (&["expired"], "expired login plain")];
+    for (way, (include, retried)) in WAYS.into_iter().flat_map(|way| cases.map(|case| (way, case))) {
+        desk.site.sql("delete from postrider.deliveries").await;
+        desk.fail(FAILURES).await;
+        let asked = desk.ask(way, "retry", ("status", "failed"), include).await;
+        for reason in ["content is gone", "max_age has passed", "refused for good"] {
+            assert!(asked.text.contains(reason), "{way:?}: {}", asked.text);
+        }
+        let count = retried.split(' ').count();
+        assert_eq!((asked.count, desk.confirm(asked).await), (count, count), "{way:?}");
+        assert_eq!(desk.owners("pending").await, retried, "{way:?}");
+    }
+
+    desk.site.sql("delete from postrider.deliveries").await;
+    desk.fail(FAILURES).await;
+    let retry =
+        async |flags: &[&str]| desk.site.run(&[&["deliveries", "retry", "--status", "failed"], flags].concat()).await;
+    assert_eq!(retry(&["--dry-run", "--leave-out", "expired,bounced"]).await.ok(), "would retry 2 deliveries\n");
+    assert_eq!(retry(&["--dry-run"]).await.ok(), "would retry 4 deliveries\n");
+    let script = retry(&["--yes"]).await;
+    assert!(
+        script.stderr.contains("warning: Expired: 1.") && script.stderr.contains("left out: Erased: 1."),
+        "{script:?}"
+    );
+    assert_eq!((script.ok().as_str(), desk.owners("failed").await.as_str()), ("retried 4 deliveries\n", "erased"));
+    let erased = desk.site.sql("select id from postrider.deliveries where owner = 'erased'").await;
+    assert!(!desk.replicas[0].get(&format!("/admin/deliveries/{erased}")).await.2.contains("Retry now"));
+}
+
+#[tokio::test]
+async fn a_cancel_warns_of_sealed_mail_and_of_ordering_keys() {
+    let desk = Desk::new().await;
+    desk.fail(
+        r#"values ('sealed', '451', '{"message": {"sealed": "x"}}', null, null), ('plain', '451', '{}', null, null)"#,
+    )
+    .await;
+    desk.site
+        .sql("select postrider.enqueue('email', 'ordered', 'd', '{}', ordering_key => 'k') from generate_series(1, 2)")
+        .await;
+    for way in WAYS {
+        let Asked { count, text, .. } = desk.ask(way, "cancel", ("channel", "email"), &[]).await;
+        let told = match way {
+            Way::Api => [
+                r#""deliveries":1,"meaning":"The cancel erases"#,
+                r#""deliveries":2,"meaning":"They cannot be retried"#,
+            ],
+            _ => ["Sealed mail: 1.", "With an ordering key: 2."],
+        };
+        assert!(count == 4 && told.iter().all(|words| text.contains(words)), "{way:?}: {text}");
+    }
+    let sealed = desk.site.sql("select id from postrider.deliveries where owner = 'sealed'").await;
+    assert!(
+        desk.replicas[0].get(&format!("/admin/deliveries/{sealed}")).await.2.contains("cannot be retried afterwards")
+    );
+    assert!(desk.site.run(&["deliveries", "cancel", &sealed]).await.stderr.contains("content is erased"));
+}
+
+#[tokio::test]
+async fn an_interrupted_plan_goes_on_where_it_was_and_a_stopped_or_expired_one_changes_nothing() {
+    let desk = Desk::new().await;
+    desk.fail("select 'o', '451', '{}', null, null from generate_series(1, 1200)").await;
+    let pending = "select count(*) from postrider.deliveries where status = 'pending'";
+    // Every second batch fails.
+    desk.site
+        .sql(
+            "create sequence public.batches;
+             create function public.fail() returns trigger language plpgsql security definer as $$ begin
+                 if nextval('public.batches') % 2 = 0 then raise 'disk full'; end if; return new;
+             end $$;
+             create trigger fail before insert on postrider.events for each row execute function public.fail()",
+        )
+        .await;
+    let plan = async || desk.ask(Way::Page, "retry", ("status", "failed"), &[]).await.id;
+    let (id, expired) = (plan().await, plan().await);
+    desk.site
+        .sql(&format!(
+            "update postrider.operator_plans set touched_at = now() - interval '61 minutes' where id = '{expired}'"
+        ))
+        .await;
+    assert_eq!(desk.post("/operations", &format!("plan={expired}&typed=1200")).await.0, 404);
+    desk.api(1).ask(&format!("POST /plans/{expired}/run")).await.refused(404, "expired");
+    assert_eq!(desk.post("/operations", &format!("plan={id}&count=1&typed=1")).await.0, 400);
+    assert_eq!(desk.site.sql(pending).await, "0");
+
+    for (typed, batches, retried) in [("&typed=1200", "2", "500"), ("", "4", "1000")] {
+        desk.post("/operations", &format!("plan={id}{typed}")).await;
+        eventually(PATIENCE, "a batch fails", async || {
+            desk.site.sql("select last_value from public.batches").await == batches
+        })
+        .await;
+        desk.site
+            .sql(&format!(
+                "update postrider.operator_plans set touched_at = now() - interval '1 minute' where id = '{id}'"
+            ))
+            .await;
+        let page = desk.replicas[0].get(&format!("/admin/operations/{id}")).await.2;
+        assert!(page.contains(&format!("{retried} of 1200 retried")) && page.contains("Continue"), "{page}");
+        assert_eq!(desk.site.sql(pending).await, retried);
+    }
+    assert_eq!(desk.post(&format!("/operations/{id}"), "").await.0, 303);
+    let result = desk.api(0).ask(&format!("POST /plans/{id}/run")).await.is(200);
+    assert_eq!(
+        result,
+        json!({ "state": "stopped", "deliveries": 1200, "changed": 1000, "skipped": 0, "under_way": 0 })
+    );
+
+    // A new plan deletes the expired one, and the oldest unconfirmed ones if they are too large together.
+    let stored = "select count(*) from postrider.operator_plans";
+    plan().await;
+    assert_eq!(desk.site.sql(stored).await, "2");
+    desk.site.sql("update postrider.operator_plans set planned = 5000000").await;
+    plan().await;
+    assert_eq!(desk.site.sql(stored).await, "2");
+}
+
+#[tokio::test]
+async fn the_api_plans_by_ids_and_only_for_operators() {
+    let desk = Desk::new().await;
+    desk.fail(FAILURES).await;
+    let plain = desk.site.sql("select id from postrider.deliveries where owner = 'plain'").await;
+    let body = json!({ "action": "retry", "ids": [plain, plain, Uuid::nil()] });
+    let plan = desk.api(0).send("POST /plans", body.clone()).await.is(201);
+    assert_eq!(plan["parts"], json!([{ "channel": "email", "status": "failed", "deliveries": 1 }]));
+    assert_eq!((&plan["left_out"][0]["reason"], &plan["left_out"][0]["deliveries"]), (&json!("status"), &json!(1)));
+    desk.api(0).send("POST /plans?status=failed", body.clone()).await.refused(422, "both ids and filters");
+    desk.api(0)
+        .send("POST /plans?status=pending", json!({ "action": "retry" }))
+        .await
+        .refused(422, "cannot be retried");
+
+    let (path, token) =
+        (format!("/plans/{}", plan["id"].as_str().unwrap()), desk.site.token(&["c", "--customer", "acme"]).await);
+    let customer = Client { token: &token, ..desk.api(0) };
+    customer.send("POST /plans", body).await.refused(403, "customer's token");
+    customer.ask(&format!("GET {path}")).await.refused(403, "customer's token");
+    customer.ask(&format!("POST {path}/run")).await.refused(403, "customer's token");
+    assert_eq!(desk.owners("pending").await, "");
+}
+
+#[tokio::test]
+async fn all_three_refuse_a_client_whose_id_is_too_long_for_an_owner() {
+    let (desk, id) = (Desk::new().await, "x".repeat(501));
+    desk.site.run(&["clients", "add", &id]).await.failed(2, &["at most 500 bytes"]);
+    desk.api(0).send("POST /clients", json!({ "id": id })).await.refused(422, "at most 500 bytes");
+    let (status, _, page) = desk.post("/receivers/client", &format!("id={id}&algorithm=ES256")).await;
+    assert!(status == 422 && page.contains("at most 500 bytes"), "{page}");
+}
