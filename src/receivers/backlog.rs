@@ -5,7 +5,8 @@
 use postrider_actors::Reason;
 use sqlx::{Connection, PgConnection};
 
-use super::{Receiver, third_party};
+use super::Receiver;
+use super::third_party::{self, LockRetries, gave_way};
 use crate::queue::{self, InFlight};
 
 /// The deliveries that one transaction cancels.
@@ -17,8 +18,36 @@ const BATCH: usize = 500;
 /// the same request goes on from there.
 pub(crate) async fn shorten_backlog(
     connection: &mut PgConnection,
+    receiver: &Receiver,
+    reason: Reason,
+) -> Result<(), sqlx::Error> {
+    shorten(connection, receiver, reason, &mut 0).await
+}
+
+/// Shortens the backlog before a removal, for a caller that does not repeat a transaction that met a lock. Adds the deliveries
+/// that it cancels to `cancelled`, also if it fails later.
+///
+/// # Errors
+/// The database failed, or a lock lasted for several seconds.
+pub async fn prepare_removal(
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+    cancelled: &mut u64,
+) -> Result<(), sqlx::Error> {
+    let mut retries = LockRetries::default();
+    loop {
+        match shorten(connection, receiver, Reason::ReceiverRemoved, cancelled).await {
+            Err(error) if gave_way(&error) && !queue::was_cut_off(&error) && retries.wait().await => {}
+            done => return done,
+        }
+    }
+}
+
+async fn shorten(
+    connection: &mut PgConnection,
     Receiver { id, channel, .. }: &Receiver,
     reason: Reason,
+    cancelled: &mut u64,
 ) -> Result<(), sqlx::Error> {
     loop {
         let unfinished = queue::unfinished_of_owner(connection, channel, id).await?;
@@ -27,8 +56,9 @@ pub(crate) async fn shorten_backlog(
         }
         for batch in unfinished[BATCH..].rchunks(BATCH) {
             let mut transaction = connection.begin_with(third_party::BEGIN).await?;
-            queue::cancel_listed(&mut transaction, channel, batch, InFlight::Cancel, reason).await?;
+            let count = queue::cancel_listed(&mut transaction, channel, batch, InFlight::Cancel, reason).await?;
             transaction.commit().await?;
+            *cancelled += count;
         }
     }
 }

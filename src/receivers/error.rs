@@ -11,6 +11,15 @@ pub enum ReceiverError {
     /// A new receiver needs this setting.
     #[error("the setting {0} is missing")]
     Missing(&'static str),
+    /// The value of a setting is not valid.
+    #[error("{setting}: {why}")]
+    #[non_exhaustive]
+    Invalid {
+        /// The name of the setting.
+        setting: &'static str,
+        /// The rule that the value breaks.
+        why: String,
+    },
     /// Deliveries wait that cannot keep the old URL, and the change does not ask to redirect them.
     #[error("{0} unfinished deliveries cannot stay at the old URL")]
     WouldRedirect(usize),

@@ -130,6 +130,7 @@ impl From<ReceiverError> for Failure {
             ReceiverError::Missing("id") => Self::new(Exit::Usage, "the id must not be empty"),
             ReceiverError::Missing(flag) => Self::new(Exit::Usage, format!("--{flag} is missing"))
                 .advise("a new receiver needs it; --help lists all settings"),
+            ReceiverError::Invalid { .. } => Self::of(Exit::Usage, &error),
             ReceiverError::WouldRedirect(_) => {
                 Self::of(Exit::Usage, &error).advise("pass --redirect-waiting, or wait until they are sent")
             }

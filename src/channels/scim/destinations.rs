@@ -51,6 +51,16 @@ pub enum ChangeMethod {
     Put,
 }
 
+impl std::str::FromStr for ChangeMethod {
+    type Err = &'static str;
+
+    /// Reads `auto`, `patch` or `put`.
+    fn from_str(word: &str) -> Result<Self, Self::Err> {
+        let is_named = |method: &Self| method.stored().unwrap_or("auto") == word;
+        [Self::Automatic, Self::Patch, Self::Put].into_iter().find(is_named).ok_or("expected auto, patch or put")
+    }
+}
+
 impl ChangeMethod {
     fn of(stored: Option<&str>) -> Self {
         match stored {

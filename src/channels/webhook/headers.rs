@@ -73,6 +73,30 @@ impl HeaderChanges {
         Ok(())
     }
 
+    /// Sets a header that an operator wrote, or removes it if there is no value.
+    ///
+    /// # Errors
+    /// The header is named already, or [`set`](Self::set) refuses it.
+    #[doc(hidden)]
+    pub fn name_once(&mut self, name: &str, value: Option<&str>) -> Result<(), ReceiverError> {
+        match value {
+            _ if self.names(name) => Err(ReceiverError::refused(format!("the header {} is named twice", name.trim()))),
+            Some(value) => self.set(name, value),
+            None => self.remove(name),
+        }
+    }
+
+    /// Like [`name_once`](Self::name_once), for a line `Name: value`.
+    ///
+    /// # Errors
+    /// The line has no colon, or the header is refused.
+    #[doc(hidden)]
+    pub fn add_line(&mut self, line: &str) -> Result<(), ReceiverError> {
+        let no_colon = || ReceiverError::refused("a header is written as `Name: value`");
+        let (name, value) = line.split_once(':').ok_or_else(no_colon)?;
+        self.name_once(name, Some(value))
+    }
+
     /// Logs in with a user and a password (RFC 7617).
     ///
     /// # Errors

@@ -160,6 +160,7 @@ impl From<ReceiverError> for Refusal {
     fn from(error: ReceiverError) -> Self {
         match error {
             ReceiverError::Missing(field) => Self::invalid(format!("the field {field} is missing or empty")),
+            ReceiverError::Invalid { .. } => Self::invalid(error),
             ReceiverError::WouldRedirect(_) => {
                 Self::conflict(format!("{error}; pass redirect_waiting=true, or wait until they are sent"))
             }

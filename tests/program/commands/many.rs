@@ -179,3 +179,36 @@ async fn deliveries_move_to_a_channel_that_took_over() {
     deliveries(&database, "move emial post --yes").await.failed(2, &["FROM emial", "there is no such channel"]);
     deliveries(&database, "move post post").await.failed(2, &["use two channels"]);
 }
+
+#[tokio::test]
+async fn a_list_says_how_many_matches_it_leaves_out() {
+    let database = failed(60).await;
+    for (arguments, told) in [
+        ("list --status failed", "listed the newest 100 of 120 matches; raise --limit, or add a filter\n"),
+        ("list --owner ann --limit 59 --json", "listed the newest 59 of 60 matches; raise --limit, or add a filter\n"),
+        ("list --owner ann --limit 60", ""),
+    ] {
+        assert_eq!(deliveries(&database, arguments).await.stderr, told);
+    }
+}
+
+#[tokio::test]
+async fn a_removal_can_be_tried_first_and_cancels_a_backlog_in_short_transactions() {
+    let database = failed(600).await;
+    let url = database.url();
+    let clients = async |words: &[&str]| run(&[&["clients"], words, &["--database-url", &url]].concat()).await;
+    clients(&["add", "wiki"]).await.ok();
+    let backlog =
+        "update postrider.deliveries set channel = 'backchannel_logout', owner = 'wiki' where status = 'failed'";
+    sqlx::query(backlog).execute(database.pool()).await.unwrap();
+
+    let tried = clients(&["remove", "wiki", "--dry-run"]).await;
+    assert!(tried.stderr.contains("1200 failed in backchannel_logout") && tried.stderr.contains("cannot be undone"));
+    assert_eq!(tried.ok(), "would remove client wiki and cancel 1200 deliveries\n");
+    assert_eq!(count(&database, "failed").await, 1200);
+    let removed = clients(&["remove", "wiki"]).await;
+    assert!(removed.stderr.contains("deliveries cancelled: 1200"), "{removed:?}");
+    let largest =
+        "select count(*) from postrider.deliveries where status = 'cancelled' group by status_since order by 1 desc";
+    assert_eq!(sqlx::query_scalar::<_, i64>(largest).fetch_one(database.pool()).await.unwrap(), 500);
+}

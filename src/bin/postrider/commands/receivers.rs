@@ -1,15 +1,20 @@
 //! The verbs that `clients`, `webhooks`, `streams` and `scim` share.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
 
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
+use postrider::channels::search::{Criteria, Planning};
+use postrider::queue::{BulkAction, Filter, Period};
 use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverKind};
 use sqlx::PgConnection;
 
+use super::deliveries::bulk::counted;
 use super::deliveries::table::{Column, Table};
 use super::test::first_attempt;
+use crate::commands::deliveries::hold::tell_of_held_channels;
 use crate::arguments::Global;
 use crate::arguments::networks::Networks;
 use crate::connection::{ANSWER_TIMEOUT, Session, change_for, failed};
@@ -114,7 +119,13 @@ pub(crate) enum Verb<F: Flags> {
     #[command(aliases = F::RELEASE_ALIASES.iter().copied())]
     Release(Act),
     /// Remove a receiver and cancel its unfinished deliveries. The receiver is not told.
-    Remove(Act),
+    Remove {
+        #[command(flatten)]
+        act: Act,
+        /// Print what would be removed and cancelled, and change nothing.
+        #[arg(long)]
+        dry_run: bool,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -140,7 +151,7 @@ pub(crate) struct Act {
 
 pub(crate) async fn run<F: Flags>(global: &Global, verb: &Verb<F>) -> Result<String, Failure> {
     let patience = match verb {
-        Verb::Set { redirect_waiting: true, .. } | Verb::Remove(_) => BULK_TIMEOUT,
+        Verb::Set { redirect_waiting: true, .. } | Verb::Remove { .. } => BULK_TIMEOUT,
         _ => ANSWER_TIMEOUT,
     };
     change_for(patience, global, HINT, async |connection| perform(connection, verb).await).await
@@ -152,6 +163,9 @@ pub(super) async fn perform<F: Flags>(connection: &mut Session<'_>, verb: &Verb<
         Verb::List { name, json } => {
             let listed = receivers::list(kind, connection, name.as_deref()).await;
             let listed = listed.map_err(failed("listing receivers"))?;
+            for channel in listed.iter().map(|one| one.receiver.channel.as_str()).collect::<BTreeSet<_>>() {
+                tell_of_held_channels(connection, Some(channel)).await?;
+            }
             return if *json { to_json(&listed) } else { Ok(table::<F>(listed)) };
         }
         Verb::Add { only, given } => {
@@ -201,16 +215,35 @@ pub(super) async fn perform<F: Flags>(connection: &mut Session<'_>, verb: &Verb<
                 true => format!("released {noun} {id}; {retry} also sends the failed deliveries"),
                 false => format!("{noun} {id} is not held"),
             });
+            tell_of_held_channels(connection, Some(receiver.channel.as_str())).await?;
             tell_of_old_url::<F>(connection, id).await?;
         }
-        Verb::Remove(Act { id, by }) => {
-            let (receiver, by) = (known::<F>(connection, id).await?, by.or_user()?);
-            let cancelled =
-                connection.transact(async |connection| receivers::remove(kind, connection, &receiver, &by).await).await;
-            tell(format!("removed {noun} {id}; deliveries cancelled: {}", cancelled.map_err(failed("removing"))?));
+        Verb::Remove { act, dry_run: true } => return plan_removal::<F>(connection, &act.id).await,
+        Verb::Remove { act: Act { id, by }, dry_run: false } => {
+            let (receiver, by, mut cancelled) = (known::<F>(connection, id).await?, by.or_user()?, 0);
+            let last = connection
+                .transact(async |connection| {
+                    receivers::prepare_removal(connection, &receiver, &mut cancelled).await?;
+                    receivers::remove(kind, connection, &receiver, &by).await
+                })
+                .await;
+            let so_far = || format!("deliveries cancelled so far: {cancelled}; run the command again to continue");
+            let last = last.map_err(|error| failed("removing")(error).advise(so_far()))?;
+            tell(format!("removed {noun} {id}; deliveries cancelled: {}", cancelled + last));
         }
     }
     Ok(String::new())
+}
+
+async fn plan_removal<F: Flags>(connection: &mut PgConnection, id: &str) -> Result<String, Failure> {
+    let Receiver { id, channel, .. } = known::<F>(connection, id).await?;
+    let filter = Filter { channel: Some(channel), owner: Some(id.clone()), ..Filter::default() };
+    let planning = Planning { action: BulkAction::Cancel, include: &[], within: BULK_TIMEOUT };
+    let plan = planning.of_matches(connection, &Criteria::new(filter, Period::default())).await;
+    let plan = plan.map_err(failed("counting its deliveries"))?;
+    plan.parts.iter().for_each(tell);
+    tell(format!("a removal cannot be undone. {}", F::Kind::REMOVAL));
+    Ok(format!("would remove {} {id} and cancel {}\n", F::Kind::NOUN, counted(plan.ids.len(), plan.more)))
 }
 
 async fn set<F: Flags>(

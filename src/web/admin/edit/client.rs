@@ -8,15 +8,11 @@ use super::form::{Input, Mistake, Typed};
 use crate::channels::logout::{ClientSettings, Clients};
 use crate::identity::ListedClient;
 use crate::keys::signing::SigningAlgorithm;
-use crate::model::delivery::MAX_KEY_BYTES;
 use crate::receivers;
 use crate::web::admin::Admin;
 
 #[async_trait]
 impl Editable for Clients {
-    const REMOVAL: &'static str =
-        "The client is deleted from the identity schema. To stop only its logouts, clear its URL.";
-
     fn inputs(url: Option<&str>, client: Option<&ListedClient>) -> Vec<Input> {
         let is = |set: fn(&ListedClient) -> bool| client.is_some_and(set);
         let algorithm = client.map_or(SigningAlgorithm::Es256.as_str(), |client| &client.algorithm);
@@ -40,13 +36,8 @@ impl Editable for Clients {
     }
 
     fn settings(typed: &Typed<'_>, _: &Admin) -> Result<ClientSettings, Mistake> {
-        let id = typed.text("id");
-        // The id becomes the owner of deliveries.
-        if id.as_ref().is_some_and(|id| id.len() > MAX_KEY_BYTES) {
-            return Err(Mistake::at("id", format!("an id has at most {MAX_KEY_BYTES} bytes")));
-        }
         Ok(ClientSettings {
-            id,
+            id: typed.text("id"),
             name: typed.text("name"),
             algorithm: typed.parsed("algorithm")?,
             remove_url: typed.text("url").is_some_and(|url| url.is_empty()),

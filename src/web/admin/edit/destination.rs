@@ -2,15 +2,10 @@
 
 use super::Editable;
 use super::form::{Input, Mistake, Typed};
-use crate::channels::scim::{ChangeMethod, DestinationDetails, DestinationSettings, Destinations};
+use crate::channels::scim::{DestinationDetails, DestinationSettings, Destinations};
 use crate::web::admin::Admin;
 
-const METHODS: [(&str, ChangeMethod); 3] =
-    [("auto", ChangeMethod::Automatic), ("patch", ChangeMethod::Patch), ("put", ChangeMethod::Put)];
-
 impl Editable for Destinations {
-    const REMOVAL: &'static str = "Its accounts and groups stay there, and are no longer updated or deactivated.";
-
     fn inputs(url: Option<&str>, details: Option<&DestinationDetails>) -> Vec<Input> {
         let url_hint =
             details.map_or("", |_| "A new URL must lead to the same service, because the accounts' ids are kept.");
@@ -20,21 +15,17 @@ impl Editable for Destinations {
             Input::line("authorization", "Authorization", details.map(|details| details.authorization.as_str()))
                 .required()
                 .hint("The name of a secret, as `file:NAME` or `env:NAME`."),
-            Input::one_of("method", "Method", &METHODS.map(|(word, _)| word), details.map_or("auto", |one| one.method))
+            Input::one_of("method", "Method", &["auto", "patch", "put"], details.map_or("auto", |one| one.method))
                 .hint("How accounts and groups are changed. `auto` asks the destination.")
                 .folded(),
         ]
     }
 
     fn settings(typed: &Typed<'_>, _: &Admin) -> Result<DestinationSettings, Mistake> {
-        let method = |typed: String| {
-            let found = METHODS.into_iter().find(|(word, _)| *word == typed);
-            found.map(|(_, method)| method).ok_or_else(|| Mistake::at("method", "choose auto, patch or put"))
-        };
         Ok(DestinationSettings {
             name: typed.text("name"),
             authorization: typed.parsed("authorization")?,
-            method: typed.text("method").map(method).transpose()?,
+            method: typed.parsed("method")?,
         })
     }
 }

@@ -16,8 +16,6 @@ use crate::web::admin::visit::Visit;
 
 #[async_trait]
 impl Editable for Endpoints {
-    const REMOVAL: &'static str = "Its secret and its headers are deleted.";
-
     fn inputs(url: Option<&str>, details: Option<&EndpointDetails>) -> Vec<Input> {
         let endpoint = details.map(|details| &details.endpoint);
         let event_types = endpoint.map_or_else(|| "*".to_owned(), |endpoint| endpoint.event_types.join(", "));
@@ -121,12 +119,7 @@ fn headers(typed: &Typed<'_>) -> Result<HeaderChanges, Mistake> {
         (None, None) => {}
     }
     for line in typed.text("headers").unwrap_or_default().lines().filter(|line| !line.trim().is_empty()) {
-        let (name, value) =
-            line.split_once(':').ok_or_else(|| Mistake::at("headers", "write each line as `Name: value`"))?;
-        if changes.names(name) {
-            return Err(Mistake::at("headers", format!("the header {} is set twice; remove one", name.trim())));
-        }
-        changes.set(name, value).map_err(at("headers"))?;
+        changes.add_line(line).map_err(at("headers"))?;
     }
     // A header that is removed and set is replaced.
     for name in typed.words("remove_headers").unwrap_or_default() {

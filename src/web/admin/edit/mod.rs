@@ -54,9 +54,6 @@ pub(super) fn routes() -> Router<Admin> {
 /// A kind of receiver that has a form.
 #[async_trait]
 trait Editable: ReceiverKind<Settings: Send> + Default + 'static {
-    /// The effects of a removal, besides the cancelled deliveries.
-    const REMOVAL: &'static str;
-
     /// The inputs for a receiver with these details, or for a new one. The input `url` holds its URL.
     fn inputs(url: Option<&str>, details: Option<&Self::Details>) -> Vec<Input>;
 
@@ -104,6 +101,7 @@ impl Unsaved {
         let mistake = match self {
             Self::Mistake(mistake) => mistake,
             Self::Receiver(ReceiverError::Missing(input)) => Mistake::missing(input),
+            Self::Receiver(ReceiverError::Invalid { setting, why }) => Mistake::at(setting, why),
             Self::Receiver(error @ ReceiverError::WouldRedirect(_)) => {
                 Mistake::at("redirect", format!("{error}. Check this box, or wait until they are sent"))
             }

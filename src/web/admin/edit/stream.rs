@@ -7,8 +7,6 @@ use crate::keys::signing::SigningAlgorithm;
 use crate::web::admin::Admin;
 
 impl Editable for Streams {
-    const REMOVAL: &'static str = "It gets no more security events.";
-
     fn inputs(url: Option<&str>, details: Option<&StreamDetails>) -> Vec<Input> {
         let stream = details.map(|details| &details.stream);
         let mut inputs = match (stream, url) {

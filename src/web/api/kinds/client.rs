@@ -6,7 +6,6 @@ use utoipa::ToSchema;
 use super::{Call, Common, Refusal, Resource, parsed};
 use crate::channels::logout::{ClientSettings, Clients};
 use crate::identity::ListedClient;
-use crate::model::delivery::MAX_KEY_BYTES;
 use crate::web::api::enums::Algorithm;
 
 /// The settings of an OIDC client that is told of logouts.
@@ -55,10 +54,6 @@ impl Resource for Clients {
 
     fn settings(_: &Call, given: Given) -> Result<(Option<String>, ClientSettings), Refusal> {
         let Given { id, name, url, remove_url, algorithm, jti_per_attempt, omit_typ, retry_400 } = given;
-        // The id becomes the owner of deliveries.
-        if id.as_ref().is_some_and(|id| id.len() > MAX_KEY_BYTES) {
-            return Err(Refusal::invalid(format!("id: it has more than {MAX_KEY_BYTES} bytes")));
-        }
         let (algorithm, remove_url) = (parsed("algorithm", algorithm)?, remove_url.unwrap_or_default());
         Ok((url, ClientSettings { id, name, algorithm, remove_url, jti_per_attempt, omit_typ, retry_400 }))
     }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Call, Common, Refusal, Resource, parsed};
-use crate::channels::scim::{ChangeMethod, DestinationDetails, DestinationSettings, Destinations};
+use crate::channels::scim::{DestinationDetails, DestinationSettings, Destinations};
 use crate::web::api::enums::ScimMethod;
 
 /// The settings of a SCIM destination.
@@ -46,13 +46,7 @@ impl Resource for Destinations {
         _: &Call,
         Given { name, url, authorization, method }: Given,
     ) -> Result<(Option<String>, DestinationSettings), Refusal> {
-        let method = match method.as_deref() {
-            None => None,
-            Some("auto") => Some(ChangeMethod::Automatic),
-            Some("patch") => Some(ChangeMethod::Patch),
-            Some("put") => Some(ChangeMethod::Put),
-            Some(_) => return Err(Refusal::invalid("method: expected auto, patch or put")),
-        };
+        let method = parsed("method", method)?;
         Ok((url, DestinationSettings { name, authorization: parsed("authorization", authorization)?, method }))
     }
 

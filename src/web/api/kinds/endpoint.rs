@@ -94,13 +94,7 @@ impl Given {
             (None, None) => {}
         }
         for (name, value) in self.headers.iter().flat_map(|headers| &headers.0) {
-            if changes.names(name) {
-                return Err(ReceiverError::refused(format!("the header {} is named twice", name.trim())));
-            }
-            match value {
-                Some(value) => changes.set(name, value)?,
-                None => changes.remove(name)?,
-            }
+            changes.name_once(name, value.as_deref())?;
         }
         Ok(changes)
     }

@@ -49,8 +49,7 @@ impl SealedFlags {
             add_headers(&mut changes, &text(file).map_err(unusable("--headers-file"))?)?;
         }
         for name in &self.remove_header {
-            refuse_repeated(&changes, name)?;
-            changes.remove(name)?;
+            changes.name_once(name, None)?;
         }
         let secret = line("--secret-file", self.secret_file.as_deref())?;
         Ok((changes, secret.map(|secret| secret.parse::<EndpointSecret>()).transpose()?))
@@ -62,19 +61,10 @@ fn add_headers(changes: &mut HeaderChanges, text: &str) -> Result<(), Failure> {
         return Err(unusable("--headers-file")(TextProblem::Empty));
     }
     for (number, line) in text_file::lines(text) {
-        let correct = |failure: Failure| failure.advise(format!("correct line {number} of --headers-file"));
-        let no_colon = || correct(Failure::new(Exit::Usage, "a header is written as `Name: value`"));
-        let (name, value) = line.split_once(':').ok_or_else(no_colon)?;
-        refuse_repeated(changes, name).and_then(|()| Ok(changes.set(name, value)?)).map_err(correct)?;
+        let advice = format!("correct line {number} of --headers-file");
+        changes.add_line(line).map_err(|error| Failure::from(error).advise(advice))?;
     }
     Ok(())
-}
-
-fn refuse_repeated(changes: &HeaderChanges, name: &str) -> Result<(), Failure> {
-    match changes.names(name) {
-        true => Err(Failure::new(Exit::Usage, format!("the header {} is named twice", name.trim()))),
-        false => Ok(()),
-    }
 }
 
 fn line(flag: &'static str, file: Option<&Path>) -> Result<Option<String>, Failure> {
