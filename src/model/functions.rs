@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 10;
+pub(crate) const REVISION: i32 = 11;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type Function = (&'static str, &'static str);
@@ -55,6 +55,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "checked_notice",
         "computed_md5",
         "erase",
+        "erase_from_history",
         "erase_sealed_body",
         "key_of_subject",
         "log_out_client",
@@ -71,6 +72,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
     ]
     "expressions": [
         "account_id",
+        "address_keys",
         "built_in_channels",
         "built_in_max_age",
         "index_key",
@@ -109,7 +111,7 @@ const DELIVERIES: &[&str] = &["postrider.deliveries"];
 const ACCOUNTS: &[&str] = &["postrider.deliveries", "postrider_identity.accounts"];
 
 /// Functions for hosts that do more than record to registered receivers. `migrate` grants each only to roles that have this
-/// privilege on these tables. Postrider itself calls none of them.
+/// privilege on these tables. Only the command `postrider erase` calls one of them.
 pub(crate) const RESTRICTED: &[(&str, &str, &[&str])] = &[
     ("erase", "delete", ACCOUNTS),
     ("log_out_client", "insert", DELIVERIES),

@@ -1,5 +1,5 @@
 -- Erases a person, who is named by account, by address or by both. Returns how many deliveries it erased, and how many
--- remain because they must still be sent. docs/sql.md says what it finds.
+-- remain because they must still be sent, together with the rows that are in use. docs/sql.md says what it finds.
 create or replace function postrider.erase(
     account  text default null,
     address  text default null,
@@ -121,6 +121,8 @@ begin
            for update);
     perform postrider.erase_deliveries(ids);
     erased := cardinality(ids);
-    remaining := remaining - erased;
+    -- This comes last, so that the call waits for nothing while it holds the rows of tokens and holds.
+    remaining := remaining - erased + postrider.erase_from_history(
+        former || coalesce((select jsonb_object_agg(a.one, 'infinity'::text) from unnest(mailboxes) as a (one)), '{}'));
 end
 $$;

@@ -52,6 +52,12 @@ insert into postrider.bodies (id, deliveries, content)
 select c.id, array[c.id], b.content from copies c join postrider.bodies b on b.id = c.body order by c.n;
 insert into postrider.events (id, kind, payload, recorded_at, is_act)
 select c.id, 'something_happened', '{"by": "olga"}', c.at, c.n % 10 = 0 from copies c order by c.n;
+-- A portal's sign-ins, which name their people. Ada's are the same in each size.
+insert into postrider.api_tokens (id, name, digest, customer, is_read_only, created_by)
+select gen_random_uuid(), person || '@rcpt.example-5c0a', person::bytea, 'customer1', false, 'token portal'
+  from (select 'person' || c.n from copies c where c.n % 3 = 0 union all values ('ada0'), ('ada1')) as p (person);
+insert into postrider.events (id, kind, payload, is_act)
+select t.id, 'token_added', jsonb_build_object('name', t.name, 'by', t.created_by), true from postrider.api_tokens t;
 insert into postrider.delivery_orderings (channel, ordering_key, last_ordinal, unfinished)
 select d.channel, d.ordering_key, max(d.ordinal), 0 from postrider.deliveries d where d.ordering_key is not null group by 1, 2
     on conflict do nothing;

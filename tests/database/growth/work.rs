@@ -34,7 +34,7 @@ const CALLS: [(&str, &str); 8] = [
 ];
 
 /// `BUSY` is an endpoint with a share of the history, `QUIET` one without, and `FAILED` a delivery.
-const PAGES: [&str; 19] = [
+const PAGES: [&str; 20] = [
     "/",
     "/channels/email",
     "/channels/webhook",
@@ -49,6 +49,7 @@ const PAGES: [&str; 19] = [
     "/deliveries?status=pending",
     "/deliveries?to=somebody@rcpt.example",
     "/history",
+    "/history?topic=sign-ins",
     "/holds",
     "/receivers",
     "/receivers/endpoint?owner=BUSY",

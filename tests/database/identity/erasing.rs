@@ -195,6 +195,45 @@ async fn mail_to_a_former_address_is_erased_unless_it_went_to_the_next_holder() 
 }
 
 #[tokio::test]
+async fn the_history_loses_only_whole_addresses_and_a_row_in_use_remains_without_a_wait() {
+    let database = support::database().await;
+    let (connection, other) = (&mut database.connect().await, &mut database.connect().await);
+    let long = "a".repeat(5000);
+    let texts = [
+        ("token N.a+1@x.example-5c0a", "token erased-5c0a"),
+        ("\"n.a+1@x.example\"\nn.a+1@x.example, CORP\\n.a+1@x.example.", "\"erased\"\nerased, CORP\\erased."),
+        (&format!("{long}@{long} n.a+1@x.example"), &format!("{long}@{long} erased")),
+        ("old@x.example", "erased"),
+    ];
+    let others = ["\n.a+1@x.example", "an.a+1@x.example", "n.a+1@x.example.org", "n.a+1@x.examples", "nxaa1@x.example"];
+    let note = async |connection: &mut PgConnection, text: &str| {
+        let note = "insert into postrider.events (id, kind, payload, is_act)
+                    values (gen_random_uuid(), 'noted', jsonb_build_object('deep', array[$1]), true)";
+        sqlx::query(note).bind(text).execute(connection).await.unwrap();
+    };
+    for text in texts.iter().map(|(text, _)| *text).chain(others) {
+        note(connection, text).await;
+    }
+    for (id, address) in [(1, "old"), (1, "n.a+1"), (2, "old")] {
+        execute(connection, format!("select postrider.put_account('{id}', '{id}', '{address}@x.example')")).await;
+    }
+    note(connection, "old@x.example").await;
+    let tokens = "insert into postrider.api_tokens (id, name, digest, is_read_only, created_by)
+                  select gen_random_uuid(), n, n::bytea, true, 'kim' from unnest('{n.a+1@x.example,N.A+1@x.example}'::text[]) n";
+    execute(connection, tokens.into()).await;
+
+    execute(other, "begin; select from postrider.events where payload::text like '%5c0a%' for update".into()).await;
+    assert_eq!(erase(connection, "'1'").await, (0, 1));
+    execute(other, "rollback".into()).await;
+    assert_eq!(erase(connection, "'1', 'n.a+1@x.example'").await, (0, 0));
+    let left = "select payload #>> '{deep,0}' from postrider.events where kind = 'noted' order by recorded_at";
+    let left: Vec<String> = sqlx::query_scalar(left).fetch_all(&mut *connection).await.unwrap();
+    assert_eq!(left, Vec::from_iter(texts.iter().map(|(_, text)| *text).chain(others).chain(["old@x.example"])));
+    let renamed = "select count(*) from postrider.api_tokens where name = 'erased-' || right(id::text, 12)";
+    assert_eq!(sqlx::query_scalar::<_, i64>(renamed).fetch_one(connection).await.unwrap(), 2);
+}
+
+#[tokio::test]
 async fn an_account_without_a_known_address_is_erased_with_a_warning() {
     let database = support::database().await;
     execute(&mut database.connect().await, "select postrider.put_account('known', 'ada', 'ada@rcpt.example')".into())
