@@ -111,7 +111,7 @@ async fn add(call: Call, Json(new): Json<NewToken>) -> Result<(StatusCode, Json<
         customer: Some(new.customer),
         is_read_only: new.is_read_only.unwrap_or_default(),
         expires_in: Some(Duration::from_secs(seconds.into())),
-        permissions: Vec::new(),
+        ..Scope::default()
     };
     let mut transaction = call.begin().await?;
     let issued = tokens::issue(&mut transaction, id, &name, &scope, call.token.expires_at, &call.by()).await;

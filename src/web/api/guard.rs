@@ -49,6 +49,11 @@ async fn admit(api: &Arc<Api>, request: Request, next: Next) -> Result<Response,
     if token.is_read_only && !request.method().is_safe() {
         return Err(Refusal::lacks_right("this token is read-only"));
     }
+    // The paths are named here, so that a new route is closed to such a token.
+    let path = request.uri().path();
+    if token.is_send_only && !record::PATHS.contains(&path) && path != DOCUMENT {
+        return Err(Refusal::lacks_right("this token only sends; use another one to read or change anything"));
+    }
     let (mut head, body) = request.into_parts();
     let largest = record::largest_body(head.uri.path(), &token.permissions).unwrap_or(LARGEST_BODY);
     let declared = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());

@@ -54,8 +54,8 @@ pub(super) fn head() -> OpenApi {
     let description = format!(
         "Manages receivers and their deliveries, and records events and mail. Other bodies have at most {LARGEST_BODY} bytes. \
          Each replica limits the rate of each token, and takes {UNDER_WAY_OF_CUSTOMER} requests of one customer at a time. A \
-         customer's token reaches only that customer's endpoints and their deliveries. Objects in answers may gain fields, \
-         and enums may gain values."
+         customer's token reaches only that customer's endpoints and their deliveries. A token that only sends reaches \
+         only `POST /events` and `POST /mail`. Objects in answers may gain fields, and enums may gain values."
     );
     let info = InfoBuilder::new().title("Postrider").version(env!("CARGO_PKG_VERSION")).description(Some(description));
     let components = ComponentsBuilder::new()
@@ -99,7 +99,7 @@ impl Route {
         if path.contains("{id}") {
             // The type of the `id` in answers, so that a generated client can pass one on as it is.
             let format =
-                ["deliveries", "tokens"].contains(&tag).then_some(SchemaFormat::KnownFormat(KnownFormat::Uuid));
+                ["deliveries", "plans", "tokens"].contains(&tag).then_some(SchemaFormat::KnownFormat(KnownFormat::Uuid));
             let id = text("id", ParameterIn::Path)
                 .schema(Some(ObjectBuilder::new().schema_type(Type::String).format(format).build()));
             operation = operation.parameter(id.required(Required::True).build());

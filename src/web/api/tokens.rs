@@ -19,6 +19,8 @@ use crate::queue::{Operator, interval, note_event};
 const PREFIX: &str = "postrider_";
 /// Follows the prefix of a token that expires.
 const EXPIRES: &str = "x_";
+/// Follows the prefix of a token that only sends. Replicas of 0.3.0 do not know this limit, and refuse a text of this form.
+const SENDS: &str = "s_";
 const RANDOM_BYTES: usize = 32;
 const LONGEST_NAME: usize = 100;
 
@@ -44,6 +46,9 @@ pub struct Token {
     /// The rights that it has besides managing receivers and deliveries.
     #[sqlx(skip)]
     pub permissions: Vec<Permission>,
+    /// Whether it has only its permissions, and manages nothing.
+    #[sqlx(skip)]
+    pub is_send_only: bool,
 }
 
 /// A right that a token has only if it was added with it. No customer's token and no read-only one can have any.
@@ -93,6 +98,8 @@ pub struct Scope {
     pub expires_in: Option<Duration>,
     /// The rights that it has besides the default.
     pub permissions: Vec<Permission>,
+    /// It has only its `permissions`, which must be [`Permission::Events`], [`Permission::Mail`] or both.
+    pub is_send_only: bool,
 }
 
 /// The reason that a token was not added.
@@ -126,12 +133,15 @@ pub enum TokenError {
     /// The token would expire at once.
     #[error("a token must last for at least a second")]
     Expiry,
+    /// A token that only sends has no permission to send, or another one.
+    #[error("a token that only sends needs the permission `events`, `mail` or both, and can have no other")]
+    SendOnly,
 }
 
 /// The columns of a [`Row`], from the tokens `t`.
 macro_rules! columns {
     () => {
-        "t.id, t.name, t.customer, t.is_read_only, t.created_at, t.created_by, t.expires_at, t.permissions,
+        "t.id, t.name, t.customer, t.is_read_only, t.created_at, t.created_by, t.expires_at, t.permissions, t.is_send_only,
          (t.expires_at <= pg_catalog.statement_timestamp()) is true as has_expired"
     };
 }
@@ -143,13 +153,15 @@ struct Row {
     token: Token,
     expires_at: Option<DateTime<Utc>>,
     permissions: Vec<String>,
+    is_send_only: bool,
     has_expired: bool,
 }
 
 impl From<Row> for Token {
-    fn from(Row { token, expires_at, permissions, .. }: Row) -> Self {
+    fn from(Row { token, expires_at, permissions, is_send_only, .. }: Row) -> Self {
         // A newer release may know more permissions.
-        Self { expires_at, permissions: permissions.iter().filter_map(|word| word.parse().ok()).collect(), ..token }
+        let permissions = permissions.iter().filter_map(|word| word.parse().ok()).collect();
+        Self { expires_at, permissions, is_send_only, ..token }
     }
 }
 
@@ -178,15 +190,17 @@ pub(super) async fn issue(
     check(name, scope)?;
     let mut random = [0; RANDOM_BYTES];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| TokenError::Random)?;
-    let mut text = [PREFIX, if scope.expires_in.is_some() { EXPIRES } else { "" }].concat();
+    let mark = if scope.is_send_only { Some(SENDS) } else { scope.expires_in.map(|_| EXPIRES) };
+    let mut text = [PREFIX, mark.unwrap_or_default()].concat();
     for byte in random {
         let _ = write!(text, "{byte:02x}");
     }
     let mut transaction = connection.begin().await?;
     delete_expired(&mut transaction, name).await?;
     let added: Option<Row> = sqlx::query_as(concat!(
-        "insert into postrider.api_tokens as t (id, name, digest, customer, is_read_only, created_by, permissions, expires_at)
-         values ($1, $2, $3, $4, $5, $6, $7, least(pg_catalog.statement_timestamp() + $8, $9))
+        "insert into postrider.api_tokens as t
+                (id, name, digest, customer, is_read_only, created_by, permissions, expires_at, is_send_only)
+         values ($1, $2, $3, $4, $5, $6, $7, least(pg_catalog.statement_timestamp() + $8, $9), $10)
              on conflict (name) do nothing
          returning ",
         columns!()
@@ -200,13 +214,14 @@ pub(super) async fn issue(
     .bind(scope.permissions.iter().map(|permission| permission.as_str()).collect::<Vec<_>>())
     .bind(scope.expires_in.map(interval))
     .bind(latest)
+    .bind(scope.is_send_only)
     .fetch_optional(&mut *transaction)
     .await?;
     let token = Token::from(added.ok_or(TokenError::Taken)?);
-    let Token { customer, is_read_only, expires_at, permissions, .. } = &token;
+    let Token { customer, is_read_only, expires_at, permissions, is_send_only, .. } = &token;
     let what = json!({
         "name": name, "customer": customer, "is_read_only": is_read_only, "expires_at": expires_at,
-        "permissions": permissions, "by": by.name(),
+        "permissions": permissions, "is_send_only": is_send_only, "by": by.name(),
     });
     note_event(&mut transaction, "token_added", &what).await?;
     transaction.commit().await?;
@@ -223,6 +238,8 @@ fn check(name: &str, scope: &Scope) -> Result<(), TokenError> {
         Err(TokenError::Reserved)
     } else if !scope.permissions.is_empty() && (customer.is_some() || scope.is_read_only) {
         Err(TokenError::Limited)
+    } else if scope.is_send_only && (scope.permissions.is_empty() || scope.permissions.contains(&Permission::Tokens)) {
+        Err(TokenError::SendOnly)
     } else if scope.expires_in.is_some_and(|time| time.as_secs() == 0) {
         Err(TokenError::Expiry)
     } else {
@@ -318,7 +335,8 @@ pub(super) enum Found {
 }
 
 pub(super) async fn find(pool: &PgPool, text: &str) -> Result<Found, sqlx::Error> {
-    let random = text.strip_prefix(PREFIX).map(|rest| rest.strip_prefix(EXPIRES).unwrap_or(rest));
+    let random =
+        text.strip_prefix(PREFIX).map(|rest| rest.strip_prefix(EXPIRES).or(rest.strip_prefix(SENDS)).unwrap_or(rest));
     if random.is_none_or(|random| random.len() != 2 * RANDOM_BYTES) {
         return Ok(Found::Unknown);
     }

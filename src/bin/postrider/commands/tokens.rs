@@ -39,8 +39,11 @@ pub(crate) enum TokensCommand {
         /// Also let the token record `events` or `mail`, or manage customers' `tokens`. Repeat it, or separate them by commas.
         #[arg(long, value_name = "PERMISSION", value_delimiter = ',')]
         allow: Vec<Permission>,
+        /// Let the token only record the `events` or `mail` of --allow. It reads and manages nothing.
+        #[arg(long, requires = "allow")]
+        send_only: bool,
         /// Let the token expire after this time, such as 12h or 90d. Default: never.
-        #[arg(long, value_name = "DURATION", value_parser = crate::duration::parse)]
+        #[arg(long, value_name = "DURATION", value_parser = crate::duration::parse_age)]
         expires_in: Option<Duration>,
         #[command(flatten)]
         by: By,
@@ -66,12 +69,15 @@ pub(crate) async fn run(global: &Global, command: &TokensCommand) -> Result<Stri
 
 async fn perform(connection: &mut PgConnection, command: &TokensCommand) -> Result<String, Failure> {
     match command {
-        TokensCommand::Add { name, customer, read_only, allow, expires_in, by } => {
+        TokensCommand::Add { name, customer, read_only, allow, send_only, expires_in, by } => {
             let mut scope = Scope::default();
             (scope.customer, scope.is_read_only) = (customer.clone(), *read_only);
-            (scope.permissions, scope.expires_in) = (allow.clone(), *expires_in);
+            (scope.permissions, scope.is_send_only, scope.expires_in) = (allow.clone(), *send_only, *expires_in);
             let text = tokens::add(connection, name, &scope, &by.or_user()?).await.map_err(refused)?;
             tell("keep the token now, because only its digest is stored; `serve` takes it at /api/v1");
+            if !allow.is_empty() && !allow.contains(&Permission::Tokens) && !send_only {
+                tell("this token can also read secrets and remove receivers; --send-only adds one that cannot");
+            }
             Ok(format!("{text}\n"))
         }
         TokensCommand::List { json } => {
@@ -98,6 +104,7 @@ fn refused(error: TokenError) -> Failure {
         TokenError::Limited => {
             Failure::of(Exit::Usage, &error).advise("leave --allow out, or add a token for your backend")
         }
+        TokenError::SendOnly => Failure::of(Exit::Usage, &error).advise("add another token for `tokens`"),
         TokenError::Random => Failure::of(Exit::Failed, &error),
         error => Failure::of(Exit::Usage, &error),
     }
@@ -109,8 +116,14 @@ fn table(listed: Vec<Token>) -> String {
         return String::new();
     }
     let mut table = Table::new(COLUMNS);
-    for Token { name, customer, is_read_only, created_at, created_by, expires_at, permissions, .. } in listed {
-        let access = if is_read_only { "read-only" } else { "read, write" };
+    for Token { name, customer, is_read_only, created_at, created_by, expires_at, permissions, is_send_only, .. } in
+        listed
+    {
+        let access = match (is_read_only, is_send_only) {
+            (true, _) => "read-only",
+            (_, true) => "send-only",
+            _ => "read, write",
+        };
         let access: Vec<&str> = [access].into_iter().chain(permissions.into_iter().map(Permission::as_str)).collect();
         let time = |at: DateTime<Utc>| at.to_rfc3339_opts(SecondsFormat::Secs, true);
         let expires = expires_at.map_or_else(|| "never".to_owned(), time);

@@ -25,6 +25,9 @@ use super::tokens::Permission;
 const OUTSIDE: &str = "This happens outside your own transaction, so a rollback of yours does not undo it. Call it after your \
                        commit, and repeat it with the same Idempotency-Key until you get an answer.";
 
+/// The paths of these routes.
+pub(super) const PATHS: [&str; 2] = [event::PATH, mail::PATH];
+
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     let route = |path, id, summary, permission| {
         Route::new(Post, path, id, summary).described(OUTSIDE).needs(permission).repeatable()

@@ -66,3 +66,41 @@ async fn a_backend_adds_lists_and_revokes_customers_tokens_and_they_expire_by_th
         added.failed(2, &["no further permission"]);
     }
 }
+
+#[tokio::test]
+async fn a_token_that_only_sends_is_refused_at_every_other_route() {
+    let site = Site::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let (token, full) = (
+        site.token(&["mailer", "--allow", "mail", "--send-only"]).await,
+        site.token(&["full", "--allow", "mail"]).await,
+    );
+    let api = Client { serve: &serve, token: &token };
+    api.send("POST /mail", json!({ "recipients": ["ada@rcpt.example"], "subject": "Hi", "text": "Hello" }))
+        .await
+        .is(202);
+    api.send("POST /events", json!({})).await.refused(403, "lacks the permission `events`");
+    let document = api.ask("GET /openapi.json").await.is(200);
+    for (path, operations) in
+        document["paths"].as_object().unwrap().iter().filter(|(path, _)| !["/mail", "/events"].contains(&path.as_str()))
+    {
+        for method in operations.as_object().unwrap().keys() {
+            api.ask(&format!("{} {}", method.to_uppercase(), path.replace("{id}", "1")))
+                .await
+                .refused(403, "only sends");
+        }
+    }
+    Client { token: &full, ..api }.ask("GET /endpoints").await.is(200);
+    assert!(site.run(&["tokens", "list"]).await.ok().contains("send-only, mail"));
+
+    // A replica of 0.3.0 ignores the limit. It takes a text only if 64 characters follow `postrider_` or `postrider_x_`.
+    let expiring = site.token(&["events", "--allow", "events", "--send-only", "--expires-in", "1h"]).await;
+    for text in [&token, &expiring] {
+        assert_eq!(text.strip_prefix("postrider_s_").map(str::len), Some(64));
+        Client { token: &text.replacen("_s_", "_x_", 1), ..api }.ask("GET /endpoints").await.is(401);
+    }
+    site.run(&["tokens", "add", "other", "--send-only"]).await.failed(2, &["--allow"]);
+    site.run(&["tokens", "add", "other", "--send-only", "--allow", "mail,tokens"])
+        .await
+        .failed(2, &["can have no other"]);
+}
