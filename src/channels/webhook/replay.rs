@@ -41,6 +41,17 @@ impl Replay {
         endpoint: EndpointId,
         by: &Operator,
     ) -> Result<usize, sqlx::Error> {
+        self.send_for(connection, endpoint, None, by).await
+    }
+
+    /// Like [`send`](Self::send). If a `customer` asks, the messages of the endpoint's former customers stay as they are.
+    pub(crate) async fn send_for(
+        self,
+        connection: &mut PgConnection,
+        endpoint: EndpointId,
+        customer: Option<&str>,
+        by: &Operator,
+    ) -> Result<usize, sqlx::Error> {
         let mut sent = 0;
         // The copies come first, so that no retried message overtakes them.
         if self.accepted {
@@ -50,9 +61,9 @@ impl Replay {
             note_event(&mut transaction, "receiver_replayed", &act).await?;
             transaction.commit().await?;
         }
-        sent += replay_refused(connection, endpoint, self.period, by).await?;
+        sent += retry(connection, endpoint, customer, self.period, Status::Failed, by).await?;
         if self.cancelled {
-            sent += replay_cancelled(connection, endpoint, self.period, by).await?;
+            sent += retry(connection, endpoint, customer, self.period, Status::Cancelled, by).await?;
         }
         redirect_pending(connection, endpoint, self.period, by).await?;
         Ok(sent)
@@ -98,7 +109,7 @@ pub async fn replay_refused(
     period: Period,
     by: &Operator,
 ) -> Result<usize, sqlx::Error> {
-    retry(connection, endpoint, period, Status::Failed, by).await
+    retry(connection, endpoint, None, period, Status::Failed, by).await
 }
 
 /// Like [`replay_refused`], for the messages that were cancelled. Ordered ones have lost their place, and are left out.
@@ -111,12 +122,13 @@ pub async fn replay_cancelled(
     period: Period,
     by: &Operator,
 ) -> Result<usize, sqlx::Error> {
-    retry(connection, endpoint, period, Status::Cancelled, by).await
+    retry(connection, endpoint, None, period, Status::Cancelled, by).await
 }
 
 async fn retry(
     connection: &mut PgConnection,
     endpoint: EndpointId,
+    customer: Option<&str>,
     period: Period,
     status: Status,
     by: &Operator,
@@ -126,7 +138,7 @@ async fn retry(
         let found: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(
             "select d.id, pg_catalog.statement_timestamp()
                from postrider.deliveries d
-              where d.channel = 'webhook' and d.owner = $1 and d.id > $2
+              where d.channel = 'webhook' and d.owner = $1 and d.id > $2 and (d.subject <> $7) is not true
                 and d.status = $6 and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null))
                 and d.created_at >= coalesce($3, '-infinity'::timestamptz) and d.created_at < coalesce($4, pg_catalog.statement_timestamp())
               order by d.id
@@ -138,6 +150,7 @@ async fn retry(
         .bind(period.until)
         .bind(BATCH)
         .bind(status.as_str())
+        .bind(customer)
         .fetch_all(&mut *connection)
         .await?;
         let Some((last, selected_at)) = found.last().copied() else { return Ok(sent) };

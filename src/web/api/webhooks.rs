@@ -2,7 +2,6 @@
 
 use axum::Json;
 use axum::extract::Path;
-use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use utoipa::ToSchema;
@@ -10,11 +9,13 @@ use utoipa::openapi::HttpMethod::{Get, Post};
 use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::call::Call;
+use super::inputs::period;
 use super::openapi::Route;
 use super::problem::Refusal;
 use super::receivers::{about_state, known};
 use crate::channels::webhook::{self, EndpointId, Endpoints, WebhookKey, endpoint_secret, rotate_endpoint_secret};
-use crate::queue::{Period, replicas};
+use crate::model::time::Moment;
+use crate::queue::replicas;
 use crate::receivers::at_old_url;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
@@ -31,7 +32,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
         Route::new(Post, "/endpoints/{id}/replay", "replay_endpoint", "Send the failed messages of a period again")
             .described(
                 "They keep their ids and go to the endpoint's current URL. So do the pending messages of the period. Those \
-                 that were recorded while the endpoint had another customer keep their URL.",
+                 that were recorded while the endpoint had another customer keep their URL, and a customer's token leaves \
+                 them out.",
             )
             .repeatable()
             .body::<Replay>()
@@ -91,9 +93,12 @@ async fn rotate(call: Call, Path(id): Path<String>) -> Result<Json<Secret>, Refu
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Replay {
-    since: DateTime<Utc>,
-    /// Default: now.
-    until: Option<DateTime<Utc>>,
+    /// Also a date, a time without an offset (UTC), or a duration before now such as `3h`.
+    #[schema(value_type = chrono::DateTime<chrono::Utc>)]
+    since: Moment,
+    /// The first time that is left out. Default: now.
+    #[schema(value_type = Option<chrono::DateTime<chrono::Utc>>)]
+    until: Option<Moment>,
     /// Also sends copies of the accepted messages, under new ids. Not for a customer's token.
     accepted: Option<bool>,
     /// Also sends the cancelled messages, unless they are ordered. Not for a customer's token.
@@ -113,7 +118,7 @@ async fn replay(call: Call, Path(id): Path<String>, Json(asked): Json<Replay>) -
     let mut transaction = call.begin().await?;
     let receiver = known::<Endpoints>(&call, &mut transaction, &id).await?;
     let id = EndpointId(receiver.id.parse().unwrap_or_default());
-    let mut replay = webhook::Replay::of(Period { since: Some(asked.since), until: asked.until });
+    let mut replay = webhook::Replay::of(period(&mut transaction, Some(asked.since), asked.until).await?);
     (replay.accepted, replay.cancelled) = (asked.accepted.unwrap_or_default(), asked.cancelled.unwrap_or_default());
     if replay.accepted || replay.cancelled {
         // The first reads every customer's messages while it blocks hosts, and the second would undo an operator's cancel.
@@ -122,7 +127,7 @@ async fn replay(call: Call, Path(id): Path<String>, Json(asked): Json<Replay>) -
     let messages = match call.once.begin(&mut transaction).await? {
         Some(messages) => messages.parse().unwrap_or_default(),
         None => {
-            let messages = replay.send(&mut transaction, id, &call.by()).await?;
+            let messages = replay.send_for(&mut transaction, id, call.customer(), &call.by()).await?;
             call.once.finish(&mut transaction, &messages.to_string()).await?;
             messages
         }

@@ -71,7 +71,7 @@ async fn a_message_does_not_follow_its_endpoint_to_another_customer() {
 }
 
 #[tokio::test]
-async fn the_token_of_a_new_customer_can_neither_read_nor_redirect_the_former_ones_messages() {
+async fn the_token_of_a_new_customer_can_neither_read_nor_redirect_nor_replay_the_former_ones_messages() {
     let site = Site::new().await;
     let serve = site.serve_idle(&[]).await;
     let (backend, globex) = (site.token(&["backend"]).await, site.token(&["globex", "--customer", "globex"]).await);
@@ -91,6 +91,10 @@ async fn the_token_of_a_new_customer_can_neither_read_nor_redirect_the_former_on
     let redirect = format!("PATCH {endpoint}?redirect_waiting=true");
     globex.send(&redirect, json!({ "url": NEW })).await.refused(403, "another customer");
     assert_eq!(destination(&site, &former).await, OLD);
+    site.sql(&format!("{FAIL} any ('{{{former},{own}}}')")).await;
+    let replayed = globex.send(&format!("POST {endpoint}/replay"), json!({ "since": "2020-01-01T00:00:00Z" })).await;
+    assert_eq!(replayed.is(200)["messages"], 1);
+    assert_eq!(site.sql("select id from postrider.deliveries where status = 'failed'").await, former);
 
     backend.ask(&format!("GET /deliveries/{former}")).await.is(200);
     backend.send(&redirect, json!({ "url": NEW })).await.is(200);
