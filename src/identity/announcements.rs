@@ -3,11 +3,13 @@
 //! Statements that read all accounts are not prepared for reuse. A cached plan may date from a time when the tables
 //! were empty or had no statistics, as after a restore.
 
+use serde_json::json;
 use sqlx::PgConnection;
 
 use super::acts::{ActError, Acted, Missing};
 use super::{AnnouncementId, AnnouncementSent};
 use crate::host::recorder::Recorder;
+use crate::queue::note_event;
 use crate::queue::pooler::statement;
 
 /// The longest subject, in characters.
@@ -120,7 +122,7 @@ pub async fn preview_announcement(
 /// Sends an announcement. This is possible once.
 ///
 /// The function writes the announcement to the inbox of each active account and records [`AnnouncementSent`]. It calls
-/// `progress` with the number of e-mail deliveries written so far.
+/// `progress` with the number of e-mail deliveries written so far. The history of acts names the draft's author.
 ///
 /// Until the caller's transaction ends, these accounts cannot be deleted or get another handle. Logins and other changes
 /// go on. An account that is disabled meanwhile has the announcement in its inbox, and gets no e-mail.
@@ -137,13 +139,19 @@ pub async fn send_announcement(
                  where an.id = $1 for update";
     let essential = unsent(statement::query_as(lock).bind(announcement).fetch_optional(&mut *connection).await?)?;
     write_to_inboxes(&mut *connection, announcement).await?;
-    statement::query(
-        "update postrider_identity.announcements set sent_at = pg_catalog.statement_timestamp() where id = $1",
+    let (subject, author): (String, String) = statement::query_as(
+        "update postrider_identity.announcements set sent_at = pg_catalog.statement_timestamp() where id = $1
+         returning subject, created_by",
     )
     .bind(announcement)
-    .execute(&mut *connection)
+    .fetch_one(&mut *connection)
     .await?;
     let reach = reach(count_written(&mut *connection, announcement).await?, essential);
+    let act = json!({
+        "announcement": announcement, "subject": subject, "recipients": reach.recipients, "by": author,
+        "changes": { "e-mails": { "to": reach.mailed() }, "essential": { "to": essential } },
+    });
+    note_event(&mut *connection, "announced", &act).await?;
     let recorded = recorder.record_reporting(connection, &AnnouncementSent { announcement }, progress).await?;
     Ok(Acted::new(reach, vec![recorded]))
 }

@@ -6,6 +6,7 @@ use postrider_actors::{ChannelName, Reason};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
+use super::changes::Snapshot;
 use super::{Receiver, ReceiverError, ReceiverKind};
 use crate::outbound::{AddressPolicy, Destination};
 use crate::queue::{self, InFlight, Operator};
@@ -27,7 +28,7 @@ pub async fn add<K: ReceiverKind>(
     let url = checked(url, policy)?;
     let mut transaction = connection.begin().await?;
     let id = kind.insert(&mut transaction, url.as_deref(), settings, policy).await?;
-    note::<K>(&mut transaction, "receiver_added", &id, by).await?;
+    note::<K>(&mut transaction, "receiver_added", &id, &Snapshot::default(), by).await?;
     transaction.commit().await?;
     Ok(id)
 }
@@ -84,8 +85,9 @@ pub async fn change<K: ReceiverKind>(
             return Err(ReceiverError::WouldRedirect(changed.left));
         }
     }
+    let before = Snapshot::take::<K>(&mut transaction, id).await?;
     kind.update(&mut transaction, receiver, url.as_deref(), &change.settings).await?;
-    note::<K>(&mut transaction, "receiver_changed", id, by).await?;
+    note::<K>(&mut transaction, "receiver_changed", id, &before, by).await?;
     transaction.commit().await?;
     Ok(changed)
 }
@@ -168,12 +170,15 @@ fn checked(url: Option<&str>, policy: &AddressPolicy) -> Result<Option<String>, 
     Ok(parsed.map(|url| url.as_str().to_owned()))
 }
 
-/// Records the act without the settings, because a URL can contain a secret.
+/// Records the act with the settings that differ from those `before` it.
 async fn note<K: ReceiverKind>(
     connection: &mut PgConnection,
     act: &str,
     id: &str,
+    before: &Snapshot,
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
-    queue::note_event(connection, act, &json!({ "receiver": K::NOUN, "owner": id, "by": by.name() })).await
+    let changes = before.changes(&Snapshot::take::<K>(connection, id).await?);
+    let what = json!({ "receiver": K::NOUN, "owner": id, "changes": changes, "by": by.name() });
+    queue::note_event(connection, act, &what).await
 }

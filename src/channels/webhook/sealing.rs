@@ -47,7 +47,7 @@ pub async fn rotate_endpoint_secret(
     let mut transaction = connection.begin().await?;
     let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(None) };
     rotate(&mut transaction, &mut credentials).await?;
-    let act = json!({ "receiver": Endpoints::NOUN, "owner": id, "by": by.name() });
+    let act = json!({ "receiver": Endpoints::NOUN, "owner": id, "changes": { "secret": {} }, "by": by.name() });
     note_event(&mut transaction, "receiver_changed", &act).await?;
     transaction.commit().await?;
     Ok(Some(key.secret(id, credentials.generation)))

@@ -1,8 +1,17 @@
-//! Lists what operators did, the latest first.
+//! The acts of operators, and their words.
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
-use sqlx::PgConnection;
+use sqlx::{AssertSqlSafe, PgConnection};
+
+/// The condition of the index `events_of_operators`, for the events `e`.
+pub(crate) const IS_ACT: &str = "
+    e.is_act or e.kind in ('delivery_retried', 'delivery_cancelled', 'deliveries_retried', 'deliveries_cancelled', 'deliveries_made_due',
+                           'deliveries_moved', 'owner_held', 'owner_released', 'channel_held', 'channel_released')";
+
+/// The fields that some acts have in place of `changes`.
+const SETTINGS: [&str; 7] =
+    ["customer", "is_read_only", "is_send_only", "permissions", "expires_at", "status", "remaining"];
 
 /// Something that an operator did.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
@@ -19,19 +28,10 @@ pub struct OperatorAct {
 /// # Errors
 /// The database failed.
 pub async fn operator_acts(connection: &mut PgConnection, limit: u32) -> Result<Vec<OperatorAct>, sqlx::Error> {
-    // The condition is that of the index.
-    sqlx::query_as(
-        "select e.recorded_at, e.kind, e.payload
-           from postrider.events e
-          where e.is_act
-             or e.kind in ('delivery_retried', 'delivery_cancelled', 'deliveries_retried', 'deliveries_cancelled', 'deliveries_made_due',
-                           'deliveries_moved', 'owner_held', 'owner_released', 'channel_held', 'channel_released')
-          order by e.recorded_at desc, e.id desc
-          limit $1",
-    )
-    .bind(i64::from(limit))
-    .fetch_all(connection)
-    .await
+    let latest = format!(
+        "select e.recorded_at, e.kind, e.payload from postrider.events e where {IS_ACT} order by e.recorded_at desc, e.id desc limit $1"
+    );
+    sqlx::query_as(AssertSqlSafe(latest)).bind(i64::from(limit)).fetch_all(connection).await
 }
 
 impl OperatorAct {
@@ -67,6 +67,8 @@ impl OperatorAct {
             "owner_released" => format!("released {owner} in {channel}"),
             "channel_held" => format!("held the channel {channel}"),
             "channel_released" => format!("released the channel {channel}"),
+            "announced" => format!("announced “{}” to {} accounts", self.text("subject"), self.payload["recipients"]),
+            "person_erased" => format!("erased a person with {deliveries}"),
             // Other kinds are a thing and a participle, such as `receiver_added`.
             kind => {
                 let (thing, verb) = kind.rsplit_once('_').unwrap_or(("", kind));
@@ -77,8 +79,41 @@ impl OperatorAct {
         }
     }
 
+    /// A line for each setting that the act has set or changed: `is_ordered: no → yes`.
+    pub(crate) fn changes(&self) -> Vec<String> {
+        let changed = |(name, change): (&String, &Value)| match (change.get("from"), change.get("to")) {
+            (_, None) => format!("{name}: a new value, which is not recorded"),
+            (None, Some(to)) => format!("{name}: {}", shown(to)),
+            (Some(from), Some(to)) if from == to => {
+                format!("{name}: {} changed in a part that is not recorded", shown(to))
+            }
+            (Some(from), Some(to)) => format!("{name}: {} → {}", shown(from), shown(to)),
+        };
+        let set = |name: &str| {
+            let value = shown(&self.payload[name]);
+            (!["none", "no", "0"].contains(&value.as_str())).then(|| format!("{name}: {value}"))
+        };
+        let changes = self.payload["changes"].as_object().into_iter().flatten().map(changed);
+        changes.chain(SETTINGS.into_iter().filter_map(set)).collect()
+    }
+
+    pub(crate) const fn payload(&self) -> &Value {
+        &self.payload
+    }
+
     /// A text in the act's payload, such as its `owner`. It is empty if there is none.
     pub(crate) fn text(&self, field: &str) -> &str {
         self.payload[field].as_str().unwrap_or_default()
     }
+}
+
+fn shown(value: &Value) -> String {
+    let text = match value {
+        Value::Null => String::new(),
+        Value::Bool(is_set) => if *is_set { "yes" } else { "no" }.to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Array(values) => values.iter().map(shown).collect::<Vec<_>>().join(", "),
+        other => other.to_string(),
+    };
+    if text.is_empty() { "none".to_owned() } else { text }
 }

@@ -10,6 +10,7 @@ use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::retry::retry_listed;
 use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
 use crate::queue::owners::failing::put_first;
+use crate::queue::pooler::statement;
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -135,5 +136,5 @@ pub(super) async fn note(
 /// Records an operator's action as an event. The admin page lists it, whatever its kind. `what` names the author in `by`.
 pub(crate) async fn note_event(connection: &mut PgConnection, kind: &str, what: &Value) -> Result<(), sqlx::Error> {
     let insert = "insert into postrider.events (id, kind, payload, is_act) values ($1, $2, $3::jsonb, true)";
-    sqlx::query(insert).bind(Uuid::now_v7()).bind(kind).bind(what.to_string()).execute(connection).await.map(drop)
+    statement::query(insert).bind(Uuid::now_v7()).bind(kind).bind(what.to_string()).execute(connection).await.map(drop)
 }

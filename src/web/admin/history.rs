@@ -1,18 +1,25 @@
-//! The page that lists the acts of operators.
+//! The page that lists the acts of operators and tokens.
 
 use axum::response::Response;
+use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::names::Names;
+use super::fields::query;
 use super::problem::Problem;
-use super::receiver::KINDS;
 use super::view::time;
 use super::visit::Visit;
-use crate::queue::{self, OperatorAct};
+use crate::channels::history::{self, ActFilter, ActTopic, Entry};
+use crate::model::time::EmptyRange;
+use crate::queue::{self, Period};
 
-/// The most acts that the page shows.
-const SHOWN: u32 = 200;
+/// The number of acts on a page.
+const ROWS: u32 = 50;
+const FILTERS: [&str; 5] = ["topic", "author", "about", "since", "until"];
+/// The parameters besides the filters.
+const PARAMETERS: [&str; 2] = ["after", "addresses"];
+/// A time as the value of an input.
+const IN_INPUT: &str = "%Y-%m-%dT%H:%M:%S";
 
 pub(super) async fn show(visit: Visit) -> Response {
     let page = page(&visit).await;
@@ -20,29 +27,57 @@ pub(super) async fn show(visit: Visit) -> Response {
 }
 
 async fn page(visit: &Visit) -> Result<Value, Problem> {
+    // A filter that is ignored would show acts that the reader takes for matches.
+    if let Some(name) = visit.query.names().find(|name| !FILTERS.contains(name) && !PARAMETERS.contains(name)) {
+        return Err(Problem::UnknownFilter(name.chars().take(40).collect()));
+    }
     let mut connection = visit.connection().await?;
     let now = queue::now(&mut connection).await?;
-    let acts = queue::operator_acts(&mut connection, SHOWN).await?;
-    let owners: Vec<_> = acts.iter().map(|act| (channel(act), act.text("owner"))).collect();
-    let names = Names::read(&mut connection, &owners).await;
-    let shown = |act: &OperatorAct| {
-        let (channel, owner) = (channel(act), act.text("owner"));
-        let name = names.get(channel, owner);
-        // Other ids are readable, and could be a part of another word.
-        let words = match name.filter(|_| Uuid::try_parse(owner).is_ok()) {
-            Some(name) => act.words().replace(owner, name),
-            None => act.words(),
-        };
-        let of_delivery = Uuid::try_parse(act.text("delivery")).ok().map(|id| format!("/deliveries/{id}"));
-        let of_receiver = name.and(visit.of_receiver(owner)).map(|query| format!("/channels/{channel}?{query}"));
-        let (at, words) = (time(act.recorded_at, now), visit.shown(&words));
-        json!({ "at": at, "by": act.by(), "words": words, "path": of_delivery.or(of_receiver) })
+    let fields = visit.query.with_fixed_times(now);
+    let period = Period { since: fields.time("since")?, until: fields.time("until")? };
+    EmptyRange::check_order(period.since, period.until)?;
+    EmptyRange::check_beginning(period.since, None, now)?;
+    let text = |name| visit.query.get(name).map(str::to_owned);
+    let filter = ActFilter { topic: visit.query.read("topic")?, author: text("author"), about: text("about"), period };
+    let after = visit.query.read("after")?;
+    let page = history::page(&mut connection, &filter, after, ROWS).await?;
+    let (filters, addresses) = (fields.only(&FILTERS), visit.addresses());
+    let tab = |topic: Option<ActTopic>| {
+        let chosen = topic.map(|topic| ("topic", topic.as_str()));
+        let query = query(&fields.only(&FILTERS[1..]), &[chosen.as_slice(), addresses].concat());
+        json!({ "name": topic.map_or("all but sign-ins", ActTopic::as_str), "chosen": filter.topic == topic, "query": query })
     };
-    Ok(json!({ "acts": acts.iter().map(shown).collect::<Value>() }))
+    let in_input = |time: Option<DateTime<Utc>>| time.map(|time| time.format(IN_INPUT).to_string());
+    Ok(json!({
+        "acts": page.acts.iter().map(|act| row(visit, act, now)).collect::<Value>(),
+        "topics": std::iter::once(None).chain(ActTopic::ALL.iter().copied().map(Some)).map(tab).collect::<Value>(),
+        "topic": text("topic"),
+        "author": filter.author,
+        "about": filter.about,
+        "since": in_input(filter.period.since),
+        "until": in_input(filter.period.until),
+        "narrow": !filters.is_empty(),
+        "first": after.is_none(),
+        "newest": query(&filters, addresses),
+        "older": page.next.map(|next| query(&filters, &[&[("after", next.to_string().as_str())], addresses].concat())),
+        "back_to": page.next.filter(|_| page.is_cut).map(|next| time(next.at, now)),
+        "addresses": visit.shows_addresses(),
+        "toggled": query(&fields.only(&[&FILTERS[..], &["after"]].concat()), visit.toggled_addresses()),
+    }))
 }
 
-/// The channel of an act's owner. An act on a registered receiver names its kind instead.
-fn channel(act: &OperatorAct) -> &str {
-    let kind = KINDS.iter().find(|kind| kind.noun == act.text("receiver"));
-    kind.and_then(|kind| kind.all.channels().first().copied()).unwrap_or_else(|| act.text("channel"))
+fn row(visit: &Visit, act: &Entry, now: DateTime<Utc>) -> Value {
+    let path =
+        |field: &str, pages: &str| Some(format!("/{pages}/{}", Uuid::try_parse(act.payload[field].as_str()?).ok()?));
+    let of_receiver =
+        |(channel, owner): &(String, String)| Some(format!("/channels/{channel}?{}", visit.of_receiver(owner)?));
+    json!({
+        "at": time(act.recorded_at, now),
+        "by": visit.shown(&act.by),
+        "words": visit.shown(&act.words),
+        "changes": act.changes.iter().map(|line| visit.shown(line)).collect::<Value>(),
+        "path": path("delivery", "deliveries")
+            .or_else(|| path("announcement", "announcements"))
+            .or_else(|| act.receiver.as_ref().and_then(of_receiver)),
+    })
 }

@@ -58,6 +58,8 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
         &["webhooks", "resume"],
         &["webhooks", "replay"],
         &["tokens", "add"],
+        &["history"],
+        &["erase"],
         &["test", "email"],
         &["test", "logout"],
         &["test", "webhook"],

@@ -1,10 +1,12 @@
 //! `postrider streams`: manages the streams that send security events to receivers.
 
 use clap::{Args, Subcommand};
+use postrider::channels::history::note_stream_status;
 use postrider::channels::ssf::{StreamDetails, StreamSettings, StreamStatus, Streams, SubjectClaim, SubjectFormat};
 use postrider::identity::{self, ActError, StreamId};
 use postrider::keys::secrets::SecretRef;
 use postrider::keys::signing::SigningAlgorithm;
+use postrider::queue::Operator;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
@@ -12,6 +14,7 @@ use super::receivers::{self, Flags, HINT, Verb, unknown};
 use crate::arguments::Global;
 use crate::connection::{ask, failed};
 use crate::failure::{Exit, Failure};
+use crate::operator::By;
 use crate::tell::tell;
 
 #[derive(Debug, Subcommand)]
@@ -41,6 +44,8 @@ pub(crate) struct StatusChange {
     /// The reason, which is sent to the receiver.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
+    #[command(flatten)]
+    by: By,
 }
 
 #[derive(Debug, Args)]
@@ -106,9 +111,15 @@ impl Flags for StreamFlags {
 pub(crate) async fn run(global: &Global, command: &StreamsCommand) -> Result<String, Failure> {
     let (id, status, text) = match command {
         StreamsCommand::Shared(verb) => return receivers::run(global, verb).await,
-        StreamsCommand::Pause(change) => (change.id, Some(StreamStatus::Paused), &change.reason),
-        StreamsCommand::Resume(change) => (change.id, Some(StreamStatus::Enabled), &change.reason),
-        StreamsCommand::Disable(change) => (change.id, Some(StreamStatus::Disabled), &change.reason),
+        StreamsCommand::Pause(change) => {
+            (change.id, Some((StreamStatus::Paused, change.by.or_user()?)), &change.reason)
+        }
+        StreamsCommand::Resume(change) => {
+            (change.id, Some((StreamStatus::Enabled, change.by.or_user()?)), &change.reason)
+        }
+        StreamsCommand::Disable(change) => {
+            (change.id, Some((StreamStatus::Disabled, change.by.or_user()?)), &change.reason)
+        }
         StreamsCommand::Verify { id, state } => (*id, None, state),
     };
     ask(global, HINT, async |connection| tell_receiver(connection, StreamId(id), status, text.as_deref()).await).await
@@ -118,16 +129,20 @@ pub(crate) async fn run(global: &Global, command: &StreamsCommand) -> Result<Str
 async fn tell_receiver(
     connection: &mut PgConnection,
     stream: StreamId,
-    status: Option<StreamStatus>,
+    status: Option<(StreamStatus, Operator)>,
     text: Option<&str>,
 ) -> Result<String, Failure> {
     let recorder = Streams::recorder()?;
     let mut transaction = connection.begin().await.map_err(failed("beginning"))?;
     let said = match status {
-        Some(status) => {
-            identity::set_stream_status(&mut transaction, &recorder, stream, status, text).await.map(|changed| {
-                format!("stream {stream} {} {status}", if changed.value { "is now" } else { "was already" })
-            })
+        Some((status, by)) => {
+            match identity::set_stream_status(&mut transaction, &recorder, stream, status, text).await {
+                Ok(changed) if changed.value => {
+                    let noted = note_stream_status(&mut transaction, stream.0, status, &by).await;
+                    noted.map(|()| format!("stream {stream} is now {status}")).map_err(ActError::Database)
+                }
+                unchanged => unchanged.map(|_| format!("stream {stream} was already {status}")),
+            }
         }
         None => identity::request_stream_verification(&mut transaction, &recorder, stream, text)
             .await

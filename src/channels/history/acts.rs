@@ -1,0 +1,195 @@
+//! Reads the history of acts a page at a time, the latest first.
+
+use std::fmt;
+use std::str::FromStr;
+
+use chrono::{DateTime, SecondsFormat, Utc};
+use sqlx::{AssertSqlSafe, PgConnection};
+use uuid::Uuid;
+
+use crate::queue::{IS_ACT, OperatorAct, Period};
+
+/// The most acts that one page reads. Only the time has an index, so another filter could read all of them.
+const READ: i64 = 10_000;
+
+/// A group of acts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ActTopic {
+    /// Retries, cancels and other acts on deliveries.
+    Deliveries,
+    /// Holds and releases.
+    Holds,
+    /// Acts on endpoints, clients, streams and destinations.
+    Receivers,
+    /// Announcements that were sent. A withdrawal is a cancel of deliveries.
+    Announcements,
+    /// Tokens that operators added and revoked.
+    Tokens,
+    /// People whom operators erased.
+    Erasures,
+    /// Tokens that a portal added and revoked. No other topic has them, and no list without a topic.
+    SignIns,
+}
+
+impl ActTopic {
+    /// All of them.
+    pub const ALL: &[Self] = &[
+        Self::Deliveries,
+        Self::Holds,
+        Self::Receivers,
+        Self::Announcements,
+        Self::Tokens,
+        Self::Erasures,
+        Self::SignIns,
+    ];
+
+    /// The word for it in links and on the command line.
+    pub const fn as_str(self) -> &'static str {
+        self.word_and_kinds().0
+    }
+
+    /// The kinds are a regular expression.
+    const fn word_and_kinds(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Deliveries => ("deliveries", "^(deliver|key_|receiver_replayed)"),
+            Self::Holds => ("holds", "_(held|released)$"),
+            Self::Receivers => ("receivers", "^(receiver|endpoints)_"),
+            Self::Announcements => ("announcements", "^announce"),
+            Self::Tokens => ("tokens", "^token_"),
+            Self::Erasures => ("erasures", "^person_erased$"),
+            Self::SignIns => ("sign-ins", "^token_"),
+        }
+    }
+}
+
+impl FromStr for ActTopic {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let words = || Self::ALL.iter().map(|topic| topic.as_str()).collect::<Vec<_>>().join(", ");
+        Self::ALL
+            .iter()
+            .copied()
+            .find(|topic| topic.as_str() == text)
+            .ok_or_else(|| format!("expected one of {}", words()))
+    }
+}
+
+/// The acts to list. The default has all but the sign-ins.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ActFilter {
+    /// Only the acts of this group.
+    pub topic: Option<ActTopic>,
+    /// A part of the author's name, in any case.
+    pub author: Option<String>,
+    /// A part of anything that the act has recorded, in any case, or the name of its receiver.
+    pub about: Option<String>,
+    /// Only the acts of this time.
+    pub period: Period,
+}
+
+/// The place in the history at which a page ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ActCursor {
+    /// The time of the last act that was read.
+    pub at: DateTime<Utc>,
+    id: Uuid,
+}
+
+impl fmt::Display for ActCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}_{}", self.at.to_rfc3339_opts(SecondsFormat::Micros, true), self.id)
+    }
+}
+
+impl FromStr for ActCursor {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (at, id) = text.split_once('_').ok_or(())?;
+        Ok(Self { at: DateTime::parse_from_rfc3339(at).map_err(drop)?.to_utc(), id: id.parse().map_err(drop)? })
+    }
+}
+
+/// A page of the history.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ActPage<T> {
+    /// The acts that match.
+    pub acts: Vec<T>,
+    /// The start of the next page. `None` if the history ends here.
+    pub next: Option<ActCursor>,
+    /// The page ended because it has read its most acts, so the next one may have no match.
+    pub is_cut: bool,
+}
+
+#[derive(sqlx::FromRow)]
+struct Row {
+    id: Uuid,
+    #[sqlx(flatten)]
+    act: OperatorAct,
+    matches: bool,
+    nth: i64,
+}
+
+/// Reads up to `limit` acts behind `after`. `owners` are the receivers that `filter.about` names.
+pub(super) async fn act_page(
+    connection: &mut PgConnection,
+    filter: &ActFilter,
+    owners: &[String],
+    after: Option<ActCursor>,
+    limit: u32,
+) -> Result<ActPage<(Uuid, OperatorAct)>, sqlx::Error> {
+    let is_of_sign_ins = filter.topic == Some(ActTopic::SignIns);
+    let of_index = match is_of_sign_ins {
+        true => format!("({IS_ACT})"),
+        // The condition of events_without_sign_ins.
+        false => format!(
+            "case when e.kind in ('token_added', 'token_revoked')
+                  then not pg_catalog.starts_with(e.payload ->> 'by', 'token ') and e.is_act else {IS_ACT} end"
+        ),
+    };
+    let statement = format!(
+        "select e.*
+           from (select e.id, e.recorded_at, e.kind, e.payload,
+                        pg_catalog.row_number() over (order by e.recorded_at desc, e.id desc rows unbounded preceding) as nth,
+                        (($1::text is null or e.kind ~ $1)
+                         and (not $2 or pg_catalog.starts_with(e.payload ->> 'by', 'token '))
+                         and ($3::text is null or pg_catalog.strpos(pg_catalog.lower(e.payload ->> 'by'), pg_catalog.lower($3)) > 0)
+                         and ($4::text is null or e.payload ->> 'owner' = any ($5)
+                              or pg_catalog.strpos(pg_catalog.lower((e.payload - 'by')::text), pg_catalog.lower($4)) > 0)) is true as matches
+                   from postrider.events e
+                  where {of_index}
+                    and e.recorded_at >= coalesce($6, '-infinity'::timestamptz) and e.recorded_at < coalesce($7, 'infinity'::timestamptz)
+                    and (e.recorded_at, e.id) < (coalesce($8, 'infinity'::timestamptz), $9)
+                  order by e.recorded_at desc, e.id desc
+                  limit $10) e
+          where e.matches or e.nth = $10
+          order by e.recorded_at desc, e.id desc
+          limit $11"
+    );
+    let rows = sqlx::query_as(AssertSqlSafe(statement))
+        .bind(filter.topic.map(|topic| topic.word_and_kinds().1))
+        .bind(is_of_sign_ins)
+        .bind(&filter.author)
+        .bind(&filter.about)
+        .bind(owners)
+        .bind(filter.period.since)
+        .bind(filter.period.until)
+        .bind(after.map(|after| after.at))
+        .bind(after.map_or(Uuid::max(), |after| after.id))
+        .bind(READ)
+        .bind(i64::from(limit) + 1)
+        .persistent(false);
+    let mut rows: Vec<Row> = rows.fetch_all(connection).await?;
+    let place = |row: &Row| ActCursor { at: row.act.recorded_at, id: row.id };
+    let cut = rows.last().filter(|row| row.nth == READ).map(place);
+    rows.retain(|row| row.matches);
+    let has_more = rows.len() > limit as usize;
+    rows.truncate(limit as usize);
+    let next = if has_more { rows.last().map(place) } else { cut };
+    let acts = rows.into_iter().map(|row| (row.id, row.act)).collect();
+    Ok(ActPage { acts, next, is_cut: !has_more && next.is_some() })
+}

@@ -1,0 +1,115 @@
+//! The history of acts as people read it, with the names of receivers in place of their ids.
+
+mod acts;
+
+use std::collections::HashMap;
+
+use chrono::{DateTime, Utc};
+use serde::Serialize;
+use serde_json::{Value, json};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use self::acts::act_page;
+pub use self::acts::{ActCursor, ActFilter, ActPage, ActTopic};
+use super::logout::Clients;
+use super::scim::Destinations;
+use super::ssf::{StreamStatus, Streams};
+use super::webhook::Endpoints;
+use super::{receiver_names, receivers_named};
+use crate::queue::{self, Operator, OperatorAct};
+use crate::receivers::{ReceiverKind, Receivers};
+
+/// One act.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The id of its row in `postrider.events`.
+    pub id: Uuid,
+    /// When it was done.
+    pub recorded_at: DateTime<Utc>,
+    /// Its author.
+    pub by: String,
+    /// The kind of the event, such as `owner_held`.
+    pub kind: String,
+    /// The act in words, without the author.
+    pub words: String,
+    /// A line for each setting that it changed.
+    pub changes: Vec<String>,
+    /// All that it has recorded.
+    pub payload: Value,
+    /// The channel and the id of its receiver, if that is still registered.
+    #[serde(skip)]
+    pub receiver: Option<(String, String)>,
+}
+
+/// Reads up to `limit` acts behind `after`, the latest first. Call it outside a transaction: a role that may use only the queue
+/// fails to read the names of receivers, and then gets their ids.
+///
+/// # Errors
+/// The database failed.
+pub async fn page(
+    connection: &mut PgConnection,
+    filter: &ActFilter,
+    after: Option<ActCursor>,
+    limit: u32,
+) -> Result<ActPage<Entry>, sqlx::Error> {
+    let named = match &filter.about {
+        Some(name) => receivers_named(connection, None, name).await?,
+        None => Vec::new(),
+    };
+    let named: Vec<String> = named.into_iter().map(|receiver| receiver.id).collect();
+    let ActPage { acts, next, is_cut } = act_page(connection, filter, &named, after, limit).await?;
+    let owners: Vec<_> = acts.iter().map(|(_, act)| (channel(act), act.text("owner"))).collect();
+    let names = receiver_names(connection, &owners).await;
+    let names = names.inspect_err(|error| tracing::debug!(%error, "cannot read the names of receivers"));
+    let names = names.unwrap_or_default();
+    Ok(ActPage { acts: acts.iter().map(|(id, act)| entry(*id, act, &names)).collect(), next, is_cut })
+}
+
+fn entry(id: Uuid, act: &OperatorAct, names: &HashMap<(String, String), String>) -> Entry {
+    let owner = act.text("owner");
+    let receiver = (channel(act).to_owned(), owner.to_owned());
+    let name = names.get(&receiver);
+    // Other ids are readable, and could be a part of another word.
+    let words = match name.filter(|_| Uuid::try_parse(owner).is_ok()) {
+        Some(name) => act.words().replace(owner, name),
+        None => act.words(),
+    };
+    Entry {
+        id,
+        recorded_at: act.recorded_at,
+        by: act.by().to_owned(),
+        kind: act.kind.clone(),
+        words,
+        changes: act.changes(),
+        payload: act.payload().clone(),
+        receiver: name.is_some().then_some(receiver),
+    }
+}
+
+/// The channel of an act's owner. An act on a registered receiver names its kind instead.
+fn channel(act: &OperatorAct) -> &str {
+    let kinds = [
+        (Endpoints::NOUN, Endpoints.channels()),
+        (Clients::NOUN, Clients.channels()),
+        (Streams::NOUN, Streams.channels()),
+        (Destinations::NOUN, Destinations.channels()),
+    ];
+    let kind = kinds.into_iter().find(|(noun, _)| *noun == act.text("receiver"));
+    kind.and_then(|(_, channels)| channels.first().copied()).unwrap_or_else(|| act.text("channel"))
+}
+
+/// Records that an operator has paused, resumed or disabled a stream.
+///
+/// # Errors
+/// The database failed.
+pub async fn note_stream_status(
+    transaction: &mut PgConnection,
+    stream: Uuid,
+    status: StreamStatus,
+    by: &Operator,
+) -> Result<(), sqlx::Error> {
+    let act = json!({ "receiver": Streams::NOUN, "owner": stream, "status": status, "by": by.name() });
+    queue::note_event(transaction, "receiver_changed", &act).await
+}
