@@ -28,10 +28,15 @@ CREATE TABLE postrider.api_tokens (
     expires_at   timestamptz,
     -- What it may do besides managing receivers: events, mail, tokens.
     permissions  text[] NOT NULL DEFAULT '{}'::text[],
+    -- It has only its permissions, and manages neither receivers nor deliveries.
+    is_send_only boolean NOT NULL DEFAULT false,
     PRIMARY KEY (id),
     UNIQUE (digest),
     UNIQUE (name)
 );
+
+-- Finds the tokens that name a person, for erase. Its keys are postrider.address_keys.
+CREATE INDEX api_tokens_by_address ON postrider.api_tokens USING gin (string_to_array(btrim(regexp_replace(lower((name || ' ') || created_by), '(?:[^@]*[^@a-z0-9._+-])?([a-z0-9._+-]{0,64})[a-z0-9._+-]*(@[a-z0-9]{0,63})|[^@]+$', ((chr(92) || '1') || chr(92)) || '2 ', 'g')), ' ')) WITH (fastupdate=off);
 
 -- Lists a customer's tokens.
 CREATE INDEX api_tokens_by_customer ON postrider.api_tokens (customer, id)
@@ -95,6 +100,8 @@ CREATE TABLE postrider.compatibility (
     -- When `postrider dev` last started here. A built-in channel that was declared later was declared by a real
     -- service.
     dev_started_at     timestamptz,
+    -- The issuer and the fingerprints of the keys at the last start, by flag. Other ones suggest a copy of production.
+    last_settings      jsonb NOT NULL DEFAULT '{}'::jsonb,
     PRIMARY KEY (only_row),
     CHECK (only_row)
 );
@@ -395,9 +402,29 @@ CREATE TABLE postrider.events (
     PRIMARY KEY (id)
 );
 
+-- Finds the acts that name a person, for erase. Its keys are postrider.address_keys.
+CREATE INDEX events_by_address ON postrider.events USING gin (string_to_array(btrim(regexp_replace(lower(regexp_replace(payload::text, repeat(chr(92), 2) || '.', ' ', 'g')), '(?:[^@]*[^@a-z0-9._+-])?([a-z0-9._+-]{0,64})[a-z0-9._+-]*(@[a-z0-9]{0,63})|[^@]+$', ((chr(92) || '1') || chr(92)) || '2 ', 'g')), ' ')) WITH (fastupdate=off)
+    WHERE 
+CASE
+    WHEN is_act OR (kind = ANY (ARRAY['delivery_retried', 'delivery_cancelled', 'deliveries_retried', 'deliveries_cancelled', 'deliveries_made_due', 'deliveries_moved', 'owner_held', 'owner_released', 'channel_held', 'channel_released'])) THEN strpos(payload::text, '@') > 0
+    ELSE NULL::boolean
+END;
+
 -- The acts of operators. Early releases wrote the listed kinds without is_act.
 CREATE INDEX events_of_operators ON postrider.events (recorded_at, id)
     WHERE is_act OR (kind = ANY (ARRAY['delivery_retried', 'delivery_cancelled', 'deliveries_retried', 'deliveries_cancelled', 'deliveries_made_due', 'deliveries_moved', 'owner_held', 'owner_released', 'channel_held', 'channel_released']));
+
+-- Finds the ids of removed receivers by their name or customer, for the search.
+CREATE INDEX events_of_removed_receivers ON postrider.events (lower("left"(split_part(payload ->> 'name', ' (', 1), 200)))
+    WHERE kind = 'receiver_removed';
+
+-- The same without the tokens that a portal adds and revokes.
+CREATE INDEX events_without_sign_ins ON postrider.events (recorded_at, id)
+    WHERE 
+CASE
+    WHEN kind = ANY (ARRAY['token_added', 'token_revoked']) THEN NOT starts_with(payload ->> 'by', 'token ') AND is_act
+    ELSE is_act OR (kind = ANY (ARRAY['delivery_retried', 'delivery_cancelled', 'deliveries_retried', 'deliveries_cancelled', 'deliveries_made_due', 'deliveries_moved', 'owner_held', 'owner_released', 'channel_held', 'channel_released']))
+END;
 
 -- Like queue_migrations, for the schema postrider_identity. Numbers after 16 have a minus sign.
 CREATE TABLE postrider.identity_migrations (
@@ -426,6 +453,29 @@ CREATE TYPE postrider.new_delivery AS (
     traceparent  text,
     -- Cancels the waiting delivery with the same dedup key, instead of yielding to it.
     replaces     boolean
+);
+
+-- The bulk retries and cancels that the admin page and the API have offered, and their results.
+CREATE TABLE postrider.operator_plans (
+    id         uuid NOT NULL,
+    -- retry or cancel.
+    action     text NOT NULL,
+    -- A delivery whose status has changed since then is skipped.
+    planned_at timestamptz NOT NULL,
+    -- Their ids, 16 bytes each. Empty once the plan has ended.
+    deliveries bytea NOT NULL,
+    planned    integer NOT NULL,
+    -- planned, running, stopped or done.
+    state      text NOT NULL DEFAULT 'planned',
+    -- The operator who confirmed it.
+    run_by     text,
+    -- The deliveries that were changed or skipped. It commits with each batch.
+    seen       integer NOT NULL DEFAULT 0,
+    done       integer NOT NULL DEFAULT 0,
+    under_way  integer NOT NULL DEFAULT 0,
+    -- The last change. An hour later the plan has expired, and the next new plan deletes it.
+    touched_at timestamptz NOT NULL DEFAULT statement_timestamp(),
+    PRIMARY KEY (id)
 );
 
 -- The most attempts that begin in a second, for owners with a rate of their own.

@@ -5,6 +5,12 @@ mod advice;
 mod again;
 #[cfg(feature = "http")]
 pub(crate) mod body_limit;
+#[doc(hidden)]
+pub mod holds;
+#[doc(hidden)]
+pub mod erase;
+#[doc(hidden)]
+pub mod history;
 pub mod logout;
 pub mod mail;
 mod old_url;

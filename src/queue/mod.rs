@@ -89,6 +89,7 @@ pub use self::inspect::log::Log;
 pub use self::inspect::messages;
 #[doc(hidden)]
 pub use self::inspect::of_owner::{Backlog, activity_of_owner, backlogs};
+pub(crate) use self::inspect::operator_acts::IS_ACT;
 #[doc(hidden)]
 pub use self::inspect::operator_acts::{OperatorAct, operator_acts};
 #[doc(hidden)]
@@ -110,12 +111,17 @@ pub use self::operate::make_due::make_due;
 pub use self::operate::make_due::{Waiting, make_all_due, send_now};
 pub(crate) use self::operate::make_due::{make_deferred_due, make_redirected_due};
 pub use self::operate::metadata::set_metadata;
+pub(crate) use self::operate::plan::Planner;
+#[doc(hidden)]
+pub use self::operate::plan::{Plan, PlanPart, PlanResult, Remark, Rule};
 pub use self::operate::purge::{Deleted, delete_of_owner, delete_settled};
 pub(crate) use self::operate::redirect::{count_elsewhere, follow_receivers, redirect};
 pub use self::operate::relocate::{Relocation, relocate};
 pub use self::operate::select::{Selected, select, select_in};
 pub(crate) use self::operate::single::note_event;
 pub use self::operate::single::{OperateError, Operator, cancel, retry};
+#[cfg(feature = "http")]
+pub(crate) use self::operate::stored_plan::{PlanState, StoredPlan};
 pub use self::ordering::keys::{KeyState, cancel_through, key_state};
 pub(crate) use self::ordering::leave::leave_key;
 pub use self::ordering::newer::newer_waits;
@@ -131,6 +137,9 @@ pub use self::outcome::history::{AttemptRow, attempts};
 use self::outcome::locked::LockedOutcomes;
 pub use self::outcome::prepare::Preparing;
 use self::owners::OwnerLimits;
+pub(crate) use self::owners::channel_holds::hold_channels;
+#[doc(hidden)]
+pub use self::owners::channel_holds::{HeldChannel, held_channels};
 pub use self::owners::channel_holds::{hold_channel, is_held, release_channel};
 pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
 pub(crate) use self::owners::failing::put_first;
@@ -365,7 +374,7 @@ impl Queue for PgQueue {
         // No sooner, because the next suspect may end this process before the outcome is written.
         let written = ended.iter().zip(&recorded.settled).filter(|(_, settled)| **settled != Settled::Unrecorded);
         self.attempts_ended(channel, written.map(|(one, _)| one.token));
-        self.observers.tell_of(channel, ended, &recorded.settled);
+        self.observers.tell_of(channel, ended, &recorded.settled, Effect::why_not_sent);
         self.watch.note(channel, ended);
         if !successors.is_empty() {
             self.note_claimed(channel, successors.len());

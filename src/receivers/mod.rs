@@ -8,6 +8,7 @@
 
 #[cfg(feature = "http")]
 mod backlog;
+mod changes;
 mod error;
 mod find;
 mod life;
@@ -21,7 +22,12 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 #[cfg(feature = "http")]
+#[doc(hidden)]
+pub use self::backlog::prepare_removal;
+#[cfg(feature = "http")]
 pub(crate) use self::backlog::shorten_backlog;
+#[cfg(feature = "http")]
+pub(crate) use self::changes::Snapshot;
 pub use self::error::{ReceiverError, refusal};
 pub(crate) use self::find::find;
 #[cfg(feature = "http")]
@@ -74,8 +80,14 @@ pub trait Receivers: Send + Sync {
 pub trait ReceiverKind: Receivers {
     /// The word for one of them in messages.
     const NOUN: &'static str;
+    /// The effects of a removal besides the cancelled deliveries, in whole sentences.
+    const REMOVAL: &'static str = "It gets no more messages.";
     /// Whether an attempt uses the receiver's current URL, so that waiting deliveries cannot keep an old one.
     const READS_URL_AT_SEND: bool = false;
+    /// A statement that locks the receiver `$1` and selects two JSON objects for the history: its settings, and values that
+    /// change with its secrets. The history gets only the names of the second.
+    #[doc(hidden)]
+    const RECORDED: Option<&'static str> = None;
 
     /// The settings besides the URL. Each is optional: a new receiver gets the default, and a change keeps the value.
     type Settings: Default + PartialEq + Sync;

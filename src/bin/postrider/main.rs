@@ -15,7 +15,6 @@ mod json;
 mod logging;
 mod login;
 mod memory;
-mod moment;
 mod operator;
 mod progress;
 mod serve;
@@ -32,10 +31,11 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use clap::FromArgMatches;
 use clap::parser::ValueSource;
-use clap::{CommandFactory, FromArgMatches};
+use postrider::model::time::duration;
 use postrider::service::failure;
-use postrider::service::settings::{duration, secrecy};
+use postrider::service::settings::secrecy;
 
 use self::arguments::{Arguments, Command, Global};
 use self::commands::{
@@ -49,8 +49,8 @@ const LEFTOVERS: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
     memory::return_large_buffers();
-    let settings::Read { matches, warnings } = match settings::read(Arguments::command(), std::env::args_os().collect())
-    {
+    let given: Vec<_> = std::env::args_os().collect();
+    let settings::Read { matches, warnings } = match settings::read(arguments::help::command(&given), given) {
         Ok(read) => read,
         Err(failure) => return report(&failure),
     };
@@ -126,6 +126,8 @@ async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output
         Command::Streams(command) => unless_interrupted(&mut signals, streams::run(global, command)).await,
         Command::Scim(command) => unless_interrupted(&mut signals, scim::run(global, command)).await,
         Command::Test(command) => unless_interrupted(&mut signals, test::run(global, command)).await,
+        Command::History(arguments) => unless_interrupted(&mut signals, commands::history::run(global, arguments)).await,
+        Command::Erase(arguments) => unless_interrupted(&mut signals, commands::erase::run(global, arguments)).await,
         Command::Tokens(command) => unless_interrupted(&mut signals, commands::tokens::run(global, command)).await,
         Command::Webhooks(command) => unless_interrupted(&mut signals, webhooks::run(global, command)).await,
     };

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use crate::identity::{ListedClient, clients};
 use crate::keys::signing::SigningAlgorithm;
+use crate::model::delivery::MAX_KEY_BYTES;
 use crate::model::names;
 use crate::outbound::AddressPolicy;
 use crate::queue::TEST_SUBJECT;
@@ -65,6 +66,15 @@ impl Receivers for Clients {
 #[async_trait]
 impl ReceiverKind for Clients {
     const NOUN: &'static str = "client";
+    const RECORDED: Option<&'static str> = Some(
+        "select pg_catalog.jsonb_build_object(
+                    'url', c.backchannel_logout_uri, 'name', c.name, 'algorithm', c.id_token_signed_response_alg,
+                    'jti_per_attempt', c.logout_jti_per_attempt, 'omit_typ', c.logout_omit_typ, 'retry_400', c.logout_retry_400),
+                '{}'::jsonb
+           from postrider_identity.oidc_clients c where c.id = $1 for no key update",
+    );
+    const REMOVAL: &'static str =
+        "The client is deleted from the identity schema. To stop only its logouts, clear its URL.";
     type Settings = ClientSettings;
     type Details = ListedClient;
 
@@ -76,6 +86,13 @@ impl ReceiverKind for Clients {
         _: &AddressPolicy,
     ) -> Result<String, ReceiverError> {
         let id = settings.id.as_deref().filter(|id| !id.is_empty()).ok_or(ReceiverError::Missing("id"))?;
+        // The id becomes the owner of deliveries, so a longer one would fail the host's logouts.
+        if id.len() > MAX_KEY_BYTES {
+            return Err(ReceiverError::Invalid {
+                setting: "id",
+                why: format!("an id has at most {MAX_KEY_BYTES} bytes"),
+            });
+        }
         let insert =
             "insert into postrider_identity.oidc_clients (id, name) values ($1, $1) on conflict (id) do nothing";
         sqlx::query(insert).bind(id).execute(&mut *connection).await?;

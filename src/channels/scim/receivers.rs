@@ -98,6 +98,12 @@ impl Receivers for Destinations {
 #[async_trait]
 impl ReceiverKind for Destinations {
     const NOUN: &'static str = "destination";
+    const RECORDED: Option<&'static str> = Some(
+        "select pg_catalog.jsonb_build_object('url', d.base_url, 'name', d.name, 'authorization', d.secret, 'method', d.method),
+                '{}'::jsonb
+           from postrider_identity.scim_destinations d where d.id = $1::uuid for no key update",
+    );
+    const REMOVAL: &'static str = "Its accounts and groups stay there, and are no longer updated or deactivated.";
     // The ids that a destination gave to accounts and groups are stored once, not for each URL.
     const READS_URL_AT_SEND: bool = true;
     type Settings = DestinationSettings;

@@ -124,6 +124,14 @@ impl Receivers for Streams {
 #[async_trait]
 impl ReceiverKind for Streams {
     const NOUN: &'static str = "stream";
+    const RECORDED: Option<&'static str> = Some(
+        "select pg_catalog.jsonb_build_object(
+                    'url', s.endpoint, 'name', s.receiver, 'audience', s.audience, 'authorization', s.secret, 'events', s.events,
+                    'algorithm', s.algorithm, 'subject_format', s.subject_format, 'subject_claim', s.subject_claim),
+                '{}'::jsonb
+           from postrider_identity.event_streams s where s.id = $1::uuid for no key update",
+    );
+    const REMOVAL: &'static str = "It gets no more security events.";
     type Settings = StreamSettings;
     type Details = StreamDetails;
 

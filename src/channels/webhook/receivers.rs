@@ -95,6 +95,18 @@ impl Receivers for Endpoints {
 #[async_trait]
 impl ReceiverKind for Endpoints {
     const NOUN: &'static str = "endpoint";
+    const RECORDED: Option<&'static str> = Some(
+        "select pg_catalog.jsonb_build_object(
+                    'url', e.url, 'customer', e.owner, 'event_types', e.event_types, 'description', e.description,
+                    'is_ordered', e.is_ordered, 'header_names', e.header_names,
+                    'per_second', (select r.per_second from postrider.owner_rates r where r.channel = 'webhook' and r.owner = $1)),
+                pg_catalog.jsonb_build_object(
+                    'secret', nullif(e.generation, 1),
+                    'headers', (select pg_catalog.jsonb_agg(s.value) from pg_catalog.jsonb_each(e.sealed) s
+                                 where s.key like 'headers %'))
+           from postrider.webhook_endpoints e where e.id = $1::text::uuid for no key update of e",
+    );
+    const REMOVAL: &'static str = "Its secret and its headers are deleted.";
     type Settings = EndpointSettings;
     type Details = EndpointDetails;
 
