@@ -15,13 +15,16 @@ use uuid::Uuid;
 
 use super::call::Call;
 use super::customer;
+use super::holds::{HeldChannel, held_channels};
+use super::inputs::period;
 use super::openapi::Route;
 use super::paging::{Paging, cursor};
 use super::problem::Refusal;
 use super::receivers::about_state;
 use crate::channels;
 use crate::channels::search::{Criteria, Criterion};
-use crate::queue::{self, DeliveryRow, Filter, Period};
+use crate::model::time::Moment;
+use crate::queue::{self, DeliveryRow, Filter};
 
 pub(super) const ORDER: &str = "The newest delivery comes first, and no change of status makes the pages skip or repeat one. \
                                 A page can be short or empty although more follow: then it has `searched_back_to`.";
@@ -72,8 +75,12 @@ struct Delivery {
     destination: String,
     /// The earliest start of the next attempt, if one is planned.
     next_attempt_at: Option<DateTime<Utc>>,
-    /// The status code or kind of error of the last attempt.
+    /// The status code or kind of error of the last attempt. A success has one only if it was not sent.
     last_error: Option<String>,
+    /// Why it succeeded without a send, in words. The receiver got nothing.
+    not_sent: Option<String>,
+    /// Nothing of its channel is sent until an operator releases that.
+    is_channel_held: bool,
     /// The latest 20 attempts, the oldest first.
     attempts: Vec<Attempt>,
 }
@@ -81,7 +88,7 @@ struct Delivery {
 /// A delivery that is being sent, or waits for a retry, is `pending`.
 #[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-enum DeliveryStatus {
+pub(super) enum DeliveryStatus {
     Pending,
     Succeeded,
     Failed,
@@ -157,11 +164,14 @@ async fn show(
     let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
     let mut topics = channels::topics(connection, &ids).await?;
     let mut attempts = queue::attempt_logs(connection, &ids).await?;
+    let held = held_channels(call, connection).await?;
     let show = |row: DeliveryRow| {
         Ok(Delivery {
             id: row.id,
             event_type: topics.remove(&row.id).and_then(|topic| topic.event_type),
             reference: row.reference().map(str::to_owned),
+            not_sent: row.not_sent().map(str::to_owned),
+            is_channel_held: held.iter().any(|held| held.channel == row.channel),
             channel: row.channel,
             owner: row.owner,
             status: serde_json::from_value(row.status.into()).map_err(sqlx::Error::decode)?,
@@ -196,10 +206,13 @@ async fn shown(call: &Call, connection: &mut PgConnection, id: &str) -> Result<D
 pub(super) struct Filters {
     /// Only those with this status.
     status: Option<DeliveryStatus>,
-    /// Only those that entered their status at this time or later.
-    since: Option<DateTime<Utc>>,
-    /// Only those that entered their status before this time.
-    until: Option<DateTime<Utc>>,
+    /// Only those that entered their status at this time or later. Also takes a date, a time without an offset (UTC), or a
+    /// duration before now such as `3h`.
+    #[param(value_type = Option<DateTime<Utc>>)]
+    since: Option<Moment>,
+    /// Only those that entered their status before this time, which must be later than `since`. A date is the beginning of its day.
+    #[param(value_type = Option<DateTime<Utc>>)]
+    until: Option<Moment>,
     /// Only those with this event type or template, in any letter case. `invoice.*` matches all that begin so.
     event_type: Option<String>,
     /// Only those with this reference, in any letter case.
@@ -210,19 +223,24 @@ pub(super) struct Filters {
 }
 
 impl Filters {
-    fn criteria(self, channel: Option<ChannelName>, owner: Option<String>) -> Result<Criteria, Refusal> {
+    async fn criteria(
+        self,
+        connection: &mut PgConnection,
+        channel: Option<ChannelName>,
+        owner: Option<String>,
+    ) -> Result<Criteria, Refusal> {
         let error = self.error.as_deref().map(Reason::stored).transpose();
         let error =
             error.map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, format!("error is not valid: {error}")))?;
         let filter = Filter { channel, owner, status: self.status.map(Status::from), error, ..Filter::default() };
-        let criteria = Criteria::new(filter, Period { since: self.since, until: self.until });
+        let criteria = Criteria::new(filter, period(connection, self.since, self.until).await?);
         Ok(criteria.with([(Criterion::EventType, self.event_type), (Criterion::Reference, self.reference)]))
     }
 }
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-struct Among {
+pub(super) struct Among {
     /// Only those of this channel.
     channel: Option<String>,
     /// Only those of this customer's endpoints. Letter case matters. A customer's token implies it.
@@ -233,6 +251,8 @@ struct Among {
     to: Option<String>,
     /// Only the e-mail with this `Message-ID`.
     message_id: Option<String>,
+    /// Only the e-mails of the announcement with this id. A plan that cancels them withdraws it.
+    announcement: Option<Uuid>,
 }
 
 /// One page of a search.
@@ -246,6 +266,8 @@ pub(super) struct DeliveryPage {
     /// too, and `next` goes on there.
     #[schema(required)]
     searched_back_to: Option<DateTime<Utc>>,
+    /// The channels that are held as a whole.
+    held_channels: Vec<HeldChannel>,
 }
 
 /// The content of a cursor: the id that the next page begins behind.
@@ -262,15 +284,27 @@ async fn list(
     Query(filters): Query<Filters>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<DeliveryPage>, Refusal> {
+    let connection = &mut *call.connect().await?;
+    let criteria = matching(&call, connection, among, filters).await?;
+    page(&call, connection, &criteria, &paging).await
+}
+
+/// The criteria of a search among all deliveries.
+pub(super) async fn matching(
+    call: &Call,
+    connection: &mut PgConnection,
+    among: Among,
+    filters: Filters,
+) -> Result<Criteria, Refusal> {
     let channel = among.channel.as_deref().map(str::parse::<ChannelName>).transpose();
     let channel = channel.map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error))?;
-    let criteria = filters.criteria(channel, None)?.with([
+    Ok(filters.criteria(connection, channel, None).await?.with([
         (Criterion::Customer, call.customer_meant(among.customer)?),
         (Criterion::Receiver, among.receiver),
         (Criterion::To, among.to),
         (Criterion::MessageId, among.message_id),
-    ]);
-    page(&call, &mut *call.connect().await?, &criteria, &paging).await
+        (Criterion::Announcement, among.announcement.map(|id| id.to_string())),
+    ]))
 }
 
 /// A page of the deliveries of one receiver. The caller has checked that the token may see them.
@@ -281,7 +315,8 @@ pub(super) async fn log(
     filters: Filters,
     paging: &Paging,
 ) -> Result<Json<DeliveryPage>, Refusal> {
-    page(call, connection, &filters.criteria(Some(receiver.channel), Some(receiver.id))?, paging).await
+    let criteria = filters.criteria(connection, Some(receiver.channel), Some(receiver.id)).await?;
+    page(call, connection, &criteria, paging).await
 }
 
 async fn page(
@@ -291,10 +326,11 @@ async fn page(
     paging: &Paging,
 ) -> Result<Json<DeliveryPage>, Refusal> {
     let after = paging.after()?.map(|(Place::Id(id) | Place::OfEarlierRelease(_, id))| id);
-    let search = customer::narrow(call, criteria.search(connection).await?);
+    let search = customer::search(call, connection, criteria).await?;
     let page = search.page(connection, after, paging.limit()?).await?;
     let items = show(call, connection, page.rows).await?;
-    Ok(Json(DeliveryPage { items, next: page.next.and_then(cursor), searched_back_to: page.back_to }))
+    let held_channels = held_channels(call, connection).await?;
+    Ok(Json(DeliveryPage { items, held_channels, next: page.next.and_then(cursor), searched_back_to: page.back_to }))
 }
 
 async fn get(call: Call, Path(id): Path<String>) -> Result<Json<DeliveryWithPayload>, Refusal> {

@@ -23,12 +23,14 @@ mod customer_tokens;
 mod deliveries;
 mod enums;
 mod guard;
+mod holds;
 mod inputs;
 mod kinds;
 mod limits;
 mod once;
 mod openapi;
 mod paging;
+mod plans;
 mod problem;
 mod receivers;
 mod record;
@@ -138,7 +140,9 @@ pub fn router(api: Api) -> Router {
         receivers::routes::<Streams>(),
         receivers::routes::<Destinations>(),
         deliveries::routes(),
+        plans::routes(),
         summary::routes(),
+        holds::routes(),
         record::routes(),
         customer_tokens::routes(),
     ];
