@@ -94,7 +94,8 @@ async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a
                 "{request}: {shown}"
             );
         }
-        let needs_permission = [" /events", " /mail", " /tokens"].iter().any(|path| request.contains(path));
+        let needs_permission =
+            request.ends_with(" /events") || request.ends_with(" /mail") || request.contains(" /tokens");
         if needs_permission {
             let own = body.to_string().replace("globex", "acme").parse().unwrap();
             acme.send(request, own).await.refused(403, "a customer's token may not");
