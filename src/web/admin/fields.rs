@@ -10,7 +10,7 @@ use super::problem::Problem;
 use crate::queue::Filter;
 
 /// The fields that filter deliveries.
-pub(super) const FILTER: [&str; 16] = [
+pub(super) const FILTER: [&str; 17] = [
     "status",
     "channel",
     "owner",
@@ -26,6 +26,7 @@ pub(super) const FILTER: [&str; 16] = [
     "event_type",
     "reference",
     "message_id",
+    "announcement",
     "text",
 ];
 

@@ -25,6 +25,7 @@
 //! ```
 
 mod act;
+mod announcements;
 mod channel;
 mod chart;
 mod criteria;
@@ -273,6 +274,7 @@ fn pages(admin: Admin) -> Router {
         .merge(edit::routes())
         .route("/holds", get(holds::show).post(holds::change))
         .route("/channels/{name}", get(channel::show).post(channel::act))
+        .route("/announcements/{id}", get(announcements::show))
         .route("/replicas", get(replicas::show))
         .route("/history", get(history::show))
         .route("/assets/{name}", get(view::asset))

@@ -19,6 +19,7 @@ use super::call::Call;
 use super::customer;
 use super::customer_rate::{self, Inheritance};
 use super::deliveries::{self, DeliveryPage, Filters};
+use super::holds::{HeldChannel, held_channels};
 use super::kinds::{Common, Resource, Wanted};
 use super::openapi::Route;
 use super::paging::{Page, Paging};
@@ -101,18 +102,20 @@ pub(super) async fn known<K: Resource>(
     }
 }
 
-fn show<K: Resource>(call: &Call, listed: Listed<K::Details>, at_old_url: Option<u64>) -> K::Shown {
+fn show<K: Resource>(call: &Call, listed: Listed<K::Details>, held: &[HeldChannel], at_old_url: Option<u64>) -> K::Shown {
     let Listed { receiver, details, held_since, held_by, hold_kind } = listed;
     let url = receiver.url.map(|url| call.shown_url(url));
     let held_by = held_by.filter(|_| call.customer().is_none());
-    K::show(Common { id: receiver.id, url, hold_kind, held_since, held_by, at_old_url }, details)
+    let is_channel_held = held.iter().any(|held| held.channel == receiver.channel.as_str());
+    K::show(Common { id: receiver.id, url, hold_kind, held_since, held_by, is_channel_held, at_old_url }, details)
 }
 
 async fn shown<K: Resource>(call: &Call, connection: &mut PgConnection, id: &str) -> Result<Json<K::Shown>, Refusal> {
     let wanted = Wanted { id: Some(id), name: call.customer(), after: None, limit: 1 };
     let found = K::read(connection, &wanted).await?.pop().ok_or_else(|| Refusal::missing(K::NOUN))?;
     let at_old_url = receivers::at_old_url(connection, &found.receiver).await?;
-    Ok(Json(show::<K>(call, found, Some(at_old_url))))
+    let held = held_channels(call, connection).await?;
+    Ok(Json(show::<K>(call, found, &held, Some(at_old_url))))
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -144,11 +147,13 @@ async fn list<K: Resource>(
     admit::<K>(&call)?;
     let (name, after, limit) = (call.customer_meant(named.name()?)?, paging.after::<String>()?, paging.limit()?);
     let wanted = Wanted { id: None, name: name.as_deref(), after: after.as_deref(), limit: limit + 1 };
-    let mut found = K::read(&mut *call.connect().await?, &wanted).await?;
+    let mut connection = call.connect().await?;
+    let held = held_channels(&call, &mut connection).await?;
+    let mut found = K::read(&mut connection, &wanted).await?;
     let has_more = found.len() > limit as usize;
     found.truncate(limit as usize);
     let end = found.last().filter(|_| has_more).map(|last| last.receiver.id.clone());
-    Ok(Json(Page::new(found.into_iter().map(|one| show::<K>(&call, one, None)).collect(), end)))
+    Ok(Json(Page::new(found.into_iter().map(|one| show::<K>(&call, one, &held, None)).collect(), end)))
 }
 
 async fn get<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {

@@ -9,7 +9,7 @@ use support::TestDatabase;
 use support::program::{command, run, run_command};
 
 /// Every field of a delivery, as documented in docs/cli.md. Fields may be added; none goes and none changes.
-const FIELDS: [&str; 19] = [
+const FIELDS: [&str; 20] = [
     "attempts",
     "channel",
     "claimable",
@@ -23,6 +23,7 @@ const FIELDS: [&str; 19] = [
     "last_error",
     "leased_until",
     "metadata",
+    "not_sent",
     "ordering_key",
     "ordinal",
     "owner",

@@ -220,6 +220,10 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
         operator.enter(&suggested).await.ok();
         operator.followed.insert(suggested);
     }
+    operator.follow("deliveries hold --channel announcement --all").await;
+    operator.type_with_flag("deliveries hold --all-mail").await.ok();
+    operator.follow("deliveries list").await;
+    operator.follow("announce --subject News --text-file -").await;
     // The API suggests this one; tests/program/web/api/record.rs provokes it.
     operator.adapt("tokens add NAME --allow mail", &[("NAME", "portal")]).await;
     operator.type_with_flag(&format!("clients add other --url {}", uri(refusing.port()))).await.ok();

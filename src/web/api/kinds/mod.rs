@@ -37,6 +37,8 @@ pub(super) struct Common {
     /// The author of the hold. A customer's token does not see it.
     #[schema(required)]
     pub(super) held_by: Option<String>,
+    /// Its whole channel is held, so it gets nothing even without a hold of its own.
+    pub(super) is_channel_held: bool,
     /// How many of its pending and failed deliveries keep an earlier URL. A retry, a replay or a change with
     /// `redirect_waiting=true` sends them to this one. Lists leave it out.
     #[serde(skip_serializing_if = "Option::is_none")]

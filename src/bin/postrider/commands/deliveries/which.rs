@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use clap::Args;
 use postrider::channels::search::{Criteria, Criterion};
+use postrider::model::time::{EmptyRange, Moment};
 use postrider::queue::{Filter, Period};
 use postrider_actors::{ChannelName, Reason, Status};
 use sqlx::PgConnection;
 
-use crate::connection::failed;
+use super::list::database_now;
 use crate::duration;
-use crate::failure::Failure;
-use crate::moment::{self, Moment};
+use crate::failure::{Exit, Failure};
 
 /// Filters that must all match.
 #[derive(Debug, Clone, Args)]
@@ -43,6 +43,9 @@ pub(crate) struct FilterArguments {
     /// Only the e-mail with this Message-ID.
     #[arg(long, value_name = "ID")]
     message_id: Option<String>,
+    /// Only the e-mails of this announcement. A cancel of them withdraws it.
+    #[arg(long, value_name = "ID")]
+    announcement: Option<uuid::Uuid>,
     /// Only this subject.
     #[arg(long)]
     subject: Option<String>,
@@ -53,7 +56,7 @@ pub(crate) struct FilterArguments {
     #[arg(long, value_name = "CODE|KIND", value_parser = Reason::stored)]
     error: Option<Reason>,
     /// Only deliveries that have had their status for longer than this.
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_age)]
     older_than: Option<Duration>,
     #[command(flatten)]
     period: PeriodArguments,
@@ -63,10 +66,10 @@ pub(crate) struct FilterArguments {
 #[derive(Debug, Clone, Args)]
 pub(crate) struct PeriodArguments {
     /// Only what happened at this time or later: '2026-01-31 09:30' (UTC), or 3h for three hours ago.
-    #[arg(long, value_name = "TIME", value_parser = moment::parse)]
+    #[arg(long, value_name = "TIME")]
     pub(crate) since: Option<Moment>,
-    /// Only what happened before this time.
-    #[arg(long, value_name = "TIME", value_parser = moment::parse)]
+    /// Only what happened before this time. A date stands for the beginning of its day.
+    #[arg(long, value_name = "TIME")]
     until: Option<Moment>,
 }
 
@@ -77,14 +80,12 @@ impl PeriodArguments {
 
     /// The period by the database's clock.
     pub(crate) async fn resolve(&self, connection: &mut PgConnection) -> Result<Period, Failure> {
-        let mut resolve = async |moment: Option<Moment>| match moment {
-            Some(moment) => {
-                moment.resolve(&mut *connection).await.map(Some).map_err(failed("reading the database's clock"))
-            }
-            None => Ok(None),
-        };
-        Ok(Period { since: resolve(self.since).await?, until: resolve(self.until).await? })
+        Period::between(self.since, self.until, database_now(connection).await?).map_err(empty)
     }
+}
+
+fn empty(range: EmptyRange) -> Failure {
+    Failure::new(Exit::Usage, "cannot use --since").because(&range)
 }
 
 impl FilterArguments {
@@ -93,10 +94,16 @@ impl FilterArguments {
     }
 
     pub(super) async fn criteria(&self, connection: &mut PgConnection) -> Result<Criteria, Failure> {
-        Ok(self.in_period(self.period.resolve(connection).await?))
+        let period = self.period.resolve(connection).await?;
+        if self.older_than.is_some() {
+            EmptyRange::check_beginning(period.since, self.older_than, database_now(connection).await?)
+                .map_err(empty)?;
+        }
+        Ok(self.in_period(period))
     }
 
     fn in_period(&self, period: Period) -> Criteria {
+        let announcement = self.announcement.map(|id| id.to_string());
         Criteria::new(self.filter(), period).with([
             (Criterion::To, self.to.as_ref()),
             (Criterion::Customer, self.customer.as_ref()),
@@ -104,6 +111,7 @@ impl FilterArguments {
             (Criterion::EventType, self.event_type.as_ref()),
             (Criterion::Reference, self.reference.as_ref()),
             (Criterion::MessageId, self.message_id.as_ref()),
+            (Criterion::Announcement, announcement.as_ref()),
         ])
     }
 
