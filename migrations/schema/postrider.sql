@@ -100,7 +100,7 @@ CREATE TABLE postrider.compatibility (
     -- When `postrider dev` last started here. A built-in channel that was declared later was declared by a real
     -- service.
     dev_started_at     timestamptz,
-    -- The issuer and the fingerprints of the keys at the last start, by flag. Other ones suggest a copy of production.
+    -- The issuer and the fingerprints of the webhook keys at the last start. Others suggest a copy of production.
     last_settings      jsonb NOT NULL DEFAULT '{}'::jsonb,
     PRIMARY KEY (only_row),
     CHECK (only_row)

@@ -1,78 +1,41 @@
-//! Notices a start with other keys or another issuer than the database's last one, as on a copy of production.
+//! Warns of a start with another issuer or webhook key than the database's last one, as on a copy of production.
 //!
-//! Other settings alone may be a deliberate change, and a restored database alone may be a recovery. Only both together hold
-//! the channels.
+//! It stops nothing. A recovery that has lost its keys looks the same, and its password resets must go out.
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use sqlx::PgConnection;
 use sqlx::types::Json;
-use sqlx::{Connection, PgConnection};
 
 use super::check::Check;
 use crate::host::channel::Channels;
-use crate::model::service::SharedSetting;
-use crate::queue::{self, Operator, SEND_OFF, declared};
+use crate::queue::SEND_OFF;
 
-const NAME: &str = "copy";
-const AUTHOR: &str = "postrider (this database seems to be a copy)";
-
-/// The values that a setting had at the last start of a process that sends. Other releases read it from the database.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-struct Remembered {
-    values: Vec<String>,
-    /// The object ids of the database and of one table. A dump that is restored gets new ones, but a snapshot keeps them.
-    place: String,
-}
+/// The values of each flag. Other releases read them from the database.
+type Values = BTreeMap<String, Vec<String>>;
 
 /// Compares the settings of `channels` with the remembered ones, and remembers them.
 pub(super) async fn examine(connection: &mut PgConnection, channels: &Channels) -> Result<Vec<Check>, sqlx::Error> {
     let sending = channels.registered().map(|(_, policy)| policy.service()).filter(|service| service.can_send());
-    let settings = sending.flat_map(|service| &service.settings).filter(|setting| !setting.values.is_empty());
-    let settings: BTreeMap<&str, &SharedSetting> = settings.map(|setting| (setting.flag.as_str(), setting)).collect();
-    let (Json(before), place): (Json<BTreeMap<String, Remembered>>, String) = sqlx::query_as(
-        "select c.last_settings, d.oid || '/' || c.tableoid
-           from postrider.compatibility c, pg_catalog.pg_database d
-          where d.datname = pg_catalog.current_database()",
-    )
-    .fetch_one(&mut *connection)
-    .await?;
-    let remembered = |setting: &SharedSetting| Remembered { values: setting.values.clone(), place: place.clone() };
-    let now: BTreeMap<&str, Remembered> = settings.iter().map(|(flag, setting)| (*flag, remembered(setting))).collect();
-    if now.iter().all(|(flag, now)| before.get(*flag) == Some(now)) {
+    let binding = sending.flat_map(|service| &service.settings).filter(|setting| setting.is_binding);
+    let now: Values = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
+    let before = sqlx::query_scalar("select c.last_settings from postrider.compatibility c");
+    let Json(before): Json<Values> = before.fetch_one(&mut *connection).await?;
+    if now.iter().any(|(flag, values)| before.get(flag) != Some(values)) {
+        let remember = sqlx::query("update postrider.compatibility set last_settings = last_settings || $1");
+        remember.bind(Json(&now)).execute(connection).await?;
+    }
+    // One value in common is enough, so that a rotation gets no warning.
+    let change = |(flag, values): (&String, &Vec<String>)| {
+        let old = before.get(flag).filter(|old| !old.iter().any(|one| values.contains(one)))?;
+        Some(format!("{flag} is {}, but was {}", values.join(", "), old.join(", ")))
+    };
+    let changes = Vec::from_iter(now.iter().filter_map(change)).join("; ");
+    if changes.is_empty() {
         return Ok(Vec::new());
-    }
-    let (mut changes, mut is_copy) = (Vec::new(), false);
-    for SharedSetting { flag, values, is_binding } in settings.values().copied() {
-        let Some(old) = before.get(flag).filter(|old| !old.values.iter().any(|one| values.contains(one))) else {
-            continue;
-        };
-        is_copy |= old.place != place;
-        if *is_binding || old.place != place {
-            changes.push(format!("{flag} is {}, but was {}", values.join(", "), old.values.join(", ")));
-        }
-    }
-    // One transaction, so that a replica that starts beside this one finds either the old settings or the holds.
-    let mut transaction = connection.begin().await?;
-    let remember = sqlx::query("update postrider.compatibility set last_settings = last_settings || $1");
-    remember.bind(Json(&now)).execute(&mut *transaction).await?;
-    if is_copy {
-        let all = declared::policies(&mut transaction, &channels.policies()).await?;
-        queue::hold_channels(&mut transaction, all, &Operator::named(AUTHOR)).await?;
-    }
-    transaction.commit().await?;
-    Ok(Vec::from_iter((!changes.is_empty()).then(|| warning(&changes.join("; "), is_copy))))
-}
-
-fn warning(changes: &str, is_copy: bool) -> Check {
-    if is_copy {
-        let found =
-            format!("all channels are held, because this database seems to be a copy: it was restored, and {changes}");
-        let next = "if its messages should reach their real receivers, `postrider deliveries held` has the commands that release them";
-        return Check::warn(NAME, found, next);
     }
     let found =
         format!("if this database is a copy, its real receivers get messages now: since the last start, {changes}");
-    Check::warn(NAME, found, format!("start a copy with {SEND_OFF}; ignore this if you changed the setting on purpose"))
+    let next = format!("start a copy with {SEND_OFF}; ignore this if you changed the setting on purpose");
+    Ok(vec![Check::warn("copy", found, next)])
 }
