@@ -18,8 +18,8 @@ declare
 begin
     -- No longer text is an address, and its pattern could be too complex for the server.
     for address, until in select a.key, a.value from jsonb_each_text(addresses) a where length(a.key) <= 320 loop
-        -- It must not be a part of a longer address. A hyphen may follow, as in the name of a token.
-        pattern := '(?<![[:alnum:]._+-])' || regexp_replace(address, E'[][\\\\^$.|?*+(){}]', E'\\\\\\&', 'g')
+        -- It must not be a part of a longer address, such as o'hara@example.com. A hyphen may follow, as in the name of a token.
+        pattern := '(?<![[:alnum:]._+-]|[[:alnum:]]'')' || regexp_replace(address, E'[][\\\\^$.|?*+(){}]', E'\\\\\\&', 'g')
                    || '(?![[:alnum:]]|[[:alnum:]-]*[.][[:alnum:]])';
 
         ids := array(
@@ -63,7 +63,7 @@ begin
 
         -- These tables are small, so they need no index. The last is missing without the identity schema.
         for place in
-            select *
+            select p.name, p.author, p.since
               from (values ('postrider.channels', 'held_by', 'held_since'),
                            ('postrider.delivery_holds', 'held_by', 'held_since'),
                            ('postrider.operator_plans', 'run_by', 'planned_at'),

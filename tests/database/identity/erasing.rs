@@ -204,6 +204,7 @@ async fn the_history_loses_only_whole_addresses_and_a_row_in_use_remains_without
         ("\"n.a+1@x.example\"\nn.a+1@x.example, CORP\\n.a+1@x.example.", "\"erased\"\nerased, CORP\\erased."),
         (&format!("{long}@{long} n.a+1@x.example"), &format!("{long}@{long} erased")),
         ("old@x.example", "erased"),
+        ("'n.a+1@x.example' o'n.a+1@x.example", "'erased' o'n.a+1@x.example"),
     ];
     let others = ["\n.a+1@x.example", "an.a+1@x.example", "n.a+1@x.example.org", "n.a+1@x.examples", "nxaa1@x.example"];
     let note = async |connection: &mut PgConnection, text: &str| {
