@@ -32,7 +32,7 @@ impl Person {
     /// Erases her, and records the act without her name.
     ///
     /// # Errors
-    /// The function refused an argument, or the database failed. Nothing was erased.
+    /// The function refused an argument, one of her rows is in use, or the database failed. Nothing was erased.
     pub async fn erase(&self, connection: &mut PgConnection, by: &Operator) -> Result<Erasure, sqlx::Error> {
         let mut transaction = connection.begin().await?;
         let erasure = self.call(&mut transaction).await?;
@@ -54,6 +54,8 @@ impl Person {
     }
 
     async fn call(&self, transaction: &mut PgConnection) -> Result<Erasure, sqlx::Error> {
+        // The call locks her account and her ordering keys first. A login that needs those must not wait for a third session.
+        sqlx::query("set local lock_timeout = '250ms'").execute(&mut *transaction).await?;
         let call = "select e.erased, e.remaining from postrider.erase(account => $1, address => $2, channels => $3) e";
         sqlx::query_as(call).bind(&self.account).bind(&self.address).bind(&self.channels).fetch_one(transaction).await
     }

@@ -152,7 +152,7 @@ pub(super) async fn act_page(
         ),
     };
     let statement = format!(
-        "select e.*
+        "select e.id, e.recorded_at, e.kind, e.payload, e.nth, e.matches
            from (select e.id, e.recorded_at, e.kind, e.payload,
                         pg_catalog.row_number() over (order by e.recorded_at desc, e.id desc rows unbounded preceding) as nth,
                         (($1::text is null or e.kind ~ $1)

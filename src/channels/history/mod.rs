@@ -14,6 +14,7 @@ use self::acts::act_page;
 pub use self::acts::{ActCursor, ActFilter, ActPage, ActTopic};
 use super::logout::Clients;
 use super::scim::Destinations;
+use super::search::removed;
 use super::ssf::{StreamStatus, Streams};
 use super::webhook::Endpoints;
 use super::{receiver_names, receivers_named};
@@ -54,11 +55,11 @@ pub async fn page(
     after: Option<ActCursor>,
     limit: u32,
 ) -> Result<ActPage<Entry>, sqlx::Error> {
-    let named = match &filter.about {
-        Some(name) => receivers_named(connection, None, name).await?,
-        None => Vec::new(),
-    };
-    let named: Vec<String> = named.into_iter().map(|receiver| receiver.id).collect();
+    let mut named = Vec::new();
+    if let Some(name) = &filter.about {
+        named.extend(receivers_named(connection, None, name).await?.into_iter().map(|receiver| receiver.id));
+        named.extend(removed::named(connection, name).await?.into_iter().map(|receiver| receiver.id));
+    }
     let ActPage { acts, next, is_cut } = act_page(connection, filter, &named, after, limit).await?;
     let owners: Vec<_> = acts.iter().map(|(_, act)| (channel(act), act.text("owner"))).collect();
     let names = receiver_names(connection, &owners).await;

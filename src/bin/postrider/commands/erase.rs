@@ -67,7 +67,12 @@ pub(crate) async fn run(global: &Global, arguments: &EraseArguments) -> Result<S
 }
 
 fn refused(error: sqlx::Error) -> Failure {
+    let is_locked = error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "55P03");
     match refusal(&error) {
+        _ if is_locked => {
+            Failure::new(Exit::Failed, "nothing was erased, because another session uses one of her rows")
+                .advise("run the command again")
+        }
         Some((why, next)) => Failure::new(Exit::Usage, why).advise(next.unwrap_or("check the flags")),
         None => failed("erasing")(error),
     }

@@ -127,6 +127,10 @@ async fn an_act_says_what_it_changed_and_stores_no_secret() {
     assert!(!stored.to_lowercase().contains("k3y") && !stored.contains(&secret[6..]), "{stored}");
     let shown = page(&serve, "/admin/history?topic=receivers").await;
     assert!(shown.contains("changed endpoint acme") && shown.contains("event_types: * → a.*, b"), "{shown}");
+
+    let acts = site.history(&["--about", "acme"]).await.len();
+    api.raw(&format!("DELETE {endpoint}"), "", "").await;
+    assert_eq!(site.history(&["--about", "acme"]).await.len(), acts + 1, "the acts outlast their endpoint");
 }
 
 #[tokio::test]
@@ -210,6 +214,14 @@ async fn after_the_command_erase_no_dump_has_the_address_and_before_it_no_page_s
     let erase = ["erase", "--account", "u1", "--address", ZOE, "--by", "kim"];
     site.run(&erase).await.failed(2, &["cannot be undone", "--yes"]);
     site.run(&["erase", "--address", "Zoe <zoe@rcpt.example>", "--yes"]).await.failed(2, &["without a name"]);
+    // It has locked her account by then, so it must not wait.
+    let mut other = site.database.pool().begin().await.unwrap();
+    sqlx::query("select from postrider.deliveries where channel = 'email' for update")
+        .execute(&mut *other)
+        .await
+        .unwrap();
+    site.run(&[&erase[..], &["--yes"]].concat()).await.failed(1, &["nothing was erased", "run the command again"]);
+    other.rollback().await.unwrap();
     let count = |dump: String| dump.matches("zoe.quill").count();
     let before = count(site.dump());
     assert!(site.run(&[&erase[..], &["--dry-run"]].concat()).await.ok().starts_with("would erase 1 delivery"));
