@@ -65,24 +65,15 @@ pub async fn search(
     after: Option<&Receiver>,
     limit: u32,
 ) -> Result<Vec<Receiver>, sqlx::Error> {
-    let mut selects = Vec::new();
-    for kind in kinds {
-        if access(*kind, connection).await? == Some(true) {
-            selects.push(format!("({} or true)", kind.select()));
-        }
-    }
-    if selects.is_empty() {
-        return Ok(Vec::new());
-    }
+    let Some(all) = select_all(kinds, connection).await? else { return Ok(Vec::new()) };
     let statement = format!(
         "select r.id, r.name, r.url, r.channel
-           from ({}) as r (id, name, url, channel)
+           from ({all}) as r (id, name, url, channel)
           where ($3 = '' or r.id = $3 or pg_catalog.strpos(pg_catalog.lower(r.name), pg_catalog.lower($3)) > 0
                  or pg_catalog.strpos(pg_catalog.lower(pg_catalog.split_part(r.url, '?', 1)), pg_catalog.lower($3)) > 0)
             and ($4::text is null or (pg_catalog.lower(r.name), r.id) > (pg_catalog.lower($4), $5))
           order by pg_catalog.lower(r.name), r.id
-          limit $6",
-        selects.join(" union all ")
+          limit $6"
     );
     let rows = sqlx::query_as(AssertSqlSafe(statement))
         .bind(Vec::<String>::new())
@@ -93,6 +84,35 @@ pub async fn search(
         .bind(i64::from(limit))
         .persistent(false);
     read(rows.fetch_all(connection).await?)
+}
+
+/// The receivers that have one of `texts` as their id, name or URL, in any letter case. It reads all receivers once.
+pub(crate) async fn known_by(
+    kinds: &[&dyn Receivers],
+    connection: &mut PgConnection,
+    texts: &[String],
+) -> Result<Vec<Receiver>, sqlx::Error> {
+    let Some(all) = select_all(kinds, connection).await? else { return Ok(Vec::new()) };
+    let statement = format!(
+        "with texts (text) as (select pg_catalog.lower(t.text) from pg_catalog.unnest($4::text[]) as t (text))
+         select r.id, r.name, r.url, r.channel
+           from ({all}) as r (id, name, url, channel)
+          where pg_catalog.lower(r.id) in (table texts) or pg_catalog.lower(r.name) in (table texts)
+             or pg_catalog.lower(pg_catalog.split_part(r.url, '?', 1)) in (table texts)"
+    );
+    let rows = sqlx::query_as(AssertSqlSafe(statement)).bind(Vec::<String>::new()).bind(Vec::<Uuid>::new());
+    read(rows.bind("").bind(texts).persistent(false).fetch_all(connection).await?)
+}
+
+/// A query for all receivers of those `kinds` that the role may read. It has the parameters of [`Receivers::select`], but ignores them.
+async fn select_all(kinds: &[&dyn Receivers], connection: &mut PgConnection) -> Result<Option<String>, sqlx::Error> {
+    let mut selects = Vec::new();
+    for kind in kinds {
+        if access(*kind, connection).await? == Some(true) {
+            selects.push(format!("({} or true)", kind.select()));
+        }
+    }
+    Ok((!selects.is_empty()).then(|| selects.join(" union all ")))
 }
 
 /// The receivers that have one of `ids`, or this name.

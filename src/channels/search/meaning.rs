@@ -5,13 +5,33 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::typed::{message_id, plain, spellings, unmasked};
-use super::{Criteria, Criterion, IS_MAIL, as_owner, registered, removed};
+use super::{Criteria, Criterion, IS_MAIL, as_owner, known_as, registered, removed};
 use crate::channels::built_in;
-use crate::model::names;
+use crate::model::names::WEBHOOK;
 use crate::queue::{self, DeliverySearch, ShortId, Term, declared};
+use crate::receivers::Receiver;
 
 /// A filter and its value.
 pub(super) type Meaning = (Criterion, String);
+
+/// The customers and receivers that some texts name. No index has their names in any letter case, so one scan serves all texts.
+pub(super) struct Names {
+    customers: Vec<String>,
+    receivers: Vec<Receiver>,
+}
+
+impl Names {
+    pub(super) async fn among(connection: &mut PgConnection, texts: &[&str]) -> Result<Self, sqlx::Error> {
+        let spelled = texts.iter().flat_map(|text| spellings(text));
+        let texts: Vec<String> = spelled.flat_map(|text| [unmasked(&text).to_owned(), text]).collect();
+        let customers = sqlx::query_scalar(
+            "select distinct e.owner from postrider.webhook_endpoints e
+              where pg_catalog.lower(e.owner) in (select pg_catalog.lower(t.text) from pg_catalog.unnest($1::text[]) as t (text))",
+        );
+        let customers = customers.bind(&texts).persistent(false).fetch_all(&mut *connection).await?;
+        Ok(Self { customers, receivers: registered(connection, &texts).await? })
+    }
+}
 
 /// Whether the first step of a search by all these filters finds a delivery.
 pub(super) async fn finds(connection: &mut PgConnection, filters: &[Meaning]) -> Result<bool, sqlx::Error> {
@@ -20,9 +40,13 @@ pub(super) async fn finds(connection: &mut PgConnection, filters: &[Meaning]) ->
 }
 
 /// The filters that have this text as a value that exists, by the first spelling that has any.
-pub(super) async fn known(connection: &mut PgConnection, text: &str) -> Result<Vec<Meaning>, sqlx::Error> {
+pub(super) async fn known(
+    connection: &mut PgConnection,
+    names: &Names,
+    text: &str,
+) -> Result<Vec<Meaning>, sqlx::Error> {
     for spelling in spellings(text) {
-        let found = of_spelling(connection, &spelling).await?;
+        let found = of_spelling(connection, names, &spelling).await?;
         if !found.is_empty() {
             return Ok(found);
         }
@@ -45,7 +69,7 @@ pub(super) fn guesses(text: &str) -> Vec<Meaning> {
     std::iter::once(by_form.clone()).chain(others).collect()
 }
 
-async fn of_spelling(connection: &mut PgConnection, text: &str) -> Result<Vec<Meaning>, sqlx::Error> {
+async fn of_spelling(connection: &mut PgConnection, names: &Names, text: &str) -> Result<Vec<Meaning>, sqlx::Error> {
     let short_id = text.parse::<ShortId>().ok();
     // An ending alone needs a scan, and is more often a number of the host. So it is tried last.
     let is_ending = matches!(&short_id, Some(ShortId::Ending(ending)) if !ending.contains('…'));
@@ -55,7 +79,7 @@ async fn of_spelling(connection: &mut PgConnection, text: &str) -> Result<Vec<Me
             return Ok(found);
         }
     }
-    let mut found = receivers(connection, text).await?;
+    let mut found = receivers(connection, names, text).await?;
     for (criterion, value) in [
         (Criterion::To, Some(text).filter(|text| text.parse::<Uuid>().is_err())),
         (Criterion::MessageId, message_id(text)),
@@ -107,11 +131,9 @@ async fn deliveries(connection: &mut PgConnection, id: &ShortId) -> Result<Vec<M
 }
 
 /// The customers with this name in any letter case, the exact one first, and then other receivers.
-async fn receivers(connection: &mut PgConnection, text: &str) -> Result<Vec<Meaning>, sqlx::Error> {
-    let customers = sqlx::query_scalar(
-        "select distinct e.owner from postrider.webhook_endpoints e where pg_catalog.lower(e.owner) = pg_catalog.lower($1)",
-    );
-    let mut customers: Vec<String> = customers.bind(text).fetch_all(&mut *connection).await?;
+async fn receivers(connection: &mut PgConnection, names: &Names, text: &str) -> Result<Vec<Meaning>, sqlx::Error> {
+    let mut customers = names.customers.clone();
+    customers.retain(|customer| customer.to_lowercase() == text.to_lowercase());
     let gone = removed::named(connection, text).await?;
     let mut former: Vec<&String> = gone.iter().filter(|one| one.is_endpoint).map(|one| &one.beginning).collect();
     former.sort_unstable();
@@ -124,14 +146,14 @@ async fn receivers(connection: &mut PgConnection, text: &str) -> Result<Vec<Mean
     }
     customers.sort_unstable_by_key(|customer| (customer != text, customer.clone()));
     let name = unmasked(text);
-    let is_receiver = match registered(connection, name).await?.as_slice() {
+    let is_receiver = match known_as(names.receivers.clone(), name).as_slice() {
         [] => {
             let gone = gone.into_iter().filter(|one| one.is_whole && (customers.is_empty() || !one.is_endpoint));
             let owners = as_owner(name).into_iter().chain(gone.map(|one| one.id)).collect();
             DeliverySearch::default().and(Term::owners(owners)).finds_at_once(connection).await?
         }
         // An endpoint without a description has the name of its customer.
-        found => customers.is_empty() || found.iter().any(|receiver| receiver.channel.as_str() != names::WEBHOOK),
+        found => customers.is_empty() || found.iter().any(|receiver| receiver.channel.as_str() != WEBHOOK),
     };
     let customers = customers.into_iter().map(|customer| (Criterion::Customer, customer));
     Ok(customers.chain(is_receiver.then(|| (Criterion::Receiver, name.to_owned()))).collect())

@@ -4,7 +4,7 @@
 mod indexes;
 mod meaning;
 mod reading;
-mod removed;
+pub(super) mod removed;
 mod selection;
 mod typed;
 
@@ -234,7 +234,7 @@ async fn of_receiver(
             let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
             known_as(receivers::find(&webhook::Endpoints, connection, &ids, None).await?, text)
         }
-        None => registered(connection, text).await?,
+        None => registered(connection, &[text.to_owned()]).await?,
     };
     let gone = removed::named(connection, text).await?.into_iter().filter(|one| one.is_whole).map(|one| one.id);
     let owners = found.into_iter().map(|receiver| receiver.id).chain(gone).chain(as_owner(text));
@@ -246,11 +246,11 @@ fn as_owner(text: &str) -> Vec<String> {
     text.parse::<Uuid>().ok().map(|id| id.to_string()).into_iter().chain([text.to_owned()]).collect()
 }
 
-/// The receivers with this id, name or URL, in any letter case.
-async fn registered(connection: &mut PgConnection, text: &str) -> Result<Vec<Receiver>, sqlx::Error> {
+/// The receivers that have one of `texts` as their id, name or URL, in any letter case.
+async fn registered(connection: &mut PgConnection, texts: &[String]) -> Result<Vec<Receiver>, sqlx::Error> {
     let kinds: [&dyn receivers::Receivers; 4] =
         [&logout::Clients, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
-    Ok(known_as(receivers::search(&kinds, connection, text, None, u32::MAX).await?, text))
+    receivers::known_by(&kinds, connection, texts).await
 }
 
 fn known_as(mut receivers: Vec<Receiver>, text: &str) -> Vec<Receiver> {

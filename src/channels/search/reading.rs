@@ -6,7 +6,7 @@ use std::fmt;
 use sqlx::PgConnection;
 
 use super::Criterion;
-use super::meaning::{Meaning, finds, guesses, known};
+use super::meaning::{Meaning, Names, finds, guesses, known};
 use super::typed::{halves, plain};
 
 /// One meaning of a text: the filters that it stands for.
@@ -39,9 +39,10 @@ impl fmt::Display for Reading {
 /// The database failed.
 pub async fn readings(connection: &mut PgConnection, text: &str) -> Result<Vec<Reading>, sqlx::Error> {
     let text = text.trim();
-    let mut reader = Reader { connection, known: HashMap::new(), found: Vec::new(), not_found: Vec::new() };
-    let whole = alone(reader.known(text).await?);
     let cuts = halves(text);
+    let names = Names::among(connection, &[&[text], cuts.as_flattened()].concat()).await?;
+    let mut reader = Reader { connection, names, known: HashMap::new(), found: Vec::new(), not_found: Vec::new() };
+    let whole = alone(reader.known(text).await?);
     if whole.len() == 1 && cuts.is_empty() {
         return Ok(whole);
     }
@@ -81,6 +82,7 @@ fn pairs(firsts: &[Meaning], seconds: &[Meaning]) -> Vec<Reading> {
 /// Tries readings from the most likely to the least, and sorts them by whether they find a delivery.
 struct Reader<'a> {
     connection: &'a mut PgConnection,
+    names: Names,
     known: HashMap<&'a str, Vec<Meaning>>,
     found: Vec<Reading>,
     not_found: Vec<Reading>,
@@ -91,7 +93,7 @@ impl<'a> Reader<'a> {
         if let Some(meanings) = self.known.get(text) {
             return Ok(meanings.clone());
         }
-        let meanings = known(self.connection, text).await?;
+        let meanings = known(self.connection, &self.names, text).await?;
         self.known.insert(text, meanings.clone());
         Ok(meanings)
     }

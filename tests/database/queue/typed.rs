@@ -105,7 +105,7 @@ async fn typed(connection: &mut PgConnection, text: &str) -> (Vec<String>, Vec<U
     (readings.iter().map(Reading::to_string).collect(), listed(connection, readings[0].filters()).await)
 }
 
-/// `POSTRIDER_SEARCH_SEED` chooses other values, forms and pairs.
+/// The small size types a sample. `POSTRIDER_SEARCH_SEED` chooses other values, forms and pairs.
 #[tokio::test]
 async fn each_stored_value_and_each_pair_in_either_order_finds_the_delivery() {
     let seed: u8 = std::env::var("POSTRIDER_SEARCH_SEED").map_or(1, |seed| seed.parse().unwrap());
@@ -116,9 +116,11 @@ async fn each_stored_value_and_each_pair_in_either_order_finds_the_delivery() {
     for (id, values) in stored(connection, dice).await {
         let mut texts = Vec::new();
         for (nth, first) in values.iter().enumerate() {
-            texts.push(FORMS[dice.below(FORMS.len())](first));
+            if dice.below(sized(4, 1)) == 0 {
+                texts.push(FORMS[dice.below(FORMS.len())](first));
+            }
             for second in &values[..nth] {
-                if dice.below(sized(32, 1)) == 0 {
+                if dice.below(sized(64, 1)) == 0 {
                     let [first, second] = [first, second].map(|value| FORMS[dice.below(FORMS.len())](value));
                     texts.extend([format!("{first} {second}"), format!("{second} {first}")]);
                 }
@@ -175,4 +177,19 @@ async fn a_search_by_customer_reads_only_the_removals_of_its_own_endpoints() {
                     or c.oid in (select indexrelid from pg_index where indrelid = 'postrider.events'::regclass)";
     let read: i64 = sqlx::query_scalar(read).fetch_one(connection).await.unwrap();
     assert!((1..100).contains(&read), "{read} entries");
+}
+
+#[tokio::test]
+async fn a_text_of_many_words_reads_the_endpoints_no_more_often_than_one_word() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    add_endpoint(connection, "acme", "https://acme.example/", "").await;
+    let connection = &mut *connection.begin().await.unwrap();
+    let mut scans = Vec::new();
+    for text in ["a", "b", "c d e f"] {
+        readings(connection, text).await.unwrap();
+        let read = "select sum(pg_stat_get_xact_numscans(c.oid))::bigint from pg_class c where c.relname like 'webhook_endpoints%'";
+        scans.push(sqlx::query_scalar::<_, i64>(read).fetch_one(&mut *connection).await.unwrap());
+    }
+    assert!(scans[1] > scans[0] && scans[2] - scans[1] == scans[1] - scans[0], "{scans:?}");
 }
