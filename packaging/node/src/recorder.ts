@@ -37,7 +37,7 @@ export interface Mail extends Content, Traced {
   seal?: boolean;
 }
 
-/** The state of a delivery. */
+/** The state of a delivery. A success with a `lastError` was no longer needed, and was not sent. */
 export interface Result {
   id: string;
   channel: string;

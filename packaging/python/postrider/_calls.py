@@ -19,7 +19,7 @@ Duration = timedelta | float
 
 @dataclass(frozen=True)
 class Result:
-    """The state of a delivery."""
+    """The state of a delivery. A success with a `last_error` was no longer needed, and was not sent."""
 
     id: UUID
     channel: str

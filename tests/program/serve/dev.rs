@@ -214,6 +214,13 @@ async fn it_shows_each_failure_once_with_its_reason_until_the_delivery_arrives()
     postrider(&["webhooks", "set", endpoint, "--url", &hook, "--redirect-waiting"]).await;
     postrider(&["deliveries", "make-due", "--channel", "webhook"]).await;
     eventually(PATIENCE, "the entry goes away", async || count(endpoint).await == 0).await;
+
+    let needless =
+        "select postrider.enqueue('email', 'a', 'a', jsonb_build_object('account', gen_random_uuid(), 'message',
+                        jsonb_build_object('kind', 'verification_link', 'address', gen_random_uuid())))";
+    sqlx::query(needless).execute(&mut application).await.unwrap();
+    let is_told = async || running.stderr().contains("was not sent: the link was no longer needed");
+    eventually(PATIENCE, "it says that the link was not sent", is_told).await;
     assert_eq!(running.terminate().await.matches("is tried again (500)").count(), 1);
 }
 

@@ -39,8 +39,11 @@ impl Observer for Failures {
             (Status::Failed | Status::Pending, Some(reason @ Reason::RefusedDestination)) => (Kind::Refused, reason),
             (Status::Failed, Some(reason)) => (Kind::Failed, reason),
             (Status::Pending, Some(reason)) => (Kind::Retrying, reason),
-            (status, _) => {
-                if self.inbox.take_failure(delivery).is_some() && status == Status::Succeeded {
+            (status, reason) => {
+                let had_failed = self.inbox.take_failure(delivery).is_some();
+                if let (Status::Succeeded, Some(why)) = (status, reason) {
+                    tell(format!("delivery {delivery} was not sent: {}", error_in_words(&why.to_string())));
+                } else if had_failed && status == Status::Succeeded {
                     tell(format!("delivery {delivery} has arrived now"));
                 }
                 return Ok(());
