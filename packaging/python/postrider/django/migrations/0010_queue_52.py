@@ -1,8 +1,0 @@
-from django.db import migrations
-
-from .._schema import UpdateSchema
-
-
-class Migration(migrations.Migration):
-    dependencies = (("postrider", "0009_queue_50"),)
-    operations = (UpdateSchema(),)
