@@ -29,7 +29,7 @@ pub(crate) use self::backlog::shorten_backlog;
 #[cfg(feature = "http")]
 pub(crate) use self::changes::Snapshot;
 pub use self::error::{ReceiverError, refusal};
-pub(crate) use self::find::find;
+pub(crate) use self::find::{find, known_by};
 #[cfg(feature = "http")]
 pub(crate) use self::find::with_holds;
 pub use self::find::{Listed, get, list, named, names, search};

@@ -221,6 +221,9 @@ async fn the_command_line_lists_mail_with_its_recipient() {
         assert!(cells.windows(2).any(|cells| cells == [owner, address]), "{name}: {table}");
         assert!(site.run(&["deliveries", "list", "--owner", owner]).await.ok().contains(&id), "{owner}");
     }
+    site.sql("select postrider.send_mail('{bob@other.example}', 'Hi', 'Text')").await;
+    let owners = site.run(&["deliveries", "owners", "--channel", "email"]).await.ok();
+    assert!([" Ada\n", " bob@other.example\n"].iter().all(|name| owners.contains(name)), "{owners}");
 }
 
 #[tokio::test]
