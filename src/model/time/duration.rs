@@ -7,6 +7,8 @@ pub(crate) const LONGEST: Duration = Duration::from_secs(3650 * 86_400);
 
 const MINUTE: u64 = 60_000;
 const DAY: u64 = 86_400_000;
+/// More months would exceed [`LONGEST`], so a larger number before `M` means minutes.
+const MOST_MONTHS: u64 = 120;
 
 /// The reason why a text is not a duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,18 +30,18 @@ pub enum NoDuration {
     TooLong,
 }
 
-/// Parses a timeout or a wait: whole numbers, each with its unit, in any letter case. None lasts for months, so `1M` is a minute.
+/// Parses whole numbers, each with its unit, in any letter case. `1M` is a minute, as in earlier releases.
 pub fn parse(text: &str) -> Result<Duration, NoDuration> {
     sum(&parts(text)?)
 }
 
-/// Parses a duration that can last for months, such as how long deliveries are kept. It refuses `3M`.
+/// Parses a duration that decides which deliveries are deleted, cancelled or listed. It refuses `3M`, which can mean months.
 pub fn parse_age(text: &str) -> Result<Duration, NoDuration> {
     let parts = parts(text)?;
     // Units go from large to small, so `1H30M` and `1M 30S` have minutes.
     let is_before_seconds = parts.get(1).is_some_and(|next| next.millis < MINUTE);
     match parts.first() {
-        Some(&Part { number, unit: "M", .. }) if number > 0 && !is_before_seconds => {
+        Some(&Part { number, unit: "M", .. }) if (1..=MOST_MONTHS).contains(&number) && !is_before_seconds => {
             Err(NoDuration::MinutesOrMonths(number))
         }
         _ => sum(&parts),
@@ -105,6 +107,7 @@ mod tests {
                 ("5m", 300_000),
                 ("1h30m", 5_400_000),
                 ("1H30M", 5_400_000),
+                ("1440M", 86_400_000),
                 ("7D", 604_800_000),
                 ("1 week", 604_800_000),
             ] {

@@ -320,7 +320,7 @@ pub struct Settings {
 
     /// Hold an endpoint that has accepted nothing for this long. One that answers 410, or whose order is blocked, is held
     /// sooner. 0s holds none.
-    #[arg(long, env = "POSTRIDER_WEBHOOK_HOLD_AFTER", value_name = "TIME", default_value = "3d", value_parser = duration::parse_age)]
+    #[arg(long, env = "POSTRIDER_WEBHOOK_HOLD_AFTER", value_name = "TIME", default_value = "3d", value_parser = duration::parse)]
     #[arg(help_heading = WEBHOOKS)]
     pub webhook_hold_after: Duration,
 

@@ -65,7 +65,7 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 pub(super) fn max_age(text: &str) -> Result<(ChannelName, Duration), String> {
-    of_channel(text, "email=12h", |age| duration::parse_age(age).map_err(|error| error.to_string()))
+    of_channel(text, "email=12h", time)
 }
 
 pub(super) fn backoff(text: &str) -> Result<(ChannelName, Backoff), String> {

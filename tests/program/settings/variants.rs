@@ -151,7 +151,7 @@ async fn a_file_gives_the_same_result_however_it_was_saved() {
 }
 
 /// The flag, its variable, a value as people type it, and a part of the message; an empty one if the value is accepted.
-const VALUES: [(&str, &str, &str, &str); 38] = [
+const VALUES: [(&str, &str, &str, &str); 39] = [
     ("--lease", "POSTRIDER_LEASE", "60 s", ""),
     ("--lease", "POSTRIDER_LEASE", "1M", ""),
     ("--lease", "POSTRIDER_LEASE", "1 minute", ""),
@@ -161,7 +161,8 @@ const VALUES: [(&str, &str, &str, &str); 38] = [
     ("--keep-failed", "POSTRIDER_KEEP_FAILED", "3M", "minutes or months"),
     ("--keep-succeeded", "POSTRIDER_KEEP_SUCCEEDED", "1M", "minutes or months"),
     ("--keep-events", "POSTRIDER_KEEP_EVENTS", "2 years", "such as 730d"),
-    ("--max-age", "POSTRIDER_MAX_AGE", "email=1M", "minutes or months"),
+    ("--max-age", "POSTRIDER_MAX_AGE", "email=120M", ""),
+    ("--webhook-hold-after", "POSTRIDER_WEBHOOK_HOLD_AFTER", "30M", ""),
     ("--batch", "POSTRIDER_BATCH", " 200 ", ""),
     ("--batch", "POSTRIDER_BATCH", "1,000", "invalid digit"),
     ("--listen", "POSTRIDER_LISTEN", "localhost:0", ""),

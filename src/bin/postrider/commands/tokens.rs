@@ -43,7 +43,7 @@ pub(crate) enum TokensCommand {
         #[arg(long, requires = "allow")]
         send_only: bool,
         /// Let the token expire after this time, such as 12h or 90d. Default: never.
-        #[arg(long, value_name = "DURATION", value_parser = crate::duration::parse_age)]
+        #[arg(long, value_name = "DURATION", value_parser = crate::duration::parse)]
         expires_in: Option<Duration>,
         #[command(flatten)]
         by: By,
