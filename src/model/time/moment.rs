@@ -14,6 +14,8 @@ use super::duration::{self, NoDuration};
 pub enum Moment {
     /// This time.
     At(DateTime<Utc>),
+    /// The beginning of this day in UTC.
+    Day(NaiveDate),
     /// This long before the database's time.
     Ago(Duration),
 }
@@ -42,6 +44,7 @@ impl Moment {
     pub fn at(self, now: DateTime<Utc>) -> DateTime<Utc> {
         match self {
             Self::At(time) => time,
+            Self::Day(day) => day.and_time(NaiveTime::MIN).and_utc(),
             Self::Ago(before) => now - before.min(duration::LONGEST),
         }
     }
@@ -63,7 +66,7 @@ impl FromStr for Moment {
         }
         let has_lost_plus =
             || text.rsplit_once(' ').and_then(|(time, offset)| read(&format!("{time}+{offset}"))).is_some();
-        read(&text).map(Self::At).ok_or_else(|| if has_lost_plus() { NoTime::NoSign } else { NoTime::Malformed })
+        read(&text).ok_or_else(|| if has_lost_plus() { NoTime::NoSign } else { NoTime::Malformed })
     }
 }
 
@@ -81,14 +84,14 @@ fn lacks_year(text: &str) -> bool {
     first.trim().parse::<u32>().is_ok_and(|year| first.len() < 4 || (2..1000).contains(&year))
 }
 
-fn read(text: &str) -> Option<DateTime<Utc>> {
-    // Only a time that PostgreSQL can hold begins with four digits and a separator.
-    let (year, rest) = text.split_at_checked(4)?;
-    if !year.bytes().all(|byte| byte.is_ascii_digit()) || !rest.starts_with(['-', '/']) {
+fn read(text: &str) -> Option<Moment> {
+    // chrono also reads years before the first that PostgreSQL can hold. Those after 9999 have a plus.
+    let (year, _) = text.strip_prefix('+').unwrap_or(text).split_at_checked(4)?;
+    if !year.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
     if let Ok(time) = text.parse() {
-        return Some(time);
+        return Some(Moment::At(time));
     }
     let text = text.replace('/', "-").to_uppercase();
     let text = text.strip_suffix("UTC").or_else(|| text.strip_suffix("GMT")).unwrap_or(&text);
@@ -97,10 +100,9 @@ fn read(text: &str) -> Option<DateTime<Utc>> {
     let with_offset = ["%Y-%m-%dT%H:%M:%S%.f%#z", "%Y-%m-%dT%H:%M%#z"];
     let without = ["%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%dT%H:%M"];
     let with_offset = with_offset.iter().find_map(|form| DateTime::parse_from_str(&text, form).ok());
-    with_offset.map(|time| time.to_utc()).or_else(|| {
-        let time = without.iter().find_map(|form| NaiveDateTime::parse_from_str(&text, form).ok());
-        Some(time.or_else(|| Some(text.parse::<NaiveDate>().ok()?.and_time(NaiveTime::MIN)))?.and_utc())
-    })
+    let in_utc = || without.iter().find_map(|form| NaiveDateTime::parse_from_str(&text, form).ok());
+    let time = with_offset.map(|time| time.to_utc()).or_else(|| Some(in_utc()?.and_utc()));
+    time.map(Moment::At).or_else(|| text.parse().ok().map(Moment::Day))
 }
 
 #[cfg(test)]
@@ -134,8 +136,8 @@ mod tests {
         ] {
             assert_eq!(parse(text), half_past_nine, "{text}");
         }
-        assert_eq!(parse("2026-01-31"), parse("2026-01-31T00:00Z"));
-        for text in ["0001-01-01T00:00:00Z", "9999-12-31T23:59:59.999999Z"] {
+        assert_eq!(parse("2026-01-31").unwrap().at(Utc::now()).to_rfc3339(), "2026-01-31T00:00:00+00:00");
+        for text in ["0001-01-01T00:00:00Z", "9999-12-31T23:59:59.999999Z", "+10000-01-01T00:00:00Z"] {
             assert_eq!(parse(text), Ok(Moment::At(text.parse().unwrap())));
         }
         for text in ["3h", "3 hours ago"] {

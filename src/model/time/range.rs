@@ -1,4 +1,4 @@
-//! Refuses a range of time that nothing can be in. An empty list would look as if no message had been recorded.
+//! Says why nothing can be in a range of time. An empty list would look as if no message had been recorded.
 
 use chrono::{DateTime, NaiveTime, SecondsFormat, TimeDelta, Utc};
 

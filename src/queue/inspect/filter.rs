@@ -42,13 +42,22 @@ impl Period {
     /// The period between two times that a person or a program gave. `now` is the database's time.
     ///
     /// # Errors
-    /// Nothing can be in it.
+    /// Both are the same plain date, which is meant as that whole day.
     #[doc(hidden)]
     pub fn between(since: Option<Moment>, until: Option<Moment>, now: DateTime<Utc>) -> Result<Self, EmptyRange> {
-        let [since, until] = [since, until].map(|moment| moment.map(|moment| moment.at(now)));
-        EmptyRange::check_order(since, until)?;
-        EmptyRange::check_beginning(since, None, now)?;
-        Ok(Self { since, until })
+        match since {
+            Some(day @ Moment::Day(_)) if until == since => Err(EmptyRange::OneDate(day.at(now))),
+            _ => Ok(Self { since: since.map(|since| since.at(now)), until: until.map(|until| until.at(now)) }),
+        }
+    }
+
+    /// The reason why nothing can be in it, beside a filter by age. A program that polls can ask for such a period, so commands
+    /// and the API only warn.
+    #[doc(hidden)]
+    pub fn why_empty(self, older_than: Option<Duration>, now: DateTime<Utc>) -> Option<EmptyRange> {
+        EmptyRange::check_order(self.since, self.until)
+            .and(EmptyRange::check_beginning(self.since, older_than, now))
+            .err()
     }
 }
 

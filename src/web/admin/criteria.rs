@@ -48,8 +48,8 @@ impl Fields {
     pub(super) fn time(&self, name: &'static str) -> Result<Option<DateTime<Utc>>, Problem> {
         match self.get(name).map(str::parse::<Moment>).transpose() {
             Ok(None) => Ok(None),
-            Ok(Some(Moment::At(time))) => Ok(Some(time)),
             Ok(Some(Moment::Ago(_))) => Err(Problem::Unreadable(name)),
+            Ok(Some(fixed)) => Ok(Some(fixed.at(DateTime::UNIX_EPOCH))),
             Err(why) => Err(Problem::Invalid(name, why.to_string())),
         }
     }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::call::Call;
 use super::customer;
 use super::holds::{HeldChannel, held_channels};
-use super::inputs::period;
+use super::inputs::{period, why_empty};
 use super::openapi::Route;
 use super::paging::{Paging, cursor};
 use super::problem::Refusal;
@@ -210,7 +210,7 @@ pub(super) struct Filters {
     /// duration before now such as `3h`.
     #[param(value_type = Option<DateTime<Utc>>)]
     since: Option<Moment>,
-    /// Only those that entered their status before this time, which must be later than `since`. A date is the beginning of its day.
+    /// Only those that entered their status before this time. A date is the beginning of its day.
     #[param(value_type = Option<DateTime<Utc>>)]
     until: Option<Moment>,
     /// Only those with this event type or template, in any letter case. `invoice.*` matches all that begin so.
@@ -268,6 +268,10 @@ pub(super) struct DeliveryPage {
     searched_back_to: Option<DateTime<Utc>>,
     /// The channels that are held as a whole.
     held_channels: Vec<HeldChannel>,
+    /// Only if nothing can be between `since` and `until`: the reason, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<String>,
 }
 
 /// The content of a cursor: the id that the next page begins behind.
@@ -330,7 +334,14 @@ async fn page(
     let page = search.page(connection, after, paging.limit()?).await?;
     let items = show(call, connection, page.rows).await?;
     let held_channels = held_channels(call, connection).await?;
-    Ok(Json(DeliveryPage { items, held_channels, next: page.next.and_then(cursor), searched_back_to: page.back_to }))
+    let warning = why_empty(connection, criteria.period).await?;
+    Ok(Json(DeliveryPage {
+        items,
+        held_channels,
+        warning,
+        next: page.next.and_then(cursor),
+        searched_back_to: page.back_to,
+    }))
 }
 
 async fn get(call: Call, Path(id): Path<String>) -> Result<Json<DeliveryWithPayload>, Refusal> {

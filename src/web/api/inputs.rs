@@ -1,5 +1,5 @@
 //! Refuses the parameters and bodies that a route does not take. A filter that is ignored would show more than the caller
-//! asked for, such as the rows of other customers. Also refuses a token without the route's permission, and an empty period.
+//! asked for, such as the rows of other customers. Also refuses a token without the route's permission, and reads periods.
 
 use std::sync::Arc;
 
@@ -92,6 +92,14 @@ pub(super) async fn period(
     }
     let period = Period::between(since, until, queue::now(connection).await?);
     period.map_err(|empty| Refusal::new(StatusCode::BAD_REQUEST, empty))
+}
+
+/// The reason why nothing can be in `period`, in words.
+pub(super) async fn why_empty(connection: &mut PgConnection, period: Period) -> Result<Option<String>, sqlx::Error> {
+    if period.since.is_none() {
+        return Ok(None);
+    }
+    Ok(period.why_empty(None, queue::now(connection).await?).map(|empty| empty.to_string()))
 }
 
 /// Many clients send `{}` or `null` with a POST that has no body.

@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use super::call::Call;
 use super::deliveries::{Among, DeliveryStatus, Filters, matching};
+use super::inputs::why_empty;
 use super::openapi::Route;
 use super::problem::Refusal;
 use crate::channels::search::{Doubtful, Planning};
@@ -184,6 +185,9 @@ async fn add(
         None => {
             let criteria = matching(&call, &mut connection, among, filters).await?;
             action.check(criteria.filter.status).map_err(Refusal::invalid)?;
+            if let Some(empty) = why_empty(&mut connection, criteria.period).await? {
+                return Err(Refusal::new(StatusCode::BAD_REQUEST, empty));
+            }
             planning.of_matches(&mut connection, &criteria).await?
         }
     };

@@ -9,7 +9,7 @@ use utoipa::openapi::HttpMethod::{Get, Post};
 use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::call::Call;
-use super::inputs::period;
+use super::inputs::{period, why_empty};
 use super::openapi::Route;
 use super::problem::Refusal;
 use super::receivers::{about_state, known};
@@ -112,6 +112,10 @@ struct Replayed {
     /// How many of the endpoint's pending and failed deliveries still keep an earlier URL: they are outside the period, or
     /// were recorded for another customer. A change with `redirect_waiting=true` sends them to the current one.
     at_old_url: u64,
+    /// Only if nothing can be between `since` and `until`: the reason, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<String>,
 }
 
 async fn replay(call: Call, Path(id): Path<String>, Json(asked): Json<Replay>) -> Result<Json<Replayed>, Refusal> {
@@ -133,6 +137,7 @@ async fn replay(call: Call, Path(id): Path<String>, Json(asked): Json<Replay>) -
         }
     };
     let at_old_url = at_old_url(&mut transaction, &receiver).await?;
+    let warning = why_empty(&mut transaction, replay.period).await?;
     transaction.commit().await?;
-    Ok(Json(Replayed { messages, at_old_url }))
+    Ok(Json(Replayed { messages, at_old_url, warning }))
 }

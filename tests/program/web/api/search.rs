@@ -161,6 +161,7 @@ async fn the_command_line_the_page_and_the_api_read_a_time_alike() {
         ("3 weeks", "2d ago", old),
         (&after, &after, Err(&*format!("for all of {after}, end it at {}", day(-1).await))),
         ("1h", "3h", Err("is not later than")),
+        (&format!("{after}T00:00:00Z"), &format!("{after}T00:00:00Z"), Err("is empty, because")),
         ("2999-01-01", "2999-02-01", Err("is in the future")),
         ("28-12-26", "1h", Err("all four digits of its year")),
         ("3M", "1h", Err("can mean minutes or months")),
@@ -178,15 +179,27 @@ async fn the_command_line_the_page_and_the_api_read_a_time_alike() {
                 }
             }
             Err(cause) => {
-                listed.failed(2, &[cause]);
-                answer.refused(400, cause);
+                // A program of an earlier release may poll with such a range, and the empty list is right.
+                if cause.starts_with("is ") {
+                    assert!(listed.stderr.contains(cause), "{query}: {listed:?}");
+                    assert_eq!(site.names_in(&listed.ok()).await, "");
+                    let answer = answer.is(200);
+                    assert!(answer["items"] == serde_json::json!([]) && answer["warning"].to_string().contains(cause));
+                    let cancel = serde_json::json!({ "action": "cancel" });
+                    api.send(&format!("POST /plans?{query}"), cancel).await.refused(400, cause);
+                } else {
+                    listed.failed(2, &[cause]);
+                    answer.refused(400, cause);
+                }
                 assert!(page.contains(cause) && page.contains("Nothing was searched"), "{query}: {page}");
             }
         }
     }
     let cancel = ["deliveries", "cancel", "--yes", "--older-than"];
     site.run(&[&cancel[..], &["1M"]].concat()).await.failed(2, &["minutes or months"]);
-    site.run(&[&cancel[..], &["2d", "--since", "1d"]].concat()).await.failed(2, &["the range is empty"]);
+    let none = site.run(&[&cancel[..], &["2d", "--since", "1d"]].concat()).await;
+    assert!(none.stderr.contains("warning: the range is empty"), "{none:?}");
+    assert_eq!(none.ok(), "");
     // An action takes the time itself, so the range does not move until it is confirmed.
     assert!(!serve.get("/admin/deliveries?since=30d").await.2.contains("value=\"30d\""));
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use postrider::channels::search::{Criteria, Criterion};
-use postrider::model::time::{EmptyRange, Moment};
+use postrider::model::time::Moment;
 use postrider::queue::{Filter, Period};
 use postrider_actors::{ChannelName, Reason, Status};
 use sqlx::PgConnection;
@@ -12,6 +12,7 @@ use sqlx::PgConnection;
 use super::list::database_now;
 use crate::duration;
 use crate::failure::{Exit, Failure};
+use crate::tell::tell;
 
 /// Filters that must all match.
 #[derive(Debug, Clone, Args)]
@@ -78,14 +79,24 @@ impl PeriodArguments {
         self.since.is_some() || self.until.is_some()
     }
 
-    /// The period by the database's clock.
+    /// The period by the database's clock. Warns if nothing can be in it.
     pub(crate) async fn resolve(&self, connection: &mut PgConnection) -> Result<Period, Failure> {
-        Period::between(self.since, self.until, database_now(connection).await?).map_err(empty)
+        self.resolve_beside(connection, None).await
     }
-}
 
-fn empty(range: EmptyRange) -> Failure {
-    Failure::new(Exit::Usage, "cannot use --since").because(&range)
+    async fn resolve_beside(
+        &self,
+        connection: &mut PgConnection,
+        older_than: Option<Duration>,
+    ) -> Result<Period, Failure> {
+        let now = database_now(connection).await?;
+        let period = Period::between(self.since, self.until, now)
+            .map_err(|empty| Failure::new(Exit::Usage, "cannot use --since").because(&empty))?;
+        if let Some(empty) = period.why_empty(older_than, now) {
+            tell(format!("warning: {empty}"));
+        }
+        Ok(period)
+    }
 }
 
 impl FilterArguments {
@@ -94,12 +105,7 @@ impl FilterArguments {
     }
 
     pub(super) async fn criteria(&self, connection: &mut PgConnection) -> Result<Criteria, Failure> {
-        let period = self.period.resolve(connection).await?;
-        if self.older_than.is_some() {
-            EmptyRange::check_beginning(period.since, self.older_than, database_now(connection).await?)
-                .map_err(empty)?;
-        }
-        Ok(self.in_period(period))
+        Ok(self.in_period(self.period.resolve_beside(connection, self.older_than).await?))
     }
 
     fn in_period(&self, period: Period) -> Criteria {
