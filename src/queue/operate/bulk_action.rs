@@ -78,6 +78,7 @@ impl BulkAction {
     ///
     /// # Errors
     /// No delivery in that status can be changed so. The error says so in words.
+    #[doc(hidden)]
     pub fn check(self, status: Option<Status>) -> Result<(), String> {
         match status {
             Some(status) if !self.allows(status, false) => {
@@ -88,6 +89,7 @@ impl BulkAction {
     }
 
     /// The effect on all deliveries, for an operator who is about to confirm it.
+    #[doc(hidden)]
     pub const fn effect(self) -> &'static str {
         match self {
             Self::Retry => {

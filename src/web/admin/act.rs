@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
+use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -11,6 +12,7 @@ use super::fields::{Fields, query};
 use super::problem::{Problem, despite_locks};
 use super::visit::{Acting, Visit};
 use crate::channels::search::{Doubtful, Planning};
+use crate::model::time::EmptyRange;
 use crate::queue::{self, BulkAction, Plan, PlanState, Remark, StoredPlan};
 
 /// The number of deliveries from which on the operator must type the number to confirm.
@@ -88,9 +90,39 @@ async fn plan(visit: &Visit, action: BulkAction, scope: Scope) -> Result<Plan, P
     if scope == Scope::Selected {
         return Ok(planning.of_ids(&mut connection, &visit.query.ids()?).await?);
     }
-    let criteria = visit.query.with_fixed_times(queue::now(&mut connection).await?).criteria()?;
+    let now = queue::now(&mut connection).await?;
+    let criteria = visit.query.with_fixed_times(now).criteria()?;
+    EmptyRange::check_beginning(criteria.period.since, criteria.filter.older_than, now)?;
     action.check(criteria.filter.status).map_err(Problem::NotAllowed)?;
     Ok(planning.of_matches(&mut connection, &criteria).await?)
+}
+
+/// Stores a plan for the form of an earlier release, which has only the filters, their time and the confirmed number. A script
+/// may send it, and so does a browser during an upgrade.
+async fn plan_of_filters(Acting { visit, form, .. }: &Acting) -> Result<Uuid, Problem> {
+    let (action, scope) = asked(form)?;
+    let at: DateTime<Utc> = form.read("at")?.ok_or(Problem::Unreadable("at"))?;
+    let count: usize = form.read("count")?.ok_or(Problem::Unreadable("count"))?;
+    if count >= TYPED && form.read("typed")? != Some(count) {
+        return Err(Problem::NotConfirmed);
+    }
+    let planning = Planning { action, include: &Doubtful::ALL, within: PLANNING };
+    let mut connection = visit.connection().await?;
+    let elapsed = (queue::now(&mut connection).await? - at).to_std().map_err(|_| Problem::Unreadable("at"))?;
+    let mut plan = if scope == Scope::Selected {
+        planning.of_ids(&mut connection, &form.ids()?).await?
+    } else {
+        let mut criteria = form.criteria()?;
+        action.check(criteria.filter.status).map_err(Problem::NotAllowed)?;
+        criteria.filter.older_than = criteria.filter.older_than.map(|age| age.saturating_add(elapsed));
+        criteria.period.until = Some(criteria.period.until.map_or(at, |until| until.min(at)));
+        planning.of_matches(&mut connection, &criteria).await?
+    };
+    if plan.ids.len() > count {
+        return Err(Problem::NotAllowed(format!("{} deliveries match now, and you confirmed {count}", plan.ids.len())));
+    }
+    plan.at = at;
+    Ok(plan.store(&mut connection).await?)
 }
 
 pub(super) async fn begin(acting: Acting) -> Response {
@@ -99,10 +131,16 @@ pub(super) async fn begin(acting: Acting) -> Response {
 
 async fn start(acting: &Acting) -> Result<Response, Problem> {
     let (visit, admin, by) = (&acting.visit, &acting.visit.admin.0, acting.by());
-    let StoredPlan { id, planned, state, .. } = find(visit, acting.form.get("plan").unwrap_or_default()).await?;
-    if state == PlanState::Planned && planned >= TYPED && acting.form.read("typed")? != Some(planned) {
-        return Err(Problem::NotConfirmed);
-    }
+    let id = match acting.form.get("plan") {
+        Some(id) => {
+            let StoredPlan { id, planned, state, .. } = find(visit, id).await?;
+            if state == PlanState::Planned && planned >= TYPED && acting.form.read("typed")? != Some(planned) {
+                return Err(Problem::NotConfirmed);
+            }
+            id
+        }
+        None => plan_of_filters(acting).await?,
+    };
     let place = admin.operations.place()?;
     despite_locks(|| async { Ok(StoredPlan::confirm(&mut *visit.connection().await?, id, by).await?) }).await?;
     let running = admin.operations.run(place, admin.pool.clone(), id, by.clone());
