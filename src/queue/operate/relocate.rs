@@ -1,8 +1,9 @@
 //! Moves unfinished deliveries to another channel, after a kind of delivery was renamed, split or given up.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use postrider_actors::ChannelName;
+use postrider_actors::{ChannelName, DeliveryId};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
@@ -32,6 +33,24 @@ pub struct Relocation {
     pub done: bool,
     unordered_done: bool,
     last_key: String,
+    /// Sorted. If there is a list, no other delivery moves.
+    only: Option<Arc<[Uuid]>>,
+    /// How many of `only` have had their step for unordered deliveries.
+    seen: usize,
+}
+
+impl Relocation {
+    /// Begins a move of the deliveries that an operator has confirmed. An ordering key that also has others stays.
+    #[doc(hidden)]
+    pub fn only(ids: &[DeliveryId]) -> Self {
+        let mut ids: Vec<Uuid> = ids.iter().map(|id| id.as_uuid()).collect();
+        ids.sort_unstable();
+        Self { only: Some(ids.into()), ..Self::default() }
+    }
+
+    fn allows(&self, id: Uuid) -> bool {
+        self.only.as_ref().is_none_or(|only| only.binary_search(&id).is_ok())
+    }
 }
 
 /// Takes one step of moving the pending and failed deliveries of channel `from` to channel `to`, in a transaction of
@@ -78,8 +97,12 @@ async fn step(
     } else if so_far.unordered_done {
         sqlx::query(LOCK_TIMEOUT).execute(&mut *transaction).await?;
         move_keys(&mut transaction, (from, to), &mut now).await?;
+    } else if let Some(only) = &so_far.only {
+        now.seen = only.len().min(so_far.seen + BATCH as usize);
+        now.moved += move_unordered(&mut transaction, from, to, Some(&only[so_far.seen..now.seen])).await?;
+        now.unordered_done = now.seen == only.len();
     } else {
-        let moved = move_unordered(&mut transaction, from, to).await?;
+        let moved = move_unordered(&mut transaction, from, to, None).await?;
         now.moved += moved;
         now.unordered_done = moved < BATCH.unsigned_abs();
     }
@@ -96,6 +119,7 @@ async fn move_unordered(
     connection: &mut PgConnection,
     from: &ChannelName,
     to: &ChannelName,
+    only: Option<&[Uuid]>,
 ) -> Result<u64, sqlx::Error> {
     let moved = sqlx::query(
         "with chosen as materialized (
@@ -103,6 +127,7 @@ async fn move_unordered(
                from postrider.deliveries d
               where d.channel = $1 and d.status in ('pending', 'failed') and d.ordering_key is null
                 and (d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
+                and ($4::uuid[] is null or d.id = any ($4))
               limit $3
                 for no key update skip locked)
          update postrider.deliveries d
@@ -114,6 +139,7 @@ async fn move_unordered(
     .bind(from.as_str())
     .bind(to.as_str())
     .bind(BATCH)
+    .bind(only)
     .persistent(false)
     .execute(connection)
     .await?;
@@ -158,7 +184,7 @@ async fn move_keys(
     // Too few are found if another session has locked one, or if one has ended but its key is not unblocked yet.
     let whole = |key: &Key| {
         let found = members.get(&key.ordering_key).map(Vec::as_slice).unwrap_or_default();
-        found.len() as i64 == key.unfinished && !found.iter().any(|member| member.under_way)
+        found.len() as i64 == key.unfinished && found.iter().all(|member| !member.under_way && so_far.allows(member.id))
     };
     let free: Vec<String> = locked.into_iter().filter(whole).map(|key| key.ordering_key).collect();
     let mut moves = Moves::default();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use postrider::channels::{Announcement, Email, built_in, owners_meant, receivers_named};
+use postrider::channels::{Email, built_in, holds, owners_meant, receivers_named};
 use postrider::queue::{self, Filter, channels_with_rows, declared};
 use postrider_actors::{ChannelName, Reason};
 use sqlx::PgConnection;
@@ -55,7 +55,7 @@ pub(super) async fn refuse_unknown(
 }
 
 pub(super) fn is_mail(channel: &ChannelName) -> bool {
-    [Email::channel_name(), Announcement::channel_name()].contains(channel)
+    holds::is_mail(channel.as_str())
 }
 
 pub(super) async fn has_deliveries(

@@ -7,7 +7,7 @@ use postrider::queue::{self, Filter, Operator, Relocation};
 use postrider_actors::{ChannelName, Status};
 
 use super::bulk::{confirm, counted};
-use super::{failed, known};
+use super::{failed, hold, known};
 use crate::arguments::Global;
 use crate::connection::{Session, change_for};
 use crate::failure::{Exit, Failure};
@@ -56,6 +56,7 @@ pub(super) async fn run(global: &Global, arguments: &MoveArguments, signals: &mu
             queue::select(connection, &filter, &UNFINISHED, COUNTED).await.map_err(failed("counting deliveries"))
         };
         let selected = unless_interrupted(signals, counting).await?;
+        hold::tell_of_held_channels(connection, Some(to.as_str())).await?;
         let what = format!("move {} from {from} to {to}", counted(selected.ids.len(), selected.more));
         if *dry_run {
             return Ok(format!("would {what}\n"));
@@ -65,7 +66,9 @@ pub(super) async fn run(global: &Global, arguments: &MoveArguments, signals: &mu
             return Ok(String::new());
         }
         unless_interrupted(signals, confirm(&format!("M{}?", &what[1..]), *yes)).await?;
-        in_steps(connection, (from, to), &by, signals).await
+        // A script has confirmed no number, and expects to empty the channel.
+        let start = if *yes { Relocation::default() } else { Relocation::only(&selected.ids) };
+        in_steps(connection, (from, to), start, &by, signals).await
     })
     .await
 }
@@ -73,10 +76,10 @@ pub(super) async fn run(global: &Global, arguments: &MoveArguments, signals: &mu
 async fn in_steps(
     connection: &mut Session<'_>,
     (from, to): (&ChannelName, &ChannelName),
+    mut so_far: Relocation,
     by: &Operator,
     signals: &mut Signals,
 ) -> Result<String, Failure> {
-    let mut so_far = Relocation::default();
     while !so_far.done {
         let moved = so_far.moved;
         let stopped = |failure: Failure| {
@@ -93,8 +96,8 @@ async fn in_steps(
     }
     if so_far.keys_left > 0 {
         tell(format!(
-            "{} ordering keys stay in {from}: a delivery of each is being sent or changed, or has failed while {to} has \
-             others of the key; run the command again later",
+            "{} ordering keys stay in {from}: a delivery of each is being sent or changed, is newer than the question, or has \
+             failed while {to} has others of the key; run the command again later",
             so_far.keys_left
         ));
     }

@@ -1,11 +1,12 @@
 //! `postrider webhooks replay`: sends the messages of a period again.
 
 use clap::Args;
-use postrider::channels::webhook::{Endpoint, Replay};
+use postrider::channels::webhook::{Endpoint, Replay, Webhook};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::EndpointFlags;
+use crate::commands::deliveries::hold::tell_of_held_channels;
 use crate::commands::deliveries::which::PeriodArguments;
 use crate::commands::receivers::tell_of_old_url;
 use crate::connection::failed;
@@ -40,6 +41,7 @@ pub(super) async fn replay(
     let mut replay = Replay::of(arguments.period.resolve(&mut *connection).await?);
     (replay.accepted, replay.cancelled) = (arguments.accepted, arguments.cancelled);
     let sent = replay.send(connection, endpoint.id, &by).await.map_err(failed("sending messages again"))?;
+    tell_of_held_channels(connection, Some(Webhook::channel_name().as_str())).await?;
     tell_of_old_url::<EndpointFlags>(connection, &endpoint.id.to_string()).await?;
     Ok(format!("{sent} messages are sent again\n"))
 }
