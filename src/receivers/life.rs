@@ -25,12 +25,23 @@ pub async fn add<K: ReceiverKind>(
     policy: &AddressPolicy,
     by: &Operator,
 ) -> Result<String, ReceiverError> {
-    let url = checked(url, policy)?;
     let mut transaction = connection.begin().await?;
-    let id = kind.insert(&mut transaction, url.as_deref(), settings, policy).await?;
-    note::<K>(&mut transaction, "receiver_added", &id, &Snapshot::default(), by).await?;
+    let (id, act) = begin_adding(kind, &mut transaction, url, settings, policy).await?;
+    act.record::<K>(&mut transaction, &id, by).await?;
     transaction.commit().await?;
     Ok(id)
+}
+
+/// Like [`add`], in the caller's transaction. The caller can write further settings before it records the act.
+pub(crate) async fn begin_adding<K: ReceiverKind>(
+    kind: &K,
+    transaction: &mut PgConnection,
+    url: Option<&str>,
+    settings: &K::Settings,
+    policy: &AddressPolicy,
+) -> Result<(String, OpenAct), ReceiverError> {
+    let id = kind.insert(transaction, checked(url, policy)?.as_deref(), settings, policy).await?;
+    Ok((id, OpenAct { kind: "receiver_added", before: Snapshot::default() }))
 }
 
 /// A change of a receiver. The default changes nothing.
@@ -70,26 +81,39 @@ pub async fn change<K: ReceiverKind>(
     policy: &AddressPolicy,
     by: &Operator,
 ) -> Result<Changed, ReceiverError> {
+    let mut transaction = connection.begin().await?;
+    let (changed, act) = begin_changing(kind, &mut transaction, receiver, change, policy, by).await?;
+    act.record::<K>(&mut transaction, &receiver.id, by).await?;
+    transaction.commit().await?;
+    Ok(changed)
+}
+
+/// Like [`change`], in the caller's transaction. The caller can write further settings before it records the act.
+pub(crate) async fn begin_changing<K: ReceiverKind>(
+    kind: &K,
+    transaction: &mut PgConnection,
+    receiver: &Receiver,
+    change: &Change<K::Settings>,
+    policy: &AddressPolicy,
+    by: &Operator,
+) -> Result<(Changed, OpenAct), ReceiverError> {
     let Receiver { id, channel, .. } = receiver;
     let url = checked(change.url.as_deref(), policy)?;
     let mut changed = Changed::default();
-    let mut transaction = connection.begin().await?;
     if change.redirect_waiting {
         let no_url = || ReceiverError::refused(format!("the {} has no URL to redirect deliveries to", K::NOUN));
         let url = url.as_ref().or(receiver.url.as_ref()).ok_or_else(no_url)?;
-        changed.redirected = queue::redirect(&mut transaction, channel, id, url, by).await?;
-        queue::make_redirected_due(&mut transaction, channel, id, by).await?;
+        changed.redirected = queue::redirect(transaction, channel, id, url, by).await?;
+        queue::make_redirected_due(transaction, channel, id, by).await?;
     } else if url.is_some() && url != receiver.url {
-        changed.left = queue::unfinished_of_owner(&mut transaction, channel, id).await?.len();
+        changed.left = queue::unfinished_of_owner(transaction, channel, id).await?.len();
         if K::READS_URL_AT_SEND && changed.left > 0 {
             return Err(ReceiverError::WouldRedirect(changed.left));
         }
     }
-    let before = Snapshot::take::<K>(&mut transaction, id).await?;
-    kind.update(&mut transaction, receiver, url.as_deref(), &change.settings).await?;
-    note::<K>(&mut transaction, "receiver_changed", id, &before, by).await?;
-    transaction.commit().await?;
-    Ok(changed)
+    let before = Snapshot::take::<K>(transaction, id).await?;
+    kind.update(transaction, receiver, url.as_deref(), &change.settings).await?;
+    Ok((changed, OpenAct { kind: "receiver_changed", before }))
 }
 
 /// Counts the receiver's pending and failed deliveries that keep an earlier URL, up to about 10,000. They stay there until an
@@ -170,15 +194,23 @@ fn checked(url: Option<&str>, policy: &AddressPolicy) -> Result<Option<String>, 
     Ok(parsed.map(|url| url.as_str().to_owned()))
 }
 
-/// Records the act with the settings that differ from those `before` it.
-async fn note<K: ReceiverKind>(
-    connection: &mut PgConnection,
-    act: &str,
-    id: &str,
-    before: &Snapshot,
-    by: &Operator,
-) -> Result<(), sqlx::Error> {
-    let changes = before.changes(&Snapshot::take::<K>(connection, id).await?);
-    let what = json!({ "receiver": K::NOUN, "owner": id, "changes": changes, "by": by.name() });
-    queue::note_event(connection, act, &what).await
+/// An act on a receiver that is not in the history yet.
+#[must_use]
+pub(crate) struct OpenAct {
+    kind: &'static str,
+    before: Snapshot,
+}
+
+impl OpenAct {
+    /// Records the act with the settings that have changed since it began.
+    pub(crate) async fn record<K: ReceiverKind>(
+        self,
+        transaction: &mut PgConnection,
+        id: &str,
+        by: &Operator,
+    ) -> Result<(), sqlx::Error> {
+        let changes = self.before.changes(&Snapshot::take::<K>(transaction, id).await?);
+        let what = json!({ "receiver": K::NOUN, "owner": id, "changes": changes, "by": by.name() });
+        queue::note_event(transaction, self.kind, &what).await
+    }
 }

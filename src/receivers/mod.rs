@@ -26,15 +26,15 @@ use sqlx::PgConnection;
 pub use self::backlog::prepare_removal;
 #[cfg(feature = "http")]
 pub(crate) use self::backlog::shorten_backlog;
-#[cfg(feature = "http")]
-pub(crate) use self::changes::Snapshot;
 pub use self::error::{ReceiverError, refusal};
-pub(crate) use self::find::{find, known_by};
 #[cfg(feature = "http")]
 pub(crate) use self::find::with_holds;
 pub use self::find::{Listed, get, list, named, names, search};
+pub(crate) use self::find::{find, known_by};
 pub(crate) use self::life::cancel_unfinished;
 pub use self::life::{Change, Changed, add, at_old_url, change, hold, release, remove};
+#[cfg(feature = "http")]
+pub(crate) use self::life::{begin_adding, begin_changing};
 pub use self::test_message::{Tested, first_attempt, test};
 use crate::outbound::AddressPolicy;
 
@@ -81,6 +81,7 @@ pub trait ReceiverKind: Receivers {
     /// The word for one of them in messages.
     const NOUN: &'static str;
     /// The effects of a removal besides the cancelled deliveries, in whole sentences.
+    #[doc(hidden)]
     const REMOVAL: &'static str = "It gets no more messages.";
     /// Whether an attempt uses the receiver's current URL, so that waiting deliveries cannot keep an old one.
     const READS_URL_AT_SEND: bool = false;
@@ -93,6 +94,19 @@ pub trait ReceiverKind: Receivers {
     type Settings: Default + PartialEq + Sync;
     /// One receiver with all its settings. It serializes to an object.
     type Details: Serialize + Send;
+
+    /// Finds out whether a new receiver would repeat an existing one. Returns the setting that shows it, and the consequence.
+    /// The admin page then refuses it, because a browser may send a form twice. Scripts may mean it, so they get a warning.
+    #[doc(hidden)]
+    async fn duplicate(
+        &self,
+        connection: &mut PgConnection,
+        url: Option<&str>,
+        settings: &Self::Settings,
+    ) -> Result<Option<(&'static str, &'static str)>, sqlx::Error> {
+        let _ = (connection, url, settings);
+        Ok(None)
+    }
 
     /// Stores a new receiver and returns its id.
     async fn insert(

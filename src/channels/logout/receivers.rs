@@ -78,6 +78,18 @@ impl ReceiverKind for Clients {
     type Settings = ClientSettings;
     type Details = ListedClient;
 
+    async fn duplicate(
+        &self,
+        connection: &mut PgConnection,
+        _: Option<&str>,
+        settings: &ClientSettings,
+    ) -> Result<Option<(&'static str, &'static str)>, sqlx::Error> {
+        let exists =
+            sqlx::query_scalar("select exists (select from postrider_identity.oidc_clients c where c.id = $1)");
+        let exists: bool = exists.bind(&settings.id).fetch_one(connection).await?;
+        Ok(exists.then_some(("id", "a client with this id exists, so adding it again changes that client")))
+    }
+
     async fn insert(
         &self,
         connection: &mut PgConnection,

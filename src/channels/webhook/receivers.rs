@@ -110,6 +110,23 @@ impl ReceiverKind for Endpoints {
     type Settings = EndpointSettings;
     type Details = EndpointDetails;
 
+    async fn duplicate(
+        &self,
+        connection: &mut PgConnection,
+        url: Option<&str>,
+        settings: &EndpointSettings,
+    ) -> Result<Option<(&'static str, &'static str)>, sqlx::Error> {
+        let Some(url) = url.and_then(|url| url::Url::parse(url).ok()) else { return Ok(None) };
+        let exists = sqlx::query_scalar(
+            "select exists (select from postrider.webhook_endpoints e
+                             where e.owner = $1 and e.url = $2 and e.event_types = coalesce($3, '{*}'))",
+        );
+        let exists = exists.bind(&settings.customer).bind(url.as_str()).bind(&settings.event_types);
+        let exists: bool = exists.fetch_one(connection).await?;
+        let why = "the customer already has an endpoint with this URL and these event types, so each message would arrive twice";
+        Ok(exists.then_some(("url", why)))
+    }
+
     async fn insert(
         &self,
         connection: &mut PgConnection,

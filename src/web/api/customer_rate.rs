@@ -3,14 +3,10 @@
 //! A rate would mean nothing if the customer could start over with another endpoint. So an endpoint that it adds inherits the
 //! lowest rate that an operator gave its other endpoints, including those that it has just removed.
 
-use serde_json::json;
 use sqlx::PgConnection;
 
 use super::call::Call;
 use super::problem::Refusal;
-use crate::channels::webhook::Endpoints;
-use crate::queue::note_event;
-use crate::receivers::{ReceiverKind, Snapshot};
 
 /// The operator's rate in the row `r` of `owner_rates`, or null.
 macro_rules! ceiling {
@@ -19,19 +15,8 @@ macro_rules! ceiling {
     };
 }
 
-/// Sets the rate that a customer wants, and records that as an act. 0 returns to the operator's.
+/// Sets the rate that a customer wants. 0 returns to the operator's.
 pub(super) async fn choose(call: &Call, transaction: &mut PgConnection, id: &str, wanted: u32) -> Result<(), Refusal> {
-    let before = Snapshot::take::<Endpoints>(transaction, id).await?;
-    set(call, transaction, id, wanted).await?;
-    let changes = before.changes(&Snapshot::take::<Endpoints>(transaction, id).await?);
-    if !changes.is_empty() {
-        let act = json!({ "receiver": Endpoints::NOUN, "owner": id, "changes": changes, "by": call.by().name() });
-        note_event(transaction, "receiver_changed", &act).await?;
-    }
-    Ok(())
-}
-
-async fn set(call: &Call, transaction: &mut PgConnection, id: &str, wanted: u32) -> Result<(), Refusal> {
     if wanted == 0 {
         return Ok(clear(transaction, id).await?);
     }

@@ -102,20 +102,38 @@ pub(super) async fn known<K: Resource>(
     }
 }
 
-fn show<K: Resource>(call: &Call, listed: Listed<K::Details>, held: &[HeldChannel], at_old_url: Option<u64>) -> K::Shown {
+fn show<K: Resource>(
+    call: &Call,
+    listed: Listed<K::Details>,
+    held: &[HeldChannel],
+    at_old_url: Option<u64>,
+    warning: Option<&'static str>,
+) -> K::Shown {
     let Listed { receiver, details, held_since, held_by, hold_kind } = listed;
     let url = receiver.url.map(|url| call.shown_url(url));
     let held_by = held_by.filter(|_| call.customer().is_none());
     let is_channel_held = held.iter().any(|held| held.channel == receiver.channel.as_str());
-    K::show(Common { id: receiver.id, url, hold_kind, held_since, held_by, is_channel_held, at_old_url }, details)
+    K::show(
+        Common { id: receiver.id, url, hold_kind, held_since, held_by, is_channel_held, at_old_url, warning },
+        details,
+    )
 }
 
 async fn shown<K: Resource>(call: &Call, connection: &mut PgConnection, id: &str) -> Result<Json<K::Shown>, Refusal> {
+    shown_with::<K>(call, connection, id, None).await
+}
+
+async fn shown_with<K: Resource>(
+    call: &Call,
+    connection: &mut PgConnection,
+    id: &str,
+    warning: Option<&'static str>,
+) -> Result<Json<K::Shown>, Refusal> {
     let wanted = Wanted { id: Some(id), name: call.customer(), after: None, limit: 1 };
     let found = K::read(connection, &wanted).await?.pop().ok_or_else(|| Refusal::missing(K::NOUN))?;
     let at_old_url = receivers::at_old_url(connection, &found.receiver).await?;
     let held = held_channels(call, connection).await?;
-    Ok(Json(show::<K>(call, found, &held, Some(at_old_url))))
+    Ok(Json(show::<K>(call, found, &held, Some(at_old_url), warning)))
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -153,7 +171,7 @@ async fn list<K: Resource>(
     let has_more = found.len() > limit as usize;
     found.truncate(limit as usize);
     let end = found.last().filter(|_| has_more).map(|last| last.receiver.id.clone());
-    Ok(Json(Page::new(found.into_iter().map(|one| show::<K>(&call, one, &held, None)).collect(), end)))
+    Ok(Json(Page::new(found.into_iter().map(|one| show::<K>(&call, one, &held, None, None)).collect(), end)))
 }
 
 async fn get<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {
@@ -165,24 +183,27 @@ async fn get<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::
 async fn add<K: Resource>(call: Call, Json(given): Json<K::Given>) -> Result<(StatusCode, Json<K::Shown>), Refusal> {
     admit::<K>(&call)?;
     let mut transaction = call.begin().await?;
-    let id = match call.once.begin(&mut transaction).await? {
-        Some(id) => id,
+    let (id, warning) = match call.once.begin(&mut transaction).await? {
+        Some(id) => (id, None),
         None => {
             let (url, mut settings) = K::settings(&call, given)?;
             let rate = K::restrict(&call, &mut transaction, None, url.as_deref(), &mut settings).await?;
             customer::check_room(&call, &mut transaction).await?;
             let (kind, policy, by) = (K::default(), call.policy(), call.by());
-            let id = receivers::add(&kind, &mut transaction, url.as_deref(), &settings, &policy, &by).await?;
+            let duplicate = kind.duplicate(&mut transaction, url.as_deref(), &settings).await?;
+            let (id, act) =
+                receivers::begin_adding(&kind, &mut transaction, url.as_deref(), &settings, &policy).await?;
             customer::note_url(&call, &mut transaction, &id, None).await?;
             customer_rate::inherit(&call, &mut transaction, &id).await?;
             if let Some(rate) = rate {
                 customer_rate::choose(&call, &mut transaction, &id, rate).await?;
             }
+            act.record::<K>(&mut transaction, &id, &by).await?;
             call.once.finish(&mut transaction, &id).await?;
-            id
+            (id, duplicate.map(|(_, why)| why))
         }
     };
-    let added = shown::<K>(&call, &mut transaction, &id).await?;
+    let added = shown_with::<K>(&call, &mut transaction, &id, warning).await?;
     transaction.commit().await?;
     Ok((StatusCode::CREATED, added))
 }
@@ -209,13 +230,16 @@ async fn change<K: Resource>(
     if change.redirect_waiting {
         customer::check_redirect(&call, &mut transaction, &receiver).await?;
     }
-    receivers::change(&K::default(), &mut transaction, &receiver, &change, &call.policy(), &call.by()).await?;
+    let (_, act) =
+        receivers::begin_changing(&K::default(), &mut transaction, &receiver, &change, &call.policy(), &call.by())
+            .await?;
     if change.url.is_some() {
         customer::note_url(&call, &mut transaction, &receiver.id, receiver.url.as_deref()).await?;
     }
     if let Some(rate) = rate {
         customer_rate::choose(&call, &mut transaction, &receiver.id, rate).await?;
     }
+    act.record::<K>(&mut transaction, &receiver.id, &call.by()).await?;
     let changed = shown::<K>(&call, &mut transaction, &receiver.id).await?;
     transaction.commit().await?;
     Ok(changed)

@@ -14,9 +14,9 @@ use sqlx::PgConnection;
 use super::deliveries::bulk::counted;
 use super::deliveries::table::{Column, Table};
 use super::test::first_attempt;
-use crate::commands::deliveries::hold::tell_of_held_channels;
 use crate::arguments::Global;
 use crate::arguments::networks::Networks;
+use crate::commands::deliveries::hold::tell_of_held_channels;
 use crate::connection::{ANSWER_TIMEOUT, Session, change_for, failed};
 use crate::dev_mark;
 use crate::failure::{Exit, Failure};
@@ -173,11 +173,16 @@ pub(super) async fn perform<F: Flags>(connection: &mut Session<'_>, verb: &Verb<
             let (mut settings, policy, by) = (given.flags.settings(Some(only)), networks.policy(), given.by.or_user()?);
             networks.check(given.url.as_deref(), F::LOGIN)?;
             given.flags.read_files(&mut settings, false)?;
-            let id = connection
+            let (id, duplicate) = connection
                 .transact(async |connection| {
-                    receivers::add(kind, connection, given.url.as_deref(), &settings, &policy, &by).await
+                    let duplicate = kind.duplicate(connection, given.url.as_deref(), &settings).await?;
+                    let added = receivers::add(kind, connection, given.url.as_deref(), &settings, &policy, &by).await;
+                    added.map(|id| (id, duplicate))
                 })
                 .await?;
+            if let Some((_, why)) = duplicate {
+                tell(format!("warning: {why}"));
+            }
             tell(format!("the {noun} gets events from now on; {}", given.flags.after_add(&id)));
             networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
             return Ok(format!("{id}\n"));

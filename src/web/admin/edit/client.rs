@@ -1,17 +1,12 @@
 //! The form of a client that is told of logouts.
 
-use async_trait::async_trait;
-use sqlx::PgConnection;
-
 use super::Editable;
 use super::form::{Input, Mistake, Typed};
 use crate::channels::logout::{ClientSettings, Clients};
 use crate::identity::ListedClient;
 use crate::keys::signing::SigningAlgorithm;
-use crate::receivers;
 use crate::web::admin::Admin;
 
-#[async_trait]
 impl Editable for Clients {
     fn inputs(url: Option<&str>, client: Option<&ListedClient>) -> Vec<Input> {
         let is = |set: fn(&ListedClient) -> bool| client.is_some_and(set);
@@ -45,15 +40,5 @@ impl Editable for Clients {
             omit_typ: typed.check("omit_typ"),
             retry_400: typed.check("retry_400"),
         })
-    }
-
-    /// Adding a client whose id exists would change that client.
-    async fn duplicate(
-        connection: &mut PgConnection,
-        _: &str,
-        settings: &ClientSettings,
-    ) -> Result<Option<Mistake>, sqlx::Error> {
-        let found = receivers::get(&Self, connection, settings.id.as_deref().unwrap_or_default()).await?;
-        Ok(found.map(|_| Mistake::at("id", "a client with this id exists; edit that one, or choose another id")))
     }
 }

@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 use super::form::{Input, Mistake, Typed};
 use super::{Editable, secret};
 use crate::channels::webhook::{
-    Endpoint, EndpointDetails, EndpointSettings, Endpoints, HeaderChanges, check_endpoint, endpoint_page, endpoints,
+    EndpointDetails, EndpointSettings, Endpoints, HeaderChanges, check_endpoint, endpoint_page,
 };
 use crate::receivers::{Receiver, ReceiverError};
 use crate::web::admin::Admin;
@@ -82,17 +82,6 @@ impl Editable for Endpoints {
 
     async fn read(connection: &mut PgConnection, receiver: &Receiver) -> Result<Option<EndpointDetails>, sqlx::Error> {
         Ok(endpoint_page(connection, None, Some(&receiver.id), None, 1).await?.pop())
-    }
-
-    async fn duplicate(
-        connection: &mut PgConnection,
-        url: &str,
-        settings: &EndpointSettings,
-    ) -> Result<Option<Mistake>, sqlx::Error> {
-        let is_alike = |one: &Endpoint| one.url == url && Some(&one.event_types) == settings.event_types.as_ref();
-        let exists = endpoints(connection, settings.customer.as_deref()).await?.iter().any(is_alike);
-        let why = "the customer already has an endpoint with this URL and these event types, so each message would arrive twice";
-        Ok(exists.then(|| Mistake::at("url", why)))
     }
 
     async fn added(visit: &Visit, receiver: &Receiver) -> Response {

@@ -66,11 +66,6 @@ trait Editable: ReceiverKind<Settings: Send> + Default + 'static {
         Ok(all.into_iter().find(|(id, _)| *id == receiver.id).map(|(_, details)| details))
     }
 
-    /// Finds out whether a new receiver exists already, as it does if a browser sends the form again.
-    async fn duplicate(_: &mut PgConnection, _url: &str, _: &Self::Settings) -> Result<Option<Mistake>, sqlx::Error> {
-        Ok(None)
-    }
-
     /// The answer after a receiver was added.
     async fn added(visit: &Visit, receiver: &Receiver) -> Response {
         visit.redirect(Ok(page_path(receiver, &[("done", "added")])))
@@ -228,9 +223,8 @@ async fn write<K: Editable>(
     let mut transaction = connection.begin_with(BEGIN).await?;
     let (id, changed) = match &form.receiver {
         None => {
-            if let Some(mistake) = K::duplicate(&mut transaction, url.as_deref().unwrap_or_default(), &settings).await?
-            {
-                return Err(mistake.into());
+            if let Some((input, why)) = kind.duplicate(&mut transaction, url.as_deref(), &settings).await? {
+                return Err(Mistake::at(input, why).into());
             }
             (receivers::add(&kind, &mut transaction, url.as_deref(), &settings, &admin.0.policy, by).await?, None)
         }

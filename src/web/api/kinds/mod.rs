@@ -44,6 +44,10 @@ pub(super) struct Common {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(super) at_old_url: Option<u64>,
+    /// Only in the answer to adding it: it repeats an existing receiver, with this consequence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) warning: Option<&'static str>,
 }
 
 /// The receivers to read. All conditions that are set apply.
