@@ -150,7 +150,7 @@ async fn owners_are_listed_and_what_waits_for_one_is_made_due() {
     let database = failed(4).await;
     let table = deliveries(&database, "owners --channel email").await.ok();
     let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
-    assert_eq!(rows[0], ["OWNER", "PENDING", "FAILED", "CANCELLED", "SUCCEEDED"]);
+    assert_eq!(rows[0], ["OWNER", "PENDING", "FAILED", "CANCELLED", "SUCCEEDED", "NAME"]);
     assert_eq!(rows[1..], [["ann", "0", "4", "0", "0"], ["bob", "0", "4", "0", "0"], ["cat", "1", "0", "0", "0"]]);
     let json = deliveries(&database, "owners --channel email --after ann --limit 1 --json").await.json();
     let counts = serde_json::json!([{ "status": "failed", "deliveries": 4, "subjects": 3, "capped": false }]);

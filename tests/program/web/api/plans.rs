@@ -93,6 +93,16 @@ impl Desk {
         self.site.sql(&format!("{owners} where status = '{status}'")).await
     }
 
+    /// Runs `postrider deliveries` on a terminal, up to its question.
+    async fn prompt(&self, words: &str) -> (String, Child) {
+        let (program, url) = (env!("CARGO_BIN_EXE_postrider"), self.site.database.url());
+        let line = format!("{program} deliveries {words} --by ada --database-url '{url}'");
+        let mut script = Command::new("script");
+        script.args(["--quiet", "--return", "--command", &line, "/dev/null"]).env_remove("DATABASE_URL");
+        let mut terminal = script.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+        (read_until(&mut terminal, "[y/N]").await, terminal)
+    }
+
     async fn ask(&self, way: Way, action: &str, (name, value): (&str, &str), include: &[&str]) -> Asked {
         let (count, text, id, terminal) = match way {
             Way::Page => {
@@ -109,14 +119,7 @@ impl Desk {
             }
             Way::Prompt => {
                 let include: String = include.iter().map(|kind| format!(" --include {kind}")).collect();
-                let (program, url) = (env!("CARGO_BIN_EXE_postrider"), self.site.database.url());
-                let line =
-                    format!("{program} deliveries {action} --{name} {value}{include} --by ada --database-url '{url}'");
-                let mut script = Command::new("script");
-                script.args(["--quiet", "--return", "--command", &line, "/dev/null"]).env_remove("DATABASE_URL");
-                let mut terminal =
-                    script.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-                let text = read_until(&mut terminal, "[y/N]").await;
+                let (text, terminal) = self.prompt(&format!("{action} --{name} {value}{include}")).await;
                 (number_after(&text, &format!("{} ", &action[1..])), text, String::new(), Some(terminal))
             }
         };
@@ -399,4 +402,71 @@ async fn all_three_refuse_a_client_whose_id_is_too_long_for_an_owner() {
     desk.api(0).send("POST /clients", json!({ "id": id })).await.refused(422, "at most 500 bytes");
     let (status, _, page) = desk.post("/receivers/client", &format!("id={id}&algorithm=ES256")).await;
     assert!(status == 422 && page.contains("at most 500 bytes"), "{page}");
+}
+
+#[tokio::test]
+async fn the_form_of_an_earlier_release_works_unless_more_match_than_it_confirms() {
+    let desk = Desk::new().await;
+    desk.fail(FAILURES).await;
+    let at = desk.site.sql("select replace(to_json(clock_timestamp()) #>> '{}', '+', '%2B')").await;
+    desk.fail("values ('late', 'timeout', '{}', null, null)").await;
+    let (status, _, page) = desk.post("/operations", &format!("act=retry-all&channel=email&count=3&at={at}")).await;
+    assert!(status == 409 && page.contains("4 deliveries match now, and you confirmed 3"), "{page}");
+    assert_eq!(desk.owners("pending").await, "");
+    desk.post("/operations", &format!("act=retry-all&channel=email&count=5&at={at}")).await;
+    eventually(PATIENCE, "they are retried", async || desk.owners("failed").await == "erased late").await;
+}
+
+#[tokio::test]
+async fn a_move_takes_only_the_deliveries_that_its_question_counted() {
+    let desk = Desk::new().await;
+    let record = async |owner: &str, key: &str, count: u32| {
+        let enqueue = format!("postrider.enqueue('email', '{owner}', 'd', '{{}}', ordering_key => {key})");
+        desk.site.sql(&format!("select count({enqueue}) from generate_series(1, {count})")).await
+    };
+    for (owner, key, count) in [("old", "null", 1001), ("old", "'quiet'", 2), ("overtaken", "'busy'", 1)] {
+        record(owner, key, count).await;
+    }
+    let (text, terminal) = desk.prompt("move email post").await;
+    assert!(text.contains("Move 1004 deliveries"), "{text}");
+    for key in ["null", "'busy'", "'new'"] {
+        record("late", key, 1).await;
+    }
+    let asked = Asked { way: Way::Prompt, count: 1004, text, id: String::new(), terminal: Some(terminal) };
+    assert_eq!(desk.confirm(asked).await, 1003);
+    let left = "select string_agg(owner, ' ' order by owner) from postrider.deliveries where channel = 'email'";
+    assert_eq!(desk.site.sql(left).await, "late late late overtaken");
+}
+
+#[tokio::test]
+async fn the_page_refuses_a_duplicate_receiver_and_scripts_are_warned_of_it() {
+    let (desk, url) = (Desk::new().await, "https://acme.example.com");
+    let endpoint = json!({ "customer": "acme", "url": url });
+    assert_eq!(desk.api(0).send("POST /endpoints", endpoint.clone()).await.is(201).get("warning"), None);
+    let again = desk.api(0).send("POST /endpoints", endpoint).await.is(201);
+    assert!(again["warning"].to_string().contains("arrive twice"), "{again}");
+    let (status, _, page) = desk.post("/receivers/endpoint", &format!("customer=acme&url={url}&event_types=*")).await;
+    assert!(status == 422 && page.contains("arrive twice"), "{page}");
+    for (words, warning) in [
+        (&["webhooks", "add", "--customer", "bolt", "--url", url][..], "arrive twice"),
+        (&["clients", "add", "wiki"], "changes that client"),
+    ] {
+        for is_again in [false, true] {
+            let added = desk.site.run(words).await;
+            assert_eq!(added.stderr.contains(warning), is_again, "{added:?}");
+            added.ok();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_customers_rate_is_recorded_in_the_act_that_sets_it() {
+    let desk = Desk::new().await;
+    let token = desk.site.token(&["c", "--customer", "acme"]).await;
+    let acme = Client { token: &token, ..desk.api(0) };
+    let id = acme.add("/endpoints", json!({ "url": "https://acme.example.com/", "per_second": 5 })).await;
+    acme.send(&format!("PATCH /endpoints/{id}"), json!({ "per_second": 2 })).await.is(200);
+    let acts = "select string_agg(concat(kind, ' ', payload #>> '{changes,per_second,to}'), ', ' order by kind)
+                  from postrider.events where kind like 'receiver%'";
+    assert_eq!(desk.site.sql(acts).await, "receiver_added 5, receiver_changed 2");
 }
