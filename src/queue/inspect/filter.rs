@@ -6,6 +6,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, Reason, Status};
 use sqlx::PgConnection;
 
+use crate::model::time::{EmptyRange, Moment};
 use crate::queue::inspect::channels::channels_with_rows;
 
 /// Deliveries that match all fields that are set. The default matches every delivery.
@@ -35,6 +36,29 @@ pub struct Period {
     pub since: Option<DateTime<Utc>>,
     /// The end; `None` is now.
     pub until: Option<DateTime<Utc>>,
+}
+
+impl Period {
+    /// The period between two times that a person or a program gave. `now` is the database's time.
+    ///
+    /// # Errors
+    /// Both are the same plain date, which is meant as that whole day.
+    #[doc(hidden)]
+    pub fn between(since: Option<Moment>, until: Option<Moment>, now: DateTime<Utc>) -> Result<Self, EmptyRange> {
+        match since {
+            Some(day @ Moment::Day(_)) if until == since => Err(EmptyRange::OneDate(day.at(now))),
+            _ => Ok(Self { since: since.map(|since| since.at(now)), until: until.map(|until| until.at(now)) }),
+        }
+    }
+
+    /// The reason why nothing can be in it, beside a filter by age. A program that polls can ask for such a period, so commands
+    /// and the API only warn.
+    #[doc(hidden)]
+    pub fn why_empty(self, older_than: Option<Duration>, now: DateTime<Utc>) -> Option<EmptyRange> {
+        EmptyRange::check_order(self.since, self.until)
+            .and(EmptyRange::check_beginning(self.since, older_than, now))
+            .err()
+    }
 }
 
 impl Filter {

@@ -8,10 +8,10 @@ use clap::ValueEnum;
 use clap::builder::{EnumValueParser, OsStringValueParser, TypedValueParser};
 use postrider_actors::{Backoff, ChannelName};
 
-use super::duration;
 use super::given_keys::Key;
 use crate::channels::built_in;
 use crate::keys::signing::KeyFile;
+use crate::model::time::duration;
 
 /// The value of an on/off flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 use super::form::{Input, Mistake, Typed};
 use super::{Editable, secret};
 use crate::channels::webhook::{
-    Endpoint, EndpointDetails, EndpointSettings, Endpoints, HeaderChanges, check_endpoint, endpoint_page, endpoints,
+    EndpointDetails, EndpointSettings, Endpoints, HeaderChanges, check_endpoint, endpoint_page,
 };
 use crate::receivers::{Receiver, ReceiverError};
 use crate::web::admin::Admin;
@@ -16,8 +16,6 @@ use crate::web::admin::visit::Visit;
 
 #[async_trait]
 impl Editable for Endpoints {
-    const REMOVAL: &'static str = "Its secret and its headers are deleted.";
-
     fn inputs(url: Option<&str>, details: Option<&EndpointDetails>) -> Vec<Input> {
         let endpoint = details.map(|details| &details.endpoint);
         let event_types = endpoint.map_or_else(|| "*".to_owned(), |endpoint| endpoint.event_types.join(", "));
@@ -86,17 +84,6 @@ impl Editable for Endpoints {
         Ok(endpoint_page(connection, None, Some(&receiver.id), None, 1).await?.pop())
     }
 
-    async fn duplicate(
-        connection: &mut PgConnection,
-        url: &str,
-        settings: &EndpointSettings,
-    ) -> Result<Option<Mistake>, sqlx::Error> {
-        let is_alike = |one: &Endpoint| one.url == url && Some(&one.event_types) == settings.event_types.as_ref();
-        let exists = endpoints(connection, settings.customer.as_deref()).await?.iter().any(is_alike);
-        let why = "the customer already has an endpoint with this URL and these event types, so each message would arrive twice";
-        Ok(exists.then(|| Mistake::at("url", why)))
-    }
-
     async fn added(visit: &Visit, receiver: &Receiver) -> Response {
         secret::of_new_endpoint(visit, receiver).await
     }
@@ -121,12 +108,7 @@ fn headers(typed: &Typed<'_>) -> Result<HeaderChanges, Mistake> {
         (None, None) => {}
     }
     for line in typed.text("headers").unwrap_or_default().lines().filter(|line| !line.trim().is_empty()) {
-        let (name, value) =
-            line.split_once(':').ok_or_else(|| Mistake::at("headers", "write each line as `Name: value`"))?;
-        if changes.names(name) {
-            return Err(Mistake::at("headers", format!("the header {} is set twice; remove one", name.trim())));
-        }
-        changes.set(name, value).map_err(at("headers"))?;
+        changes.add_line(line).map_err(at("headers"))?;
     }
     // A header that is removed and set is replaced.
     for name in typed.words("remove_headers").unwrap_or_default() {

@@ -54,9 +54,6 @@ pub(super) fn routes() -> Router<Admin> {
 /// A kind of receiver that has a form.
 #[async_trait]
 trait Editable: ReceiverKind<Settings: Send> + Default + 'static {
-    /// The effects of a removal, besides the cancelled deliveries.
-    const REMOVAL: &'static str;
-
     /// The inputs for a receiver with these details, or for a new one. The input `url` holds its URL.
     fn inputs(url: Option<&str>, details: Option<&Self::Details>) -> Vec<Input>;
 
@@ -67,11 +64,6 @@ trait Editable: ReceiverKind<Settings: Send> + Default + 'static {
     async fn read(connection: &mut PgConnection, receiver: &Receiver) -> Result<Option<Self::Details>, sqlx::Error> {
         let all = Self::default().details(connection, Some(&receiver.name)).await?;
         Ok(all.into_iter().find(|(id, _)| *id == receiver.id).map(|(_, details)| details))
-    }
-
-    /// Finds out whether a new receiver exists already, as it does if a browser sends the form again.
-    async fn duplicate(_: &mut PgConnection, _url: &str, _: &Self::Settings) -> Result<Option<Mistake>, sqlx::Error> {
-        Ok(None)
     }
 
     /// The answer after a receiver was added.
@@ -104,6 +96,7 @@ impl Unsaved {
         let mistake = match self {
             Self::Mistake(mistake) => mistake,
             Self::Receiver(ReceiverError::Missing(input)) => Mistake::missing(input),
+            Self::Receiver(ReceiverError::Invalid { setting, why }) => Mistake::at(setting, why),
             Self::Receiver(error @ ReceiverError::WouldRedirect(_)) => {
                 Mistake::at("redirect", format!("{error}. Check this box, or wait until they are sent"))
             }
@@ -230,9 +223,8 @@ async fn write<K: Editable>(
     let mut transaction = connection.begin_with(BEGIN).await?;
     let (id, changed) = match &form.receiver {
         None => {
-            if let Some(mistake) = K::duplicate(&mut transaction, url.as_deref().unwrap_or_default(), &settings).await?
-            {
-                return Err(mistake.into());
+            if let Some((input, why)) = kind.duplicate(&mut transaction, url.as_deref(), &settings).await? {
+                return Err(Mistake::at(input, why).into());
             }
             (receivers::add(&kind, &mut transaction, url.as_deref(), &settings, &admin.0.policy, by).await?, None)
         }

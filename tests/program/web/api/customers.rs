@@ -27,6 +27,7 @@ fn body_for(operation: &Value) -> Value {
         ("Destination", json!({ "name": "other", "url": url, "authorization": "file:other" })),
         ("NewEvent", json!({ "customer": "globex", "event_type": "invoice.paid", "data": {} })),
         ("NewMail", json!({ "recipients": ["ada@globex.example"], "subject": "Hello", "text": "Hello" })),
+        ("NewPlan", json!({ "action": "cancel" })),
         ("NewToken", json!({ "customer": "globex" })),
         ("Replay", json!({ "since": "2020-01-01T00:00:00Z" })),
         ("null", Value::Null),
@@ -59,6 +60,7 @@ async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a
     let (own_delivery, delivery) = (site.send("acme").await, site.send("globex").await);
     site.sql(&format!("update postrider.deliveries set status = 'failed', last_error = '410' where id = '{delivery}'"))
         .await;
+    let plan = operator.add("/plans", json!({ "action": "retry" })).await;
     let before = site.sql(STATE).await;
 
     let document = acme.ask("GET /openapi.json").await.is(200);
@@ -71,6 +73,7 @@ async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a
             "streams" => &stream,
             "destinations" => &destination,
             "deliveries" => &delivery,
+            "plans" => &plan,
             "tokens" => token["id"].as_str().unwrap(),
             other => panic!("give the other customer one of {other}"),
         };
@@ -91,7 +94,8 @@ async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a
                 "{request}: {shown}"
             );
         }
-        let needs_permission = [" /events", " /mail", " /tokens"].iter().any(|path| request.contains(path));
+        let needs_permission =
+            request.ends_with(" /events") || request.ends_with(" /mail") || request.contains(" /tokens");
         if needs_permission {
             let own = body.to_string().replace("globex", "acme").parse().unwrap();
             acme.send(request, own).await.refused(403, "a customer's token may not");

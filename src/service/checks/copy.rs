@@ -1,0 +1,41 @@
+//! Warns of a start with another issuer or webhook key than the database's last one, as on a copy of production.
+//!
+//! It stops nothing. A recovery that has lost its keys looks the same, and its password resets must go out.
+
+use std::collections::BTreeMap;
+
+use sqlx::PgConnection;
+use sqlx::types::Json;
+
+use super::check::Check;
+use crate::host::channel::Channels;
+use crate::queue::SEND_OFF;
+
+/// The values of each flag. Other releases read them from the database.
+type Values = BTreeMap<String, Vec<String>>;
+
+/// Compares the settings of `channels` with the remembered ones, and remembers them.
+pub(super) async fn examine(connection: &mut PgConnection, channels: &Channels) -> Result<Vec<Check>, sqlx::Error> {
+    let sending = channels.registered().map(|(_, policy)| policy.service()).filter(|service| service.can_send());
+    let binding = sending.flat_map(|service| &service.settings).filter(|setting| setting.is_binding);
+    let now: Values = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
+    let before = sqlx::query_scalar("select c.last_settings from postrider.compatibility c");
+    let Json(before): Json<Values> = before.fetch_one(&mut *connection).await?;
+    if now.iter().any(|(flag, values)| before.get(flag) != Some(values)) {
+        let remember = sqlx::query("update postrider.compatibility set last_settings = last_settings || $1");
+        remember.bind(Json(&now)).execute(connection).await?;
+    }
+    // One value in common is enough, so that a rotation gets no warning.
+    let change = |(flag, values): (&String, &Vec<String>)| {
+        let old = before.get(flag).filter(|old| !old.iter().any(|one| values.contains(one)))?;
+        Some(format!("{flag} is {}, but was {}", values.join(", "), old.join(", ")))
+    };
+    let changes = Vec::from_iter(now.iter().filter_map(change)).join("; ");
+    if changes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let found =
+        format!("if this database is a copy, its real receivers get messages now: since the last start, {changes}");
+    let next = format!("start a copy with {SEND_OFF}; ignore this if you changed the setting on purpose");
+    Ok(vec![Check::warn("copy", found, next)])
+}

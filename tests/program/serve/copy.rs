@@ -1,0 +1,26 @@
+//! `serve` on a copy of production.
+
+use support::outbound::dns::{Dns, Found};
+use support::program::{Scratch, Serve, run};
+
+#[tokio::test]
+async fn another_webhook_key_gets_a_warning_and_a_rotation_gets_none() {
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (url, dns) = (database.url(), Dns::saying(Found::at(&[])).await);
+    let names = dns.address().to_string();
+    let [first, second, third] = ["first", "second", "third"].map(|name| scratch.arg(name));
+    for key in [&first, &second, &third] {
+        run(&["keys", "generate-secret", key]).await.ok();
+    }
+    for (flags, warns) in [
+        (&["--webhook-key", &first][..], false),
+        (&["--webhook-key", &second, "--webhook-key", &first], false),
+        (&["--webhook-key", &second], false),
+        (&["--webhook-key", &third, "--send", "off"], false),
+        (&["--webhook-key", &third], true),
+    ] {
+        let serve = Serve::start(&scratch, &[&["--database-url", &url, "--name-server", &names], flags].concat()).await;
+        let log = serve.terminate().await;
+        assert_eq!(log.contains("if this database is a copy") && log.contains("--webhook-key is "), warns, "{log}");
+    }
+}
