@@ -30,7 +30,7 @@ endif
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX = $(CURDIR)/target/pycache
 
-.PHONY: test-docs test-long test-statements lint-source lint-builds
+.PHONY: test-docs test-long test-statements lint-source lint-rust lint-packages
 .PHONY: demo deb image packages test test-peers test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
@@ -80,10 +80,10 @@ test-peers: prerequisites peers patroni
 # Runs the lines of docs/rust-drivers.md with each driver, and prints the table of drivers and rules. It builds the library once
 # more, with a host's features.
 .PHONY: test-drivers
-DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml --target-dir target
+DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml
 test-drivers: prerequisites
 	@scripts/install-libpq.sh
-	$(CARGO) build $(DRIVERS)
+	$(CARGO) build $(DRIVERS) --target-dir target
 	@scripts/with-postgres.sh target/debug/postrider-drivers
 
 # Runs the suites that use a database on another release of PostgreSQL: make test-postgres VERSION=14
@@ -230,14 +230,13 @@ openapi: prerequisites
 schema: prerequisites
 	POSTRIDER_RENEW_SCHEMA=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test database schema::overview::
 
-lint: lint-source lint-builds
+lint: lint-source lint-rust lint-packages
 
 lint-source: prerequisites
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --check
 	$(CARGO) fmt --manifest-path benches/peers/rust/Cargo.toml --check
 	$(CARGO) fmt --manifest-path tests/drivers/Cargo.toml --check
-	$(CARGO) clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
 	@# The engine must not depend on a database, HTTP or mail.
 	@if $(CARGO) tree $(CARGO_FLAGS) -p postrider-actors -e normal --prefix none | grep -E '^(sqlx|hyper|axum|rustls)'; then \
 		echo "postrider-actors must not depend on these" >&2; exit 1; fi
@@ -249,18 +248,23 @@ lint-source: prerequisites
 	@if command -v shellcheck >/dev/null; then shellcheck scripts/*.sh tests/channels/interop/*.sh .ci/run; fi
 	scripts/cargo-deny.sh $(CARGO_FLAGS) check --hide-inclusion-graph bans licenses sources
 
-# The book, the packages, the Rust documentation and other sets of features. Most of this uses one core.
-lint-builds: peers
+lint-packages: peers
 	@target/peers/bin/mdbook build
 	scripts/check-packages.sh
+
+# It has a folder of its own, so that it can run beside a build without waiting for Cargo's lock.
+lint-rust: export CARGO_TARGET_DIR = $(CURDIR)/target/lint
+lint-rust: export CARGO_TERM_QUIET = true
+lint-rust: prerequisites
+	$(CARGO) clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(CARGO_FLAGS) --workspace --no-deps
 	@# What a host compiles that embeds the library alone, with the pages, and as a service.
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features -- -D warnings
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features http -- -D warnings
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features service -- -D warnings
 	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
-	RUSTFLAGS="--cfg fuzzing" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
+	RUSTC_WRAPPER="$(CURDIR)/scripts/rustc-fuzzing.sh" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
 	$(CARGO) clippy $(DRIVERS) -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(CARGO_FLAGS) --workspace --no-deps
 
 clean:
 	$(CARGO) clean
