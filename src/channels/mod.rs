@@ -6,11 +6,11 @@ mod again;
 #[cfg(feature = "http")]
 pub(crate) mod body_limit;
 #[doc(hidden)]
-pub mod holds;
-#[doc(hidden)]
 pub mod erase;
 #[doc(hidden)]
 pub mod history;
+#[doc(hidden)]
+pub mod holds;
 pub mod logout;
 pub mod mail;
 mod old_url;

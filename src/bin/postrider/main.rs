@@ -126,7 +126,9 @@ async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output
         Command::Streams(command) => unless_interrupted(&mut signals, streams::run(global, command)).await,
         Command::Scim(command) => unless_interrupted(&mut signals, scim::run(global, command)).await,
         Command::Test(command) => unless_interrupted(&mut signals, test::run(global, command)).await,
-        Command::History(arguments) => unless_interrupted(&mut signals, commands::history::run(global, arguments)).await,
+        Command::History(arguments) => {
+            unless_interrupted(&mut signals, commands::history::run(global, arguments)).await
+        }
         Command::Erase(arguments) => unless_interrupted(&mut signals, commands::erase::run(global, arguments)).await,
         Command::Tokens(command) => unless_interrupted(&mut signals, commands::tokens::run(global, command)).await,
         Command::Webhooks(command) => unless_interrupted(&mut signals, webhooks::run(global, command)).await,

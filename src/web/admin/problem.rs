@@ -125,9 +125,11 @@ impl Problem {
             Self::Database(_) | Self::TooMuch | Self::Busy | Self::Locked | Self::ReadOnly => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
-            Self::Unreadable(_) | Self::Invalid(..) | Self::UnknownFilter(_) | Self::Refused(_) | Self::NotConfirmed => {
-                StatusCode::BAD_REQUEST
-            }
+            Self::Unreadable(_)
+            | Self::Invalid(..)
+            | Self::UnknownFilter(_)
+            | Self::Refused(_)
+            | Self::NotConfirmed => StatusCode::BAD_REQUEST,
             Self::NoDelivery(_) | Self::NoOperation | Self::NoReceiver(_) | Self::NoIdentitySchema => {
                 StatusCode::NOT_FOUND
             }

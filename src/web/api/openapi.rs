@@ -98,8 +98,9 @@ impl Route {
         let mut operation = OperationBuilder::new().tag(tag).operation_id(Some(id)).summary(Some(summary));
         if path.contains("{id}") {
             // The type of the `id` in answers, so that a generated client can pass one on as it is.
-            let format =
-                ["deliveries", "plans", "tokens"].contains(&tag).then_some(SchemaFormat::KnownFormat(KnownFormat::Uuid));
+            let format = ["deliveries", "plans", "tokens"]
+                .contains(&tag)
+                .then_some(SchemaFormat::KnownFormat(KnownFormat::Uuid));
             let id = text("id", ParameterIn::Path)
                 .schema(Some(ObjectBuilder::new().schema_type(Type::String).format(format).build()));
             operation = operation.parameter(id.required(Required::True).build());
