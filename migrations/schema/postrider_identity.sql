@@ -330,17 +330,23 @@ CREATE TABLE postrider_identity.scim_destinations (
 
 -- The accounts and groups that a destination has. A row outlives its account, because the deletion needs remote_id.
 CREATE TABLE postrider_identity.scim_links (
-    destination_id uuid NOT NULL,
-    subject        uuid NOT NULL,
-    kind           text NOT NULL,
-    remote_id      text NOT NULL,
-    etag           text,
+    destination_id     uuid NOT NULL,
+    subject            uuid NOT NULL,
+    kind               text NOT NULL,
+    remote_id          text NOT NULL,
+    etag               text,
     -- A digest of each attribute as it was last sent.
-    content        jsonb NOT NULL,
+    content            jsonb NOT NULL,
     -- The remote ids of those whom a group has there.
-    members        text[] NOT NULL DEFAULT '{}'::text[],
+    members            text[] NOT NULL DEFAULT '{}'::text[],
     -- The accounts of a group that the destination did not have when the group was last sent.
-    missing        uuid[] NOT NULL DEFAULT '{}'::uuid[],
+    missing            uuid[] NOT NULL DEFAULT '{}'::uuid[],
+    -- Attributes to send again; * for all, and members to read these anew. Anyone appends, and only an attempt removes.
+    doubted_attributes text[] NOT NULL DEFAULT '{}'::text[],
+    -- The remote ids of users who may or may not be in the group there. Anyone appends, and only an attempt removes.
+    doubted_members    text[] NOT NULL DEFAULT '{}'::text[],
+    -- How far the members of the group have been read from the destination; null if there is nothing left to read.
+    unread_members     jsonb,
     PRIMARY KEY (destination_id, subject),
     FOREIGN KEY (destination_id) REFERENCES postrider_identity.scim_destinations(id) ON DELETE CASCADE,
     CHECK (kind = ANY (ARRAY['user', 'group'])),
@@ -348,6 +354,10 @@ CREATE TABLE postrider_identity.scim_links (
 );
 
 CREATE INDEX scim_links_by_remote_id ON postrider_identity.scim_links (destination_id, remote_id);
+
+-- The groups to search for a user who is enabled again.
+CREATE INDEX scim_links_of_groups ON postrider_identity.scim_links (destination_id)
+    WHERE kind = 'group';
 
 -- The groups to send again when a member's account arrives.
 CREATE INDEX scim_links_with_missing_members ON postrider_identity.scim_links (destination_id)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use percent_encoding::percent_decode_str;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
-use super::body::{Body, BodyReader, Unreadable, Wanted, usable};
+use super::body::{Body, BodyReader, Keep, Unreadable, usable};
 use crate::outbound::header::{CONTENT_ENCODING, ETAG, HeaderMap, LOCATION};
 use crate::outbound::{Reply, classify};
 
@@ -30,14 +30,13 @@ pub(super) struct Answer {
 }
 
 impl Answer {
-    /// Reads a reply. `wanted` is the resource to look for in its body.
-    pub(super) async fn read(reply: Reply, wanted: Option<Wanted<'_>>) -> Self {
+    pub(super) async fn read(reply: Reply, keep: Keep<'_>) -> Self {
         // GitHub says so without Retry-After when a rate limit is used up.
         let is_used_up = reply.headers().get("x-ratelimit-remaining").is_some_and(|left| left == "0");
         let (status, retry_after) = (reply.status, reply.retry_after.or(is_used_up.then_some(UNTIL_RATE_ALLOWS)));
         let header = |headers: &HeaderMap, name| headers.get(name).and_then(|value| usable(value.to_str().ok()?));
         let (etag, location) = (header(reply.headers(), ETAG), header(reply.headers(), LOCATION));
-        Self { status, retry_after, etag, location, body: read_body(reply, wanted).await }
+        Self { status, retry_after, etag, location, body: read_body(reply, keep).await }
     }
 
     pub(super) const fn status(&self) -> u16 {
@@ -92,13 +91,13 @@ impl Answer {
     }
 }
 
-async fn read_body(mut reply: Reply, wanted: Option<Wanted<'_>>) -> Result<Body, Unreadable> {
+async fn read_body(mut reply: Reply, keep: Keep<'_>) -> Result<Body, Unreadable> {
     let codings = reply.headers().get_all(CONTENT_ENCODING);
     if codings.iter().any(|coding| !coding.as_bytes().trim_ascii().eq_ignore_ascii_case(b"identity")) {
         return Err(Unreadable::Coded);
     }
     reply.allow_body(2 * MOST_BYTES); // the framing counts too
-    let (mut reader, mut left) = (BodyReader::new(wanted), MOST_BYTES);
+    let (mut reader, mut left) = (BodyReader::new(keep), MOST_BYTES);
     while let Some(part) = reply.next_part().await.map_err(Unreadable::CutOff)? {
         left = left.checked_sub(part.len()).ok_or(Unreadable::TooLarge)?;
         reader.read(&part)?;

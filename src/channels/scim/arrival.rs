@@ -1,4 +1,5 @@
-//! Sends groups again when an account arrives that they had to be sent without.
+//! Sends groups again when an account arrives that they had to be sent without, or when a member is enabled again. Some
+//! destinations take a disabled user out of her groups.
 //!
 //! Both sides first write their link and then look for the other's, so one of them finds the other.
 
@@ -6,6 +7,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::destinations::destination;
+use super::doubts::groups_doubting;
 use super::order::new_deliveries;
 use super::subject::Subject;
 use super::synchronise::SynchronisationRequested;
@@ -16,19 +18,23 @@ use crate::model::names;
 use crate::queue::Effect;
 use crate::queue::record::insert::{NewEvent, insert};
 
-/// Finds the groups that lack `subject`, if it is an account, or have it under the remote id that it had `before`. If it
-/// is a group, finds the group itself if a member that it lacks has arrived. Returns an effect that records a delivery
-/// for each, unless one waits already.
+/// Finds the groups that lack `subject`, if it is an account, or have it under the remote id that it had `before`, or doubt
+/// the membership of its remote id `doubted`. If it is a group, finds the group itself if a member that it lacks has
+/// arrived. Returns an effect that records a delivery for each, unless one waits already.
 pub(super) async fn refresh_groups(
     connection: &mut PgConnection,
     id: DestinationId,
     subject: Subject,
     before: Option<&str>,
+    doubted: Option<&str>,
 ) -> Result<Option<Effect>, sqlx::Error> {
-    let groups = match subject {
-        Subject::User(_) => lacking(connection, id, subject, before).await?,
-        Subject::Group(_) => completed(connection, id, subject).await?,
+    let mut groups = match subject {
+        Subject::User(_) => lacking(&mut *connection, id, subject, before).await?,
+        Subject::Group(_) => completed(&mut *connection, id, subject).await?,
     };
+    if let Some(remote_id) = doubted {
+        groups.extend(groups_doubting(connection, id, remote_id).await?);
+    }
     Ok((!groups.is_empty()).then(|| {
         Effect::new(move |connection| {
             let groups = groups.clone();

@@ -3,22 +3,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider_actors::{Attempted, Delivery, Lease, Outcome, QueueError, Reason};
+use postrider_actors::{Attempted, Lease, Outcome, QueueError, Reason};
 use uuid::Uuid;
 
 use super::arrival::refresh_groups;
+use super::content::is_enabled;
 use super::destinations::{ChangeMethod, ScimDestination, with_method};
+use super::doubts::{Heeded, doubt_memberships};
 use super::links::{Learnt, write_all};
 use super::order::StoredPayload;
-use super::peer::Peer;
+use super::peer::{Peer, Purpose};
 use super::provision::{Compared, Provisioner, compare, unreadable};
 use super::quirks::Quirks;
 use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
-use crate::keys::secrets::Secrets;
+use crate::keys::secrets::{SecretError, Secrets};
 use crate::model::not_sent::UP_TO_DATE;
-use crate::outbound::{Destination, HttpsClient};
+use crate::outbound::{Destination, DestinationError, HttpsClient};
 use crate::queue::{Effect, Reads, newer_waits};
 
 /// A delivery that is older than this is sent even if a newer one is pending. Otherwise a subject that changes all the
@@ -61,10 +63,12 @@ impl Sending {
             Err(error) => return unreadable(error).into(),
         };
         let id = destination.id;
-        let peer = match self.peer(&destination, &lease.delivery) {
+        let peer = match self.peer_of(&destination, lease) {
             Ok(peer) => peer,
             Err(outcome) => return outcome.into(),
         };
+        let link = compared.1.as_ref();
+        let (heeded, may_be_disabled) = (Heeded::of(subject, link), link.is_some_and(|link| !is_enabled(link)));
         let mut provisioner = Provisioner {
             directory,
             reads,
@@ -86,6 +90,7 @@ impl Sending {
             has_arrived: false,
             may_lack_address: false,
             before: None,
+            may_be_disabled,
         };
         // End the attempt before the engine does. The facts learnt so far are then written, so that a slow destination is
         // brought up to date over several attempts.
@@ -117,16 +122,23 @@ impl Sending {
             provisioner.learn(Learnt::Has(subject, link.changed_there(None)));
         }
         provisioner.note_members();
-        let Provisioner { learnt, has_arrived, before, peer, .. } = provisioner;
+        let Provisioner { learnt, has_arrived, before, may_be_disabled, peer, .. } = provisioner;
         let has_succeeded = outcome == Outcome::Succeeded;
         // An earlier attempt may have sent the change.
         let is_unsent = has_succeeded && lease.attempt == 1 && !peer.was_asked.into_inner();
         let ended =
             |effect| if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } };
+        let enabled = learnt.iter().find_map(|one| match one {
+            Learnt::Has(of, link) if *of == subject && is_enabled(link) => Some(link.remote_id.as_str()),
+            _ => None,
+        });
+        let returned = enabled.filter(|_| may_be_disabled);
+        // Groups wait for a member while she is in doubt.
+        let heeded = if has_succeeded || matches!(subject, Subject::Group(_)) { heeded } else { Heeded::default() };
         let concerns_groups = match subject {
             // Only this attempt knows of an arrival, whatever its outcome is. An earlier attempt may have ended between
             // the writing of its facts and the search for groups.
-            Subject::User(_) => has_arrived || (has_succeeded && lease.attempt > 1),
+            Subject::User(_) => has_arrived || returned.is_some() || (has_succeeded && lease.attempt > 1),
             Subject::Group(_) => {
                 has_succeeded
                     && learnt.iter().any(|one| matches!(one, Learnt::Has(_, link) if !link.missing.is_empty()))
@@ -139,9 +151,14 @@ impl Sending {
             let mut reading = reads.connection().await?;
             let connection = reading.get()?;
             let written = async {
-                write_all(&mut *connection, lease, id, &learnt).await?;
+                // This comes first, because her link no longer tells afterwards that she was disabled.
+                if let Some(remote_id) = returned {
+                    doubt_memberships(&mut *connection, id, remote_id).await?;
+                }
+                write_all(&mut *connection, lease, id, &learnt, heeded).await?;
+                let doubted = enabled.filter(|_| may_be_disabled || lease.attempt > 1);
                 match concerns_groups {
-                    true => refresh_groups(connection, id, subject, before.as_deref()).await,
+                    true => refresh_groups(connection, id, subject, before.as_deref(), doubted).await,
                     false => Ok(None),
                 }
             };
@@ -163,29 +180,46 @@ impl Sending {
         };
         let removed = Outcome::Cancelled { reason: Reason::ReceiverRemoved };
         let (destination, _) = found.await.map_err(unreadable)?.ok_or(removed)?;
-        Ok(self.peer(&destination, &lease.delivery)?.read_any_user().await?.outcome())
+        Ok(self.peer_of(&destination, lease)?.read_any_user().await?.outcome())
     }
 
-    /// Prepares requests to the destination. An operator can fix a missing secret, so the delivery waits for that; a
+    /// Prepares the requests of an attempt. An operator can fix a missing secret, so the delivery waits for that; a
     /// refused URL fails it.
-    fn peer<'a>(&'a self, destination: &ScimDestination, delivery: &'a Delivery) -> Result<Peer<'a>, Outcome> {
-        let base = Destination::parse_with(&destination.base_url, self.client.policy())
-            .map_err(|_| Outcome::failed(Reason::RefusedDestination))?;
-        let secret = self.secrets.resolve(&destination.secret).map_err(|error| {
-            let (id, name) = (destination.id, &destination.secret);
-            tracing::warn!(destination = %id, secret = %name, error = %error, "the destination's secret is not available; its deliveries are retried");
-            Outcome::retry(Reason::Secret)
-        })?;
-        let quirks = &self.quirks;
+    fn peer_of<'a>(&'a self, destination: &ScimDestination, lease: &'a Lease) -> Result<Peer<'a>, Outcome> {
+        self.peer(destination, Purpose::Attempt(&lease.delivery)).map_err(|unusable| match unusable {
+            Unusable::Url(_) => Outcome::failed(Reason::RefusedDestination),
+            Unusable::Secret(error) => {
+                let (id, name) = (destination.id, &destination.secret);
+                tracing::warn!(destination = %id, secret = %name, error = %error, "the destination's secret is not available; its deliveries are retried");
+                Outcome::retry(Reason::Secret)
+            }
+        })
+    }
+
+    /// Prepares requests to the destination.
+    pub(super) fn peer<'a>(
+        &'a self,
+        destination: &ScimDestination,
+        purpose: Purpose<'a>,
+    ) -> Result<Peer<'a>, Unusable> {
+        let base = Destination::parse_with(&destination.base_url, self.client.policy()).map_err(Unusable::Url)?;
+        let secret = self.secrets.resolve(&destination.secret).map_err(Unusable::Secret)?;
         Ok(Peer {
             client: &self.client,
+            id: destination.id,
             base,
             authorization: secret.header_value(),
-            delivery,
-            quirks,
+            purpose,
+            quirks: &self.quirks,
             was_asked: false.into(),
         })
     }
+}
+
+/// The setting of a destination that keeps this process from sending requests to it.
+pub(super) enum Unusable {
+    Url(DestinationError),
+    Secret(SecretError),
 }
 
 fn is_conflict(reason: Reason) -> bool {

@@ -1,11 +1,12 @@
 //! Reads the body of an answer part by part. It keeps the few attributes that matter and skips all others, so a group's
-//! members cost no memory.
+//! members cost no memory unless the caller asks for them.
 
 use chrono::{DateTime, Utc};
 use json_event_parser::{JsonEvent, LowLevelJsonParser};
 use postrider_actors::{Outcome, Reason};
 
 use super::errors::{ANSWER_TOO_LARGE, COMPRESSED_ANSWER};
+use super::shown::Shown;
 
 /// The most bytes of an id or a version. Real ones are shorter.
 const LONGEST: usize = 1000;
@@ -15,6 +16,20 @@ const LONGEST_VALUE: usize = 4 * 1024 * 1024;
 const DEEPEST: usize = 100;
 /// The most e-mail addresses that are kept of one resource.
 const MOST_EMAILS: usize = 50;
+/// The most bytes that are kept of one page. Each value is kept with its whole path, so this can exceed the body.
+const MOST_KEPT: usize = 128 * 1024 * 1024;
+
+/// The parts of a body to keep, besides those that every answer is read for.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Keep<'a> {
+    Nothing,
+    /// The first resource that a search asked for.
+    Found(Wanted<'a>),
+    /// Every resource with its attributes, but without a group's members.
+    Resources,
+    /// The members of the group that is the body.
+    Members,
+}
 
 /// The parts of a body that matter.
 #[derive(Debug, Default)]
@@ -23,6 +38,17 @@ pub(super) struct Body {
     pub(super) resource: Resource,
     /// The first resource that a search asked for.
     pub(super) found: Option<Resource>,
+    /// The resources in the body's list, with [`Keep::Resources`].
+    pub(super) resources: Vec<Resource>,
+    /// The ids of the group's members, each followed by a line feed, with [`Keep::Members`].
+    pub(super) members: String,
+    /// Whether the body has a list of resources, which may be empty.
+    pub(super) has_list: bool,
+    /// Whether the body says where its page starts, and how many resources it has.
+    pub(super) has_start: bool,
+    pub(super) has_size: bool,
+    /// The cursor of the next page (RFC 9865).
+    pub(super) next_cursor: Option<String>,
     /// The number of resources in the body's list.
     pub(super) listed: u64,
     /// The number of resources that have the attribute that is searched for.
@@ -46,8 +72,20 @@ pub(super) struct Resource {
     pub(super) version: Option<String>,
     pub(super) created: Option<DateTime<Utc>>,
     pub(super) emails: Vec<String>,
-    user_name: Option<String>,
-    display_name: Option<String>,
+    /// The address that is marked as primary.
+    pub(super) primary_email: Option<String>,
+    /// All attributes, with [`Keep::Resources`].
+    pub(super) shown: Shown,
+    pub(super) user_name: Option<String>,
+    pub(super) display_name: Option<String>,
+}
+
+impl Resource {
+    fn end_email(&mut self, (address, is_primary): (Option<String>, bool)) {
+        if is_primary {
+            self.primary_email = address;
+        }
+    }
 }
 
 /// The attribute that a search compares, and its value.
@@ -116,11 +154,17 @@ enum Attribute {
     Patch,
     Supported,
     Active,
+    Primary,
+    Members,
+    Groups,
+    StartIndex,
+    ItemsPerPage,
+    NextCursor,
     Other,
 }
 
 impl Attribute {
-    const ALL: [(&str, Self); 15] = [
+    const ALL: [(&str, Self); 21] = [
         ("Resources", Self::Resources),
         ("totalResults", Self::TotalResults),
         ("id", Self::Id),
@@ -136,6 +180,12 @@ impl Attribute {
         ("patch", Self::Patch),
         ("supported", Self::Supported),
         ("active", Self::Active),
+        ("primary", Self::Primary),
+        ("members", Self::Members),
+        ("groups", Self::Groups),
+        ("startIndex", Self::StartIndex),
+        ("itemsPerPage", Self::ItemsPerPage),
+        ("nextCursor", Self::NextCursor),
     ];
 
     fn of(key: &str) -> Self {
@@ -145,7 +195,7 @@ impl Attribute {
 
 /// Reads one body.
 pub(super) struct BodyReader<'a> {
-    wanted: Option<Wanted<'a>>,
+    keep: Keep<'a>,
     parser: LowLevelJsonParser,
     /// The bytes that are not parsed yet: less than a value, and the newest part.
     pending: Vec<u8>,
@@ -154,15 +204,23 @@ pub(super) struct BodyReader<'a> {
     /// The names that lead to the current value, one for each open object. Lists add none, because some destinations
     /// leave the one around a single resource out and others add one.
     path: Vec<Attribute>,
+    /// The names of `path` as text, with [`Keep::Resources`].
+    names: Vec<String>,
+    /// Whether the body is a list of resources with nothing around it.
+    is_bare_list: bool,
+    /// The bytes of attributes that are kept.
+    kept: usize,
+    /// The address and the mark of the e-mail that is being read, which come in any order.
+    email: (Option<String>, bool),
     item: Resource,
     body: Body,
 }
 
 impl<'a> BodyReader<'a> {
-    pub(super) fn new(wanted: Option<Wanted<'a>>) -> Self {
+    pub(super) fn new(keep: Keep<'a>) -> Self {
         let parser = LowLevelJsonParser::new().with_max_stack_size(DEEPEST);
-        let (pending, path, item, body) = Default::default();
-        Self { wanted, parser, pending, enough: 0, path, item, body }
+        let (pending, path, names, email, item, body) = Default::default();
+        Self { keep, parser, pending, enough: 0, path, names, is_bare_list: false, kept: 0, email, item, body }
     }
 
     /// Reads the next part.
@@ -190,6 +248,7 @@ impl<'a> BodyReader<'a> {
             rest = rest.get(parsed.consumed_bytes..).unwrap_or_default();
             match parsed.event {
                 None => break,
+                Some(Ok(_)) if self.kept > MOST_KEPT => return Err(Unreadable::TooLarge),
                 Some(Ok(event)) => self.take(event),
                 Some(Err(_)) => return Err(Unreadable::Invalid),
             }
@@ -209,36 +268,54 @@ impl<'a> BodyReader<'a> {
                     _ => {}
                 }
                 self.path.push(Attribute::Other);
+                self.names.push(String::new());
             }
             JsonEvent::ObjectKey(key) => {
                 if let Some(name) = self.path.last_mut() {
                     *name = Attribute::of(&key);
                 }
+                if let (Some(name), Keep::Resources) = (self.names.last_mut(), self.keep) {
+                    *name = key.into_owned();
+                }
+                self.body.has_list |= self.path == [Attribute::Resources];
             }
             JsonEvent::EndObject => {
                 self.path.pop();
+                self.names.pop();
                 match *self.path {
-                    [] => self.compare(self.body.resource.clone()),
+                    [] => self.end_resource(self.body.resource.clone(), self.is_bare_list),
                     [Attribute::Resources] => {
                         self.body.listed += 1;
                         let item = std::mem::take(&mut self.item);
-                        self.compare(item);
+                        self.end_resource(item, true);
                     }
+                    [Attribute::Emails] => self.body.resource.end_email(std::mem::take(&mut self.email)),
+                    [Attribute::Resources, Attribute::Emails] => self.item.end_email(std::mem::take(&mut self.email)),
                     _ => {}
                 }
             }
             JsonEvent::String(text) => self.set(&text),
             JsonEvent::Number(number) => self.set(&decimal(&number)),
             JsonEvent::Boolean(value) => self.set(if value { "true" } else { "false" }),
+            JsonEvent::StartArray if self.path.is_empty() => (self.is_bare_list, self.body.has_list) = (true, true),
             JsonEvent::Null | JsonEvent::StartArray | JsonEvent::EndArray => {}
         }
     }
 
-    fn compare(&mut self, resource: Resource) {
-        let is_wanted = self.wanted.and_then(|wanted| wanted.is(&resource));
-        self.body.comparable += u64::from(is_wanted.is_some());
-        if is_wanted == Some(true) && self.body.found.is_none() {
-            self.body.found = Some(resource);
+    fn end_resource(&mut self, resource: Resource, is_listed: bool) {
+        match self.keep {
+            Keep::Found(wanted) => {
+                let is_wanted = wanted.is(&resource);
+                self.body.comparable += u64::from(is_wanted.is_some());
+                if is_wanted == Some(true) && self.body.found.is_none() {
+                    self.body.found = Some(resource);
+                }
+            }
+            Keep::Resources if is_listed => {
+                self.kept += size_of::<Resource>();
+                self.body.resources.push(resource);
+            }
+            Keep::Resources | Keep::Members | Keep::Nothing => {}
         }
     }
 
@@ -248,14 +325,26 @@ impl<'a> BodyReader<'a> {
             [Attribute::Resources, path @ ..] => (&mut self.item, path),
             path => (&mut self.body.resource, path),
         };
+        let is_own = !matches!(path, [] | [Attribute::Members | Attribute::Groups | Attribute::Meta, ..]);
+        if is_own && matches!(self.keep, Keep::Resources) {
+            self.kept += resource.shown.add(&self.names[self.names.len() - path.len()..], text);
+        }
         match path {
             [Attribute::Id] => resource.id = usable(text),
             [Attribute::ExternalId] => resource.external_id = usable(text),
             [Attribute::Meta, Attribute::Version] => resource.version = usable(text),
             [Attribute::Meta, Attribute::Created] => resource.created = text.parse().ok(),
             [Attribute::Emails] | [Attribute::Emails, Attribute::Value] if resource.emails.len() < MOST_EMAILS => {
-                resource.emails.extend(usable(text));
+                self.email.0 = usable(text);
+                resource.emails.extend(self.email.0.clone());
             }
+            [Attribute::Emails, Attribute::Primary] => self.email.1 = text.eq_ignore_ascii_case("true"),
+            [Attribute::Members] | [Attribute::Members, Attribute::Value] if matches!(self.keep, Keep::Members) => {
+                self.body.members.extend(usable(text).map(|id| id + "\n"));
+            }
+            [Attribute::StartIndex] => self.body.has_start = true,
+            [Attribute::ItemsPerPage] => self.body.has_size = true,
+            [Attribute::NextCursor] if !text.is_empty() => self.body.next_cursor = Some(text.to_owned()),
             [Attribute::UserName] => resource.user_name = Some(text.to_owned()),
             [Attribute::DisplayName] => resource.display_name = Some(text.to_owned()),
             [Attribute::TotalResults] => self.body.total = text.trim().parse().ok(),
@@ -274,7 +363,7 @@ pub(super) fn usable(text: &str) -> Option<String> {
 }
 
 /// The text that a number stands for. Some destinations write ids as numbers, and some of these a whole one as `53.0`.
-fn decimal(number: &str) -> String {
+pub(super) fn decimal(number: &str) -> String {
     /// Above this, a float no longer holds every whole number.
     const EXACT: f64 = 9_007_199_254_740_992.0;
     match number.parse::<f64>() {
@@ -291,7 +380,7 @@ mod tests {
     use super::*;
 
     fn read_in_parts(text: &str, size: usize, wanted: Option<Wanted<'_>>) -> Result<Body, Unreadable> {
-        let mut reader = BodyReader::new(wanted);
+        let mut reader = BodyReader::new(wanted.map_or(Keep::Nothing, Keep::Found));
         text.as_bytes().chunks(size).try_for_each(|part| reader.read(part))?;
         reader.end()
     }
@@ -336,14 +425,14 @@ mod tests {
 
     #[test]
     fn what_is_skipped_is_not_held_and_what_is_cut_off_or_endless_is_refused() {
-        let mut reader = BodyReader::new(None);
+        let mut reader = BodyReader::new(Keep::Nothing);
         reader.read(b"{\"members\":[").unwrap();
         for _ in 0..10_000 {
             reader.read(b"{\"value\":\"1234567890\"},").unwrap();
             assert!(reader.pending.capacity() < 1000);
         }
         assert_eq!(reader.end().unwrap_err(), Unreadable::Invalid);
-        let mut reader = BodyReader::new(None);
+        let mut reader = BodyReader::new(Keep::Nothing);
         let endless = std::iter::repeat_n([b'x'; 100_000], 100);
         reader.read(b"\"").unwrap();
         assert_eq!(endless.map(|part| reader.read(&part)).find(Result::is_err), Some(Err(Unreadable::TooLarge)));

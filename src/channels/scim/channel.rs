@@ -36,10 +36,10 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
 /// A change that a destination refuses holds back later changes of the same account or group until an operator retries or
 /// cancels it. It holds back nothing else.
 pub struct Scim {
-    directory: Arc<dyn ProvisioningDirectory>,
-    sending: Option<Arc<Sending>>,
-    linking_by_name: Vec<DestinationId>,
-    limits: Limits,
+    pub(super) directory: Arc<dyn ProvisioningDirectory>,
+    pub(super) sending: Option<Arc<Sending>>,
+    pub(super) linking_by_name: Vec<DestinationId>,
+    pub(super) limits: Limits,
 }
 
 impl Scim {

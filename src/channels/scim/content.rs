@@ -8,7 +8,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::links::Link;
+use super::links::{Link, Members};
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::{ProvisionedEmail, ProvisionedUser};
@@ -20,6 +20,7 @@ pub(crate) type Digests = BTreeMap<String, String>;
 const RESERVED: [&str; 5] = ["schemas", "id", "externalId", "meta", "groups"];
 /// Sent only when a user is created. Nothing about it is stored.
 const PASSWORD: &str = "password";
+pub(super) const ACTIVE: &str = "active";
 
 /// The wanted state of a subject's resource at a destination.
 #[derive(Clone)]
@@ -36,6 +37,8 @@ pub(super) struct Content {
     pub(super) members: RemoteIds,
     /// The group's members that the destination lacks.
     pub(super) missing: Vec<Uuid>,
+    /// See [`Members::are_doubted`].
+    pub(super) has_doubted_members: bool,
 }
 
 impl Content {
@@ -56,10 +59,10 @@ impl Content {
         Self { password, verified, ..Self::new(subject, attributes) }
     }
 
-    /// The content for a group, with the members that the destination has and those that it lacks.
-    pub(super) fn of_group(subject: Subject, name: String, members: RemoteIds, missing: Vec<Uuid>) -> Self {
+    pub(super) fn of_group(subject: Subject, name: String, members: Members) -> Self {
         let attributes = Map::from_iter([("displayName".to_owned(), name.into())]);
-        Self { members, missing, ..Self::new(subject, attributes) }
+        let Members { there: members, missing, are_doubted: has_doubted_members } = members;
+        Self { members, missing, has_doubted_members, ..Self::new(subject, attributes) }
     }
 
     fn new(subject: Subject, mut attributes: Map<String, Value>) -> Self {
@@ -72,6 +75,7 @@ impl Content {
             one_email: false,
             members: RemoteIds::default(),
             missing: Vec::new(),
+            has_doubted_members: false,
         }
     }
 
@@ -95,9 +99,22 @@ impl Content {
         self.attributes.get(self.subject.name_attribute()).and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// Whether the user has verified this address.
-    pub(super) fn has_verified(&self, address: &str) -> bool {
-        self.verified.iter().any(|verified| verified.eq_ignore_ascii_case(address))
+    /// Whether a resource with the same name and these addresses is the subject's. Anyone may take a free handle, so a
+    /// name alone does not prove that for an account, unless the operator says so.
+    pub(super) fn is_proven_by(&self, addresses: &[String], links_by_name: bool) -> bool {
+        let is_verified = |address: &str| self.verified.iter().any(|verified| verified.eq_ignore_ascii_case(address));
+        matches!(self.subject, Subject::Group(_))
+            || links_by_name
+            || addresses.iter().map(String::as_str).chain([self.name()]).any(is_verified)
+    }
+
+    /// All attributes that requests set, except a group's members.
+    pub(super) const fn attributes(&self) -> &Map<String, Value> {
+        &self.attributes
+    }
+
+    pub(super) fn is_disabled(&self) -> bool {
+        self.attributes.get(ACTIVE) == Some(&Value::Bool(false))
     }
 
     /// Replaces the name that users see.
@@ -139,17 +156,23 @@ impl Content {
 
     /// Whether the destination already has exactly this content.
     pub(super) fn is_as_sent(&self, link: &Link) -> bool {
-        link.content.0 == self.digests() && link.members == self.members
+        link.content.0 == self.digests() && link.members == self.members && !link.is_doubted()
     }
 
     /// Whether a group differs from the last request only by members who joined.
     pub(super) fn only_adds(&self, link: &Link) -> bool {
-        link.content.0 == self.digests() && link.members.iter().all(|id| self.members.contains(id))
+        let mut may_be_there = link.members.iter().chain(link.doubts.members.iter());
+        link.content.0 == self.digests() && may_be_there.all(|id| self.members.contains(id))
     }
 
-    /// The link to store once the attributes have been sent. `members` are the ones that the destination has now.
-    pub(super) fn sent(&self, remote_id: String, etag: Option<String>, members: RemoteIds) -> Link {
-        Link { remote_id, etag, content: self.digests().into(), members, missing: self.missing.clone() }
+    /// The link to store once the attributes have been sent. A group's members are as they were.
+    pub(super) fn sent(&self, link: Link, etag: Option<String>) -> Link {
+        Link { etag, content: self.digests().into(), missing: self.missing.clone(), ..link }
+    }
+
+    /// The link to store once all members have been replaced too.
+    pub(super) fn sent_whole(&self, remote_id: String, etag: Option<String>) -> Link {
+        Link { members: self.members.clone(), ..self.sent(Link::unknown(remote_id, None), etag) }
     }
 
     fn digests(&self) -> Digests {
@@ -249,8 +272,18 @@ pub(super) fn values(ids: impl IntoIterator<Item = impl AsRef<str>>) -> Value {
 }
 
 /// Whether an attribute has no value. An empty list counts as none (RFC 7643 2.5).
-fn is_empty(value: &Value) -> bool {
+pub(super) fn is_empty(value: &Value) -> bool {
     value.is_null() || value.as_array().is_some_and(Vec::is_empty)
+}
+
+/// The digests of a user who is enabled, and whose other attributes are not known.
+pub(super) fn enabled() -> Digests {
+    Digests::from([(ACTIVE.to_owned(), digest_of(&Value::Bool(true)))])
+}
+
+/// Whether the destination is known to have the user enabled.
+pub(super) fn is_enabled(link: &Link) -> bool {
+    link.content.get(ACTIVE) == enabled().get(ACTIVE) && !link.doubts.attributes.iter().any(|name| name == ACTIVE)
 }
 
 fn digest_of(value: &Value) -> String {

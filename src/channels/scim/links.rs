@@ -1,11 +1,15 @@
 //! Stores links: the state of a subject's resource at a destination, as of the last answer.
 
+use std::collections::HashMap;
+
 use postrider_actors::Lease;
 use sqlx::PgConnection;
 use sqlx::types::Json;
 use uuid::Uuid;
 
 use super::content::Digests;
+use super::doubts::{Doubts, Heeded};
+use super::paging::Paging;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ids::{AccountId, DestinationId};
@@ -23,12 +27,23 @@ pub(super) struct Link {
     pub(super) members: RemoteIds,
     /// The members that the group had to be sent without.
     pub(super) missing: Vec<Uuid>,
+    /// How far the group's members have been read. While this is set, the group may have others than `members`.
+    pub(super) unread_members: Option<Json<Paging>>,
+    #[sqlx(flatten)]
+    pub(super) doubts: Doubts,
 }
 
 impl Link {
     /// A link to a resource whose content is not known.
     pub(super) fn unknown(remote_id: String, etag: Option<String>) -> Self {
-        Self { remote_id, etag, content: Json::default(), members: RemoteIds::default(), missing: Vec::new() }
+        let (content, members, missing, doubts) = Default::default();
+        Self { remote_id, etag, content, members, missing, unread_members: None, doubts }
+    }
+
+    /// A link to a resource that another client may have created. A group may have any members.
+    pub(super) fn adopted(subject: Subject, remote_id: String, etag: Option<String>) -> Self {
+        let unread_members = matches!(subject, Subject::Group(_)).then(Json::default);
+        Self { unread_members, ..Self::unknown(remote_id, etag) }
     }
 
     /// The link to a resource that another client has changed. A group's members may still be there.
@@ -54,7 +69,9 @@ pub(super) async fn link(
     subject: Subject,
 ) -> Result<Option<Link>, sqlx::Error> {
     sqlx::query_as(
-        "select l.remote_id, l.etag, l.content, array_to_string(l.members || ''::text, E'\\n') as members, l.missing
+        "select l.remote_id, l.etag, l.content, array_to_string(l.members || ''::text, E'\\n') as members, l.missing,
+                l.unread_members, l.doubted_attributes, cardinality(l.doubted_members) as doubted_entries,
+                array_to_string(l.doubted_members || ''::text, E'\\n') as doubted_members
            from postrider_identity.scim_links l
           where l.destination_id = $1 and l.subject = $2",
     )
@@ -84,15 +101,47 @@ pub(super) async fn owner_of(
     Ok(subject.map(|id| Subject::of(kind, id)))
 }
 
-/// The remote ids of those of `accounts` that the destination has, and the accounts that it lacks.
-pub(super) async fn remote_ids(
+/// The subjects that these resources are linked to, by remote id.
+pub(super) async fn owners_of(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    kind: &str,
+    remote_ids: &[&str],
+) -> Result<HashMap<String, Subject>, sqlx::Error> {
+    let rows: Vec<(String, Uuid)> = sqlx::query_as(
+        "select l.remote_id, l.subject from postrider_identity.scim_links l
+          where l.destination_id = $1 and l.remote_id = any ($2) and l.kind = $3",
+    )
+    .bind(destination)
+    .bind(remote_ids)
+    .bind(kind)
+    .persistent(false)
+    .fetch_all(connection)
+    .await?;
+    Ok(rows.into_iter().map(|(remote_id, id)| (remote_id, Subject::of(kind, id))).collect())
+}
+
+/// A group's members, parted into those that the destination has and those that it lacks.
+#[derive(Debug, Clone, Default, sqlx::FromRow)]
+pub(super) struct Members {
+    /// The remote ids of those that the destination has.
+    #[sqlx(try_from = "String")]
+    pub(super) there: RemoteIds,
+    /// The accounts that it lacks.
+    pub(super) missing: Vec<Uuid>,
+    /// Whether one of them is about to be sent again, which may show that the destination has lost it.
+    pub(super) are_doubted: bool,
+}
+
+pub(super) async fn members(
     connection: &mut PgConnection,
     destination: DestinationId,
     accounts: &[AccountId],
-) -> Result<(RemoteIds, Vec<Uuid>), sqlx::Error> {
-    let (there, missing): (String, Vec<Uuid>) = sqlx::query_as(
-        "select coalesce(string_agg(l.remote_id || E'\\n', '' order by l.remote_id collate \"C\"), ''),
-                coalesce(array_agg(account.id) filter (where l.subject is null), '{}')
+) -> Result<Members, sqlx::Error> {
+    sqlx::query_as(
+        "select coalesce(string_agg(l.remote_id || E'\\n', '' order by l.remote_id collate \"C\"), '') as there,
+                coalesce(array_agg(account.id) filter (where l.subject is null), '{}') as missing,
+                bool_or(l.doubted_attributes <> '{}') is true as are_doubted
            from unnest($2::uuid[]) account (id)
            left join postrider_identity.scim_links l on l.destination_id = $1 and l.subject = account.id",
     )
@@ -100,8 +149,7 @@ pub(super) async fn remote_ids(
     .bind(accounts)
     .persistent(false)
     .fetch_one(connection)
-    .await?;
-    Ok((there.into(), missing))
+    .await
 }
 
 /// Up to `limit` subjects that a destination has, ordered by id, starting after `after`.
@@ -126,6 +174,18 @@ pub(super) async fn linked(
     Ok(rows.into_iter().map(|(kind, id)| Subject::of(&kind, id)).collect())
 }
 
+/// The subjects that `deliveries` are about.
+pub(super) async fn subjects_of(connection: &mut PgConnection, deliveries: &[Uuid]) -> Result<Vec<Uuid>, sqlx::Error> {
+    let subjects: Vec<String> = sqlx::query_scalar(
+        "select distinct d.subject from postrider.deliveries d where d.id = any ($1) and d.subject is not null",
+    )
+    .bind(deliveries)
+    .persistent(false)
+    .fetch_all(connection)
+    .await?;
+    Ok(subjects.iter().filter_map(|subject| subject.parse().ok()).collect())
+}
+
 /// The last one of `deliveries` about each subject that has no link, with the subject.
 pub(super) async fn last_without_link(
     connection: &mut PgConnection,
@@ -147,6 +207,44 @@ pub(super) async fn last_without_link(
     .await
 }
 
+/// Links a resource outside an attempt, unless the subject or the resource has a link by now. Returns whether it did.
+pub(super) async fn insert_new(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    subject: Subject,
+    link: &Link,
+) -> Result<bool, sqlx::Error> {
+    let inserted = sqlx::query(
+        "insert into postrider_identity.scim_links (destination_id, subject, kind, remote_id, content, unread_members)
+         select $1, $2, $3, $4, $5, $6
+          where not exists (select from postrider_identity.scim_links l
+                             where l.destination_id = $1 and l.remote_id = $4 and l.kind = $3)
+             on conflict (destination_id, subject) do nothing",
+    )
+    .bind(destination)
+    .bind(subject.id())
+    .bind(subject.kind())
+    .bind(&link.remote_id)
+    .bind(&link.content)
+    .bind(&link.unread_members)
+    .persistent(false) // a plan for the empty table would scan it for each of many new links
+    .execute(connection)
+    .await?;
+    Ok(inserted.rows_affected() == 1)
+}
+
+/// Deletes the link to a resource that the destination has lost, unless an attempt has linked another one by now.
+pub(super) async fn forget(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    subject: Subject,
+    remote_id: &str,
+) -> Result<(), sqlx::Error> {
+    let delete =
+        "delete from postrider_identity.scim_links where destination_id = $1 and subject = $2 and remote_id = $3";
+    sqlx::query(delete).bind(destination).bind(subject.id()).bind(remote_id).execute(connection).await.map(drop)
+}
+
 /// A fact about a destination that an attempt found out. It holds whatever the attempt's outcome is.
 #[derive(Debug, Clone)]
 pub(super) enum Learnt {
@@ -162,15 +260,16 @@ pub(super) enum Learnt {
 ///
 /// This happens before the outcome is recorded and not with it, because outcomes without an effect are recorded many at
 /// once. If the process ends in between, another attempt finds that there is nothing left to do. No write waits for the
-/// disk: the outcome does, and follows in the log.
+/// disk: the outcome does, and follows in the log. `heeded` are the doubts that the facts have answered.
 pub(super) async fn write_all(
     connection: &mut PgConnection,
     lease: &Lease,
     destination: DestinationId,
     learnt: &[Learnt],
+    heeded: Heeded,
 ) -> Result<(), sqlx::Error> {
     for one in learnt {
-        write(&mut *connection, lease, destination, one).await?;
+        write(&mut *connection, lease, destination, one, heeded).await?;
     }
     Ok(())
 }
@@ -189,18 +288,21 @@ async fn write(
     lease: &Lease,
     destination: DestinationId,
     learnt: &Learnt,
+    heeded: Heeded,
 ) -> Result<(), sqlx::Error> {
     let query = match learnt {
         // The select adds no link if the destination has been removed in the meantime.
         Learnt::Has(..) => sqlx::query(concat!(
             "insert into postrider_identity.scim_links as l
-                    (destination_id, subject, kind, remote_id, etag, content, members, missing)
-             select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10
+                    (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members)
+             select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10, $11, string_to_array($12, E'\\n')
                from postrider_identity.scim_destinations d where d.id = $3 and",
             is_held!(),
             "    on conflict (destination_id, subject) do update
                 set remote_id = excluded.remote_id, etag = excluded.etag, content = excluded.content,
-                    members = excluded.members, missing = excluded.missing"
+                    members = excluded.members, missing = excluded.missing, unread_members = excluded.unread_members,
+                    doubted_members = excluded.doubted_members || l.doubted_members[$13 + 1:],
+                    doubted_attributes = l.doubted_attributes[$14 + 1:]"
         )),
         Learnt::Gone(_) => sqlx::query(concat!(
             "delete from postrider_identity.scim_links where destination_id = $3 and subject = $4 and",
@@ -213,14 +315,18 @@ async fn write(
     };
     let query = query.bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(destination);
     let query = match learnt {
-        Learnt::Has(subject, Link { remote_id, etag, content, members, missing }) => query
+        Learnt::Has(subject, Link { remote_id, etag, content, members, missing, unread_members, doubts }) => query
             .bind(subject.id())
             .bind(subject.kind())
             .bind(remote_id)
             .bind(etag)
             .bind(content)
             .bind(members.parts().next())
-            .bind(missing),
+            .bind(missing)
+            .bind(unread_members)
+            .bind(doubts.members.lines())
+            .bind(heeded.about(*subject).members)
+            .bind(heeded.about(*subject).attributes),
         Learnt::Gone(subject) => query.bind(subject.id()),
         Learnt::Patches(patches) => query.bind(patches),
     };

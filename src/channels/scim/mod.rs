@@ -5,43 +5,54 @@
 //! destination, in the channel [`Scim`], and is in order with the others about the same subject.
 //! The delivery names only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the
 //! state of a subject at a destination. So a request contains only the differences, and there is no request if nothing
-//! differs.
+//! differs. A [comparison](Scim::compare) reads the destination, and puts the links in doubt that are wrong.
 //!
 //! Accounts and groups belong to the host: see [`ProvisioningDirectory`](crate::identity::directory::ProvisioningDirectory).
 
-/// The example of docs/scim.md is compiled with the documentation's tests.
+/// The examples of the manual are compiled with the documentation's tests.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/scim.md")]
 struct Guide;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/scim-sync.md")]
+struct SyncGuide;
 
 mod answer;
 mod arrival;
 mod attempt;
 mod body;
 mod channel;
+mod comparison;
 mod content;
 mod destinations;
+mod doubts;
 pub(crate) mod errors;
 mod links;
+mod member_list;
 mod members;
 mod names;
 pub(crate) mod order;
+mod pace;
+mod paging;
 mod peer;
 mod provision;
 mod quirks;
 mod receivers;
 mod remote_ids;
+mod shown;
 mod subject;
 mod synchronise;
 
 pub use self::channel::{Scim, ScimPayload};
+pub use self::comparison::{Action, CompareError, Comparison, ComparisonProgress, Difference, Gap, Repaired};
 pub use self::destinations::{
     ChangeMethod, DestinationRefused, NewDestination, ScimDestination, add_destination, change_method, destination,
     destinations, pause_destination, remove_destination, set_change_method,
 };
 pub use self::receivers::{DestinationDetails, DestinationSettings, Destinations};
 pub use self::subject::Subject;
-pub use self::synchronise::{SynchroniseError, Synchronised, synchronise};
+pub use self::synchronise::{SynchroniseError, Synchronised, resend, synchronise};
 
 pub(crate) use self::attempt::Sending;
 pub(crate) use self::synchronise::SynchronisationRequested;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use chrono::Utc;
 use postrider_actors::Outcome;
+use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::answer::Answer;
@@ -17,6 +18,7 @@ use super::links::{Learnt, Link, owner_of};
 use super::peer::{Found, Unanswered};
 use super::provision::{Provisioner, Step, succeeded, unreadable};
 use super::subject::Subject;
+use crate::identity::directory::ProvisioningDirectory;
 
 /// After this age, a subject that waits for a name gives up its own, in case others wait for that one in a circle.
 const LONGEST_WITH_OLD_NAME: Duration = Duration::from_secs(10);
@@ -128,7 +130,11 @@ impl Provisioner<'_> {
         let linked = reading.end(linked).map_err(unreadable)?;
         // The link of a resource that was created a moment ago may not be written yet.
         let named = match found.external_id.as_deref() {
-            Some(external_id) if linked.is_none() => self.named_by(content, external_id).await?,
+            Some(external_id) if linked.is_none() => {
+                let mut reading = self.reads.connection().await.map_err(unreadable)?;
+                let named = named_by(reading.get().map_err(unreadable)?, self.directory, content, external_id).await;
+                reading.end(named).map_err(unreadable)?
+            }
             _ => None,
         };
         let named = named.filter(|named| *named != subject);
@@ -144,35 +150,18 @@ impl Provisioner<'_> {
         }
     }
 
-    /// The subject of the same kind as `content` that an `externalId` would stand for.
-    async fn named_by(&self, content: &Content, external_id: &str) -> Step<Option<Subject>> {
-        let subject = content.subject;
-        if content.external_id() == subject.id().to_string() {
-            return Ok(Uuid::try_parse(external_id).ok().map(|id| Subject::of(subject.kind(), id)));
-        }
-        let mut reading = self.reads.connection().await.map_err(unreadable)?;
-        let ids = self.directory.ids_of(reading.get().map_err(unreadable)?, external_id).await;
-        Ok(reading.end(ids).map_err(unreadable)?.map(|(account, group)| match subject {
-            Subject::User(_) => Subject::User(account),
-            Subject::Group(_) => Subject::Group(group),
-        }))
-    }
-
-    /// Whether a resource with the subject's name is the subject's own. Anyone may take a free handle, so a name alone
-    /// does not prove that for an account.
+    /// Whether a resource with the subject's name is the subject's own. Only a takeover links one with another
+    /// `externalId`, which may be that of a deleted account whose name and address were given to a new one.
     fn may_adopt(&self, content: &Content, found: &Found) -> bool {
         if let Some(external_id) = &found.external_id {
             return external_id == content.external_id();
         }
-        let mut addresses = found.emails.iter().map(String::as_str).chain([content.name()]);
         // A destination that shows no externalId hides the result of a creation whose answer was lost.
         let is_new = |created| created >= Utc::now() - self.age - CLOCKS_APART;
         let is_unanswered = self.is_repeated && found.emails.is_empty() && found.created.is_some_and(is_new);
-        matches!(content.subject, Subject::Group(_))
-            || self.links_by_name
+        content.is_proven_by(&found.emails, self.links_by_name)
             || self.created == Some(content.subject)
             || is_unanswered
-            || addresses.any(|address| content.has_verified(address))
     }
 
     /// Waits for `holder` to free the value that `content` needs. If `holder` waits in turn for the one that the resource
@@ -207,7 +196,24 @@ impl Provisioner<'_> {
             answer = self.write(&content, &link).await?.unwrap_or(answer);
         }
         succeeded(&answer)?;
-        self.learn(Learnt::Has(subject, content.sent(link.remote_id, answer.etag(), link.members)));
+        self.learn(Learnt::Has(subject, content.sent(link, answer.etag())));
         Ok(())
     }
+}
+
+/// The subject of the same kind as `content` that an `externalId` would stand for.
+pub(super) async fn named_by(
+    connection: &mut PgConnection,
+    directory: &dyn ProvisioningDirectory,
+    content: &Content,
+    external_id: &str,
+) -> Result<Option<Subject>, sqlx::Error> {
+    let subject = content.subject;
+    if content.external_id() == subject.id().to_string() {
+        return Ok(Uuid::try_parse(external_id).ok().map(|id| Subject::of(subject.kind(), id)));
+    }
+    Ok(directory.ids_of(connection, external_id).await?.map(|(account, group)| match subject {
+        Subject::User(_) => Subject::User(account),
+        Subject::Group(_) => Subject::Group(group),
+    }))
 }

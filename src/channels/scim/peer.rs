@@ -8,11 +8,13 @@ use postrider_actors::{Delivery, Outcome, Reason};
 use serde_json::Value;
 
 use super::answer::Answer;
-use super::body::{Body, Resource, Wanted};
+use super::body::{Body, Keep, Resource, Wanted};
 use super::content::filter_string;
 use super::errors::UNCONFIRMED_DELETION;
-use super::quirks::Quirks;
+use super::pace::Pace;
+use super::quirks::{Quirk, Quirks};
 use super::subject::Subject;
+use crate::identity::directory::ids::DestinationId;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
 use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, Method, judge, pass_on_trace};
 
@@ -24,17 +26,25 @@ const PAGE: (u32, u32) = (200, 50);
 /// A destination with its authorization.
 pub(super) struct Peer<'a> {
     pub(super) client: &'a HttpsClient,
+    pub(super) id: DestinationId,
     pub(super) base: Destination,
     pub(super) authorization: HeaderValue,
-    /// The delivery that the requests belong to.
-    pub(super) delivery: &'a Delivery,
+    pub(super) purpose: Purpose<'a>,
     pub(super) quirks: &'a Quirks,
     /// Set by the first request.
     pub(super) was_asked: AtomicBool,
 }
 
+/// The work that requests belong to.
+pub(super) enum Purpose<'a> {
+    /// An attempt. The queue keeps to the destination's rate, and repeats the whole attempt.
+    Attempt(&'a Delivery),
+    /// A comparison, which only reads. It waits and repeats each request by itself.
+    Comparison(Pace),
+}
+
 /// An answer, or the outcome of the whole attempt if there was none.
-type Answered = Result<Answer, Outcome>;
+pub(super) type Answered = Result<Answer, Outcome>;
 
 /// A resource at the destination.
 pub(super) struct Found {
@@ -79,6 +89,14 @@ impl From<Unanswered> for Outcome {
 }
 
 impl Peer<'_> {
+    pub(super) fn quirk(&self) -> Quirk {
+        self.quirks.of(self.id)
+    }
+
+    pub(super) fn note_quirk(&self, note: impl FnOnce(&mut Quirk)) {
+        self.quirks.note(self.id, note);
+    }
+
     pub(super) async fn create(&self, subject: Subject, resource: &Value) -> Answered {
         self.send(Method::POST, &[subject.endpoint()], None, None, Some(resource.to_string())).await
     }
@@ -103,6 +121,29 @@ impl Peer<'_> {
         self.send(Method::GET, &[subject.endpoint(), id], without_members(subject), None, None).await
     }
 
+    /// Reads a group with its members.
+    pub(super) async fn read_with_members(&self, id: &str) -> Answered {
+        self.send_and_keep(Method::GET, &["Groups", id], None, None, None, Keep::Members).await
+    }
+
+    /// Reads a resource with its attributes.
+    pub(super) async fn read_attributes(&self, subject: Subject, id: &str) -> Answered {
+        self.send_and_keep(Method::GET, &[subject.endpoint(), id], None, None, None, Keep::Resources).await
+    }
+
+    /// Sends a query (RFC 7644 3.4.2) for resources of the same kind as `subject`.
+    pub(super) async fn query(&self, subject: Subject, query: &str, keep: Keep<'_>) -> Answered {
+        let path = [subject.endpoint()];
+        if let Some(without) = without_members(subject) {
+            let query = format!("{query}&{without}");
+            let answer = self.send_and_keep(Method::GET, &path, Some(&query), None, None, keep).await?;
+            if !is_unsupported(&answer) {
+                return Ok(answer);
+            }
+        }
+        self.send_and_keep(Method::GET, &path, Some(query), None, None, keep).await
+    }
+
     /// Unlike the service's configuration, a list of users needs authorization everywhere.
     pub(super) async fn read_any_user(&self) -> Answered {
         self.send(Method::GET, &["Users"], Some("count=1"), None, None).await
@@ -115,9 +156,7 @@ impl Peer<'_> {
         attribute: &'static str,
         value: &str,
     ) -> Result<Option<Found>, Unanswered> {
-        let filter = format!("{attribute} eq {}", filter_string(value));
-        let filter = format!("filter={}", utf8_percent_encode(&filter, NON_ALPHANUMERIC));
-        match self.search(subject, &filter, Wanted { attribute, value }).await? {
+        match self.search(subject, &filter(attribute, value), Wanted { attribute, value }).await? {
             Searched::Found(found) => Ok(Some(found)),
             Searched::NotAmong { listed, comparable, total } if comparable >= listed && listed >= total => Ok(None),
             // It has ignored the filter, or does not show the attribute.
@@ -153,17 +192,7 @@ impl Peer<'_> {
     /// Looks for a resource in the answer to a query (RFC 7644 3.4.2). A 404 means that there is none. Some destinations
     /// return other resources too, and some return the resources without a list around them.
     async fn search(&self, subject: Subject, query: &str, wanted: Wanted<'_>) -> Result<Searched, Unanswered> {
-        let ask = async |query: &str| {
-            let path = [subject.endpoint()];
-            self.send_and_find(Method::GET, &path, Some(query), None, None, Some(wanted)).await
-        };
-        let mut answer = match without_members(subject) {
-            Some(without) => ask(&format!("{query}&{without}")).await?,
-            None => ask(query).await?,
-        };
-        if is_unsupported(&answer) && without_members(subject).is_some() {
-            answer = ask(query).await?;
-        }
+        let answer = self.query(subject, query, Keep::Found(wanted)).await?;
         match answer.status() {
             204 | 404 => return Ok(Searched::NotAmong { listed: 0, comparable: 0, total: 0 }),
             200..=299 => {}
@@ -202,34 +231,50 @@ impl Peer<'_> {
         etag: Option<&str>,
         body: Option<String>,
     ) -> Answered {
-        self.send_and_find(method, path, query, etag, body, None).await
+        self.send_and_keep(method, path, query, etag, body, Keep::Nothing).await
     }
 
-    async fn send_and_find(
+    async fn send_and_keep(
         &self,
         method: Method,
         path: &[&str],
         query: Option<&str>,
         etag: Option<&str>,
         body: Option<String>,
-        wanted: Option<Wanted<'_>>,
+        keep: Keep<'_>,
     ) -> Answered {
         let destination = self.base.below(path, query).map_err(|_| Outcome::failed(Reason::RefusedDestination))?;
         let mut headers = HeaderMap::from_iter([(ACCEPT, MEDIA_TYPE), (AUTHORIZATION, self.authorization.clone())]);
         headers.extend(body.as_ref().map(|_| (CONTENT_TYPE, MEDIA_TYPE)));
         headers.extend(etag.and_then(|etag| HeaderValue::from_str(etag).ok()).map(|etag| (IF_MATCH, etag)));
-        pass_on_trace(&mut headers, self.delivery);
         let body = body.map_or_else(Bytes::new, Bytes::from);
         self.was_asked.store(true, Ordering::Relaxed);
-        match self.client.send(method, &destination, headers, body).await {
-            Ok(reply) => Ok(Answer::read(reply, wanted).await),
-            Err(reason) => Err(judge(&Err(reason))),
+        let mut repeats = 0;
+        loop {
+            match &self.purpose {
+                Purpose::Attempt(delivery) => pass_on_trace(&mut headers, delivery),
+                Purpose::Comparison(pace) => pace.turn().await,
+            }
+            let answered = match self.client.send(method.clone(), &destination, headers.clone(), body.clone()).await {
+                Ok(reply) => Ok(Answer::read(reply, keep).await),
+                Err(reason) => Err(judge(&Err(reason))),
+            };
+            match &self.purpose {
+                Purpose::Comparison(pace) if pace.repeats(&answered, repeats) => repeats += 1,
+                _ => return answered,
+            }
         }
     }
 }
 
+/// The query for the resources whose `attribute` is `value`.
+pub(super) fn filter(attribute: &str, value: &str) -> String {
+    let filter = format!("{attribute} eq {}", filter_string(value));
+    format!("filter={}", utf8_percent_encode(&filter, NON_ALPHANUMERIC))
+}
+
 /// Whether the destination does not know such a search.
-fn is_unsupported(answer: &Answer) -> bool {
+pub(super) fn is_unsupported(answer: &Answer) -> bool {
     matches!(answer.status(), 400 | 405 | 422 | 501)
 }
 

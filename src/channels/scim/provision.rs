@@ -14,11 +14,10 @@ use super::body::{Body, Unreadable};
 use super::content::Content;
 use super::destinations::ScimDestination;
 use super::errors::{WAITING_FOR_MEMBERS, WAITING_FOR_NAME};
-use super::links::{Learnt, Link, link, remote_ids};
+use super::links::{Learnt, Link, link, members};
 use super::members::MemberChange;
 use super::names::Holder;
 use super::peer::{Found, Peer, Unanswered};
-use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
@@ -74,6 +73,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) may_lack_address: bool,
     /// The remote id that the account had until the destination lost it.
     pub(super) before: Option<String>,
+    /// Whether the account may have been disabled at the destination before this attempt.
+    pub(super) may_be_disabled: bool,
 }
 
 impl Provisioner<'_> {
@@ -84,6 +85,10 @@ impl Provisioner<'_> {
             Some(compared) => compared,
             None => self.read(subject).await?,
         };
+        if let Some(doubted) = link.take_if(|link| !link.doubts.attributes.is_empty()) {
+            let heeding = link.insert(doubted.heeding_doubts());
+            self.learn(Learnt::Has(subject, heeding.clone()));
+        }
         if self.is_repeated {
             link = link.map(Link::distrusted);
         }
@@ -108,12 +113,17 @@ impl Provisioner<'_> {
             link.missing.clone_from(&content.missing);
             self.learn(Learnt::Has(subject, link.clone()));
         }
-        match link {
-            Some(link) if content.is_as_sent(&link) => {}
-            Some(link) => self.update(content, link, true).await?,
-            None => self.create(content, None).await?,
+        let may_name_lost_member = content.has_doubted_members && self.age < LONGEST_FOR_MEMBERS;
+        let brought = match link {
+            Some(link) if content.is_as_sent(&link) => Ok(()),
+            Some(link) => self.update(content, link, true).await,
+            None => self.create(content, None).await,
+        };
+        match brought {
+            Ok(()) if lacks_members => Err(self.wait(&WAITING_FOR_MEMBERS)),
+            Err(Outcome::Failed { .. }) if may_name_lost_member => Err(self.wait(&WAITING_FOR_MEMBERS)),
+            brought => brought,
         }
-        if lacks_members { Err(self.wait(&WAITING_FOR_MEMBERS)) } else { Ok(()) }
     }
 
     /// Creates the resource, unless the destination has it already. `before` is the remote id that it had until the
@@ -145,7 +155,7 @@ impl Provisioner<'_> {
         };
         // Without an id it could be neither changed nor deleted. Another attempt could create it twice.
         let id = id.ok_or(Outcome::failed(Reason::Protocol))?;
-        let link = content.sent(id, answer.etag(), RemoteIds::default());
+        let link = content.sent(Link::unknown(id, None), answer.etag());
         self.learn(Learnt::Has(subject, link.clone()));
         self.note_arrival(subject, before);
         // A new group has no members yet.
@@ -155,12 +165,12 @@ impl Provisioner<'_> {
     /// Finds a resource that is the subject's own, by its `externalId` or else by its name.
     async fn find_to_adopt(&mut self, content: &Content) -> Step<Option<Found>> {
         let subject = content.subject;
-        if !self.peer.quirks.of(self.destination.id).ignores_external_ids {
+        if !self.peer.quirk().ignores_external_ids {
             match self.peer.find(subject, "externalId", content.external_id()).await {
                 Ok(found) => return Ok(found),
                 Err(Unanswered::Ended(outcome)) => return Err(outcome),
                 Err(Unanswered::Unsupported(_)) => {
-                    self.peer.quirks.note(self.destination.id, |quirk| quirk.ignores_external_ids = true);
+                    self.peer.note_quirk(|quirk| quirk.ignores_external_ids = true);
                 }
             }
         }
@@ -183,7 +193,7 @@ impl Provisioner<'_> {
 
     /// Links a resource that exists already, and updates it.
     async fn adopt(&mut self, content: Content, found: Found, before: Option<String>) -> Step<()> {
-        let link = Link::unknown(found.id, found.etag);
+        let link = Link::adopted(content.subject, found.id, found.etag);
         self.learn(Learnt::Has(content.subject, link.clone()));
         self.note_arrival(content.subject, before);
         self.update(content, link, false).await
@@ -206,6 +216,7 @@ impl Provisioner<'_> {
                     if !is_gone(&current) {
                         succeeded(&current)?;
                     }
+                    self.may_be_disabled |= current.body.as_ref().is_ok_and(|there| there.is_disabled);
                     link = link.changed_there(current.etag());
                 }
                 412 => return Err(Outcome::retry(Reason::Code(answer.status))),
@@ -223,8 +234,10 @@ impl Provisioner<'_> {
                 }
                 _ => {
                     succeeded(&answer).map_err(|outcome| earlier(self.refusal, outcome))?;
-                    let members = if self.takes_patch().await? { link.members } else { content.members.clone() };
-                    link = content.sent(link.remote_id, answer.etag(), members);
+                    link = match self.takes_patch().await? {
+                        true => content.sent(link, answer.etag()),
+                        false => content.sent_whole(link.remote_id, answer.etag()),
+                    };
                     self.learn(Learnt::Has(subject, link.clone()));
                     break;
                 }
@@ -342,13 +355,12 @@ impl Provisioner<'_> {
         if let Some(patches) = self.destination.patches {
             return Ok(patches);
         }
-        let (quirks, id) = (self.peer.quirks, self.destination.id);
-        if !quirks.of(id).declares_nothing() {
+        if !self.peer.quirk().declares_nothing() {
             if let Some(patches) = self.peer.declares_patch().await? {
                 self.note_patches(patches);
                 return Ok(patches);
             }
-            quirks.note(id, |quirk| quirk.undeclared_at = Some(Instant::now()));
+            self.peer.note_quirk(|quirk| quirk.undeclared_at = Some(Instant::now()));
         }
         // A guess for this attempt. It is not stored, because the declaration may only be missing for now.
         self.destination.patches = Some(false);
@@ -432,8 +444,8 @@ pub(super) async fn compare(
         },
         Subject::Group(group) => match directory.group(&mut *connection, destination, group).await? {
             Some(group) => {
-                let (members, missing) = remote_ids(&mut *connection, destination, &group.members).await?;
-                Some(Content::of_group(subject, group.name, members, missing))
+                let members = members(&mut *connection, destination, &group.members).await?;
+                Some(Content::of_group(subject, group.name, members))
             }
             None => None,
         },

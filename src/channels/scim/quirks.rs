@@ -16,6 +16,10 @@ pub(super) struct Quirk {
     pub(super) ignores_external_ids: bool,
     /// It does not let a PATCH set all members of a group.
     pub(super) sets_no_members: bool,
+    /// It cannot search for the users of a group.
+    pub(super) searches_no_members: bool,
+    /// It refuses a request for a list that offers to use cursors.
+    pub(super) refuses_cursors: bool,
     /// The most members that one request adds.
     pub(super) adds_at_once: usize,
     /// The most members that one request removes.
@@ -37,6 +41,8 @@ impl Default for Quirk {
         Self {
             ignores_external_ids: false,
             sets_no_members: false,
+            searches_no_members: false,
+            refuses_cursors: false,
             adds_at_once: 100,
             removes_at_once: 100,
             undeclared_at: None,

@@ -41,6 +41,26 @@ impl RemoteIds {
         self.0.is_empty()
     }
 
+    /// These ids and the `others`.
+    pub(super) fn with(&self, others: &Self) -> Self {
+        if self.is_empty() || others.is_empty() {
+            return if self.is_empty() { others } else { self }.clone();
+        }
+        let (mut text, mut rest) = (String::with_capacity(self.0.len() + others.0.len()), self.0.as_str());
+        for id in others.iter().filter(|id| !self.contains(id)) {
+            let (before, after) = rest.split_at(position(rest, id));
+            text.extend([before, id, "\n"]);
+            rest = after;
+        }
+        text.push_str(rest);
+        Self(Arc::new(text))
+    }
+
+    /// The ids as the database reads them, with a line feed between two of them.
+    pub(super) fn lines(&self) -> &str {
+        self.0.strip_suffix(SEPARATOR).unwrap_or_default()
+    }
+
     /// Adds the ids to the text of a request, as the members of a group.
     pub(super) fn write_json(&self, text: &mut String) {
         const AROUND: usize = r#"{"value":""},"#.len();
@@ -53,7 +73,7 @@ impl RemoteIds {
         text.push_str(if self.is_empty() { "[]" } else { "]" });
     }
 
-    /// The ids as the database reads them, with a line feed between two of them, in parts. There is at least one part.
+    /// The [lines](Self::lines) in parts. There is at least one part.
     pub(super) fn parts(&self) -> impl Iterator<Item = &str> {
         let mut rest = Some(self.0.as_str());
         std::iter::from_fn(move || {
@@ -129,6 +149,8 @@ mod tests {
             let ids = RemoteIds::from(format!("{}\n", there.replace(' ', "\n")));
             let set: BTreeSet<&str> = there.split(' ').collect();
             prop_assert!(ids.iter().eq(set.iter().copied()));
+            let both: BTreeSet<&str> = there.split(' ').chain(some.split(' ')).collect();
+            prop_assert!(ids.with(&some.split(' ').collect()).iter().eq(both));
             for id in some.split(' ') {
                 prop_assert_eq!(ids.contains(id), set.contains(id));
                 prop_assert!(ids.after(id).eq(set.iter().copied().filter(|other| *other > id)));

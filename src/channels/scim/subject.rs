@@ -16,6 +16,10 @@ pub enum Subject {
 }
 
 impl Subject {
+    /// These stand for their kind, in a request for a list.
+    pub(super) const ANY_USER: Self = Self::User(AccountId(Uuid::nil()));
+    pub(super) const ANY_GROUP: Self = Self::Group(GroupId(Uuid::nil()));
+
     /// Makes a subject of its `kind` in the table of links.
     pub(crate) fn of(kind: &str, id: Uuid) -> Self {
         if kind == "group" { Self::Group(GroupId(id)) } else { Self::User(AccountId(id)) }

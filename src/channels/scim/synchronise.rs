@@ -1,4 +1,4 @@
-//! Brings a destination up to date with all accounts and groups, and sends only the differences.
+//! Records a delivery for each account and group that differs from its link, or whose link is in doubt.
 
 use std::collections::HashSet;
 
@@ -7,7 +7,8 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use super::links::{last_without_link, linked};
+use super::doubts::doubt_everything;
+use super::links::{last_without_link, linked, subjects_of};
 use super::provision::compare;
 use super::subject::Subject;
 use crate::host::recorder::{RecordError, Recorder};
@@ -58,6 +59,8 @@ pub enum SynchroniseError {
 /// keeps the last one about a subject that is gone here and was never known to be there.
 /// `recorder` must know the channel [`Scim`](crate::channels::Scim). `progress` is called after each page.
 ///
+/// It sends no request, so it does not see changes made at the destination. [`Scim::compare`](super::Scim::compare) does.
+///
 /// Each page is a transaction of its own. If the synchronisation is interrupted, nothing is lost; run it again.
 ///
 /// # Errors
@@ -69,11 +72,50 @@ pub async fn synchronise(
     destination: DestinationId,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
+    synchronise_others(connection, recorder, directory, destination, HashSet::new(), progress).await
+}
+
+/// Like [`synchronise`], but sends every account and group again, whatever was sent before. This repairs a destination
+/// that cannot be [compared](super::Scim::compare), at the cost of at least one request for each.
+///
+/// # Errors
+/// See [`SynchroniseError`].
+pub async fn resend(
+    connection: &mut PgConnection,
+    recorder: &Recorder,
+    directory: &dyn ProvisioningDirectory,
+    destination: DestinationId,
+    progress: &mut (dyn FnMut(Synchronised) + Send),
+) -> Result<Synchronised, SynchroniseError> {
+    let mut after = Uuid::nil();
+    loop {
+        let page = linked(&mut *connection, destination, after, PAGE).await?;
+        let Some(last) = page.last() else { break };
+        after = last.id();
+        doubt_everything(&mut *connection, destination, &page).await?;
+    }
+    synchronise(connection, recorder, directory, destination, progress).await
+}
+
+/// Like [`synchronise`], but does not compare the accounts again that were found `equal` a while ago.
+pub(super) async fn synchronise_others(
+    connection: &mut PgConnection,
+    recorder: &Recorder,
+    directory: &dyn ProvisioningDirectory,
+    destination: DestinationId,
+    mut equal: HashSet<Uuid>,
+    progress: &mut (dyn FnMut(Synchronised) + Send),
+) -> Result<Synchronised, SynchroniseError> {
     let channel = names::named(names::SCIM);
     let mut before = unfinished_of_owner(&mut *connection, &channel, &destination.to_string()).await?;
+    if !equal.is_empty() {
+        // These may have changed since, and their deliveries will be cancelled.
+        for subject in subjects_of(&mut *connection, &before).await? {
+            equal.remove(&subject);
+        }
+    }
     let (mut done, mut replaced) = (Synchronised::default(), HashSet::new());
-    // Begin with subjects that no longer exist here, because they must lose their access.
-    for source in [Source::Gone, Source::Accounts, Source::Groups] {
+    for source in Source::ALL {
         let mut after = Uuid::nil();
         loop {
             let page = source.page(&mut *connection, directory, destination, after).await?;
@@ -81,7 +123,8 @@ pub async fn synchronise(
             after = last.id();
             let mut subjects = Vec::new();
             for subject in page {
-                let differs = differs(&mut *connection, directory, destination, subject, source).await?;
+                let differs = !equal.contains(&subject.id())
+                    && differs(&mut *connection, directory, destination, subject, source).await?;
                 subjects.extend(differs.then_some(subject));
                 done.compared += u64::from(differs || source != Source::Gone);
             }
@@ -108,7 +151,7 @@ pub async fn synchronise(
 
 /// The source of a page of subjects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Source {
+pub(super) enum Source {
     /// Subjects that the destination has but should not have.
     Gone,
     Accounts,
@@ -116,7 +159,10 @@ enum Source {
 }
 
 impl Source {
-    async fn page(
+    /// Subjects that no longer exist here come first, because they must lose their access.
+    pub(super) const ALL: [Self; 3] = [Self::Gone, Self::Accounts, Self::Groups];
+
+    pub(super) async fn page(
         self,
         connection: &mut PgConnection,
         directory: &dyn ProvisioningDirectory,

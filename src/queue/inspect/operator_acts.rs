@@ -68,6 +68,11 @@ impl OperatorAct {
             "channel_held" => format!("held the channel {channel}"),
             "channel_released" => format!("released the channel {channel}"),
             "announced" => format!("announced “{}” to {} accounts", self.text("subject"), self.payload["recipients"]),
+            "receiver_taken_over" => {
+                let count = &self.payload["count"];
+                let what = if count == 1 { "user or group" } else { "users and groups" };
+                format!("took over {count} {what} at {}", self.text("name"))
+            }
             "person_erased" => format!("erased a person with {deliveries}"),
             // Other kinds are a thing and a participle, such as `receiver_added`.
             kind => {

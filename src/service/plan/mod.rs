@@ -95,10 +95,15 @@ impl Settings {
     /// The secrets of receivers: in the folder of --secrets, or else among the credentials that systemd passed.
     #[doc(hidden)]
     pub fn local_secrets(&self) -> LocalSecrets {
-        match (&self.secrets, std::env::var_os("CREDENTIALS_DIRECTORY")) {
-            (None, Some(folder)) => LocalSecrets::new(Some(folder.into())).with_prefix("postrider_secrets_".to_owned()),
-            (folder, _) => LocalSecrets::new(folder.clone()),
-        }
+        local_secrets(self.secrets.clone())
+    }
+}
+
+/// See [`Settings::local_secrets`].
+pub fn local_secrets(folder: Option<std::path::PathBuf>) -> LocalSecrets {
+    match (folder, std::env::var_os("CREDENTIALS_DIRECTORY")) {
+        (None, Some(folder)) => LocalSecrets::new(Some(folder.into())).with_prefix("postrider_secrets_".to_owned()),
+        (folder, _) => LocalSecrets::new(folder),
     }
 }
 
@@ -268,19 +273,22 @@ pub(super) fn client(settings: &Settings) -> Result<HttpsClient, Failure> {
 
 pub(super) fn client_with(policy: AddressPolicy, settings: &Settings) -> Result<HttpsClient, Failure> {
     let config = HttpsConfig::default();
-    let config = HttpsConfig {
+    https_client(HttpsConfig {
         policy,
         extra_roots: settings.extra_roots.clone(),
         name_server: settings.name_server,
         connect_timeout: config.connect_timeout.min(settings.send_timeout),
         total_timeout: settings.send_timeout,
         ..config
-    };
+    })
+}
+
+/// Makes a client, or names the setting that keeps it from being made.
+pub fn https_client(config: HttpsConfig) -> Result<HttpsClient, Failure> {
+    let has_extra_roots = config.extra_roots.is_some();
     HttpsClient::new(config).map_err(|error| {
         let what = match &error {
-            HttpsSetupError::Tls(_) if settings.extra_roots.is_some() => {
-                "cannot use --extra-roots (POSTRIDER_EXTRA_ROOTS)"
-            }
+            HttpsSetupError::Tls(_) if has_extra_roots => "cannot use --extra-roots (POSTRIDER_EXTRA_ROOTS)",
             HttpsSetupError::Tls(_) => {
                 "no root certificates: install the package ca-certificates, or set --extra-roots"
             }

@@ -26,7 +26,8 @@ use uuid::Uuid;
 use self::given_keys::Key;
 use self::naming::Naming;
 use self::networks::Networks;
-use self::values::{backoff, max_age, number, signing_key, switch};
+pub use self::values::number;
+use self::values::{backoff, max_age, signing_key, switch};
 use crate::model::time::duration;
 use crate::web::api::Api;
 

@@ -50,7 +50,7 @@ fn of_channel<T>(
 }
 
 /// Parses `N` for all channels, or `CHANNEL=N` for one.
-pub(super) fn number<T: FromStr<Err = ParseIntError>>(
+pub fn number<T: FromStr<Err = ParseIntError>>(
     text: &str,
 ) -> Result<(Option<ChannelName>, T), Box<dyn std::error::Error + Send + Sync>> {
     if !text.contains('=') {

@@ -20,7 +20,7 @@ use support::eventually;
 const NO_EXTERNAL_IDS: &str = "external ids are not shown";
 
 #[rustfmt::skip] // one line each
-const HABITS: &[(&str, Profile)] = &[
+pub const HABITS: &[(&str, Profile)] = &[
     ("none at all", PLAIN),
     ("ids are numbers", Profile { rewrites: ids_as_numbers, ..PLAIN }),
     ("ids are numbers with a fraction", Profile { rewrites: |_, answer| each_id(&mut answer.1, &|id| json!(id as f64)), ..PLAIN }),
@@ -38,6 +38,9 @@ const HABITS: &[(&str, Profile)] = &[
     ("only names can be searched", Profile { user_filters: &["userName"], group_filters: &["displayName"], ..PLAIN }),
     ("only user names can be searched", Profile { user_filters: &["userName"], group_filters: &[], page: 2, ..PLAIN }),
     ("filters are ignored", Profile { ignores_filters: true, page: 2, ..PLAIN }),
+    ("a disabled user leaves her groups", Profile { strips_disabled: true, ..PLAIN }),
+    ("a member is not added twice", Profile { adds_again: false, sets_members: false, ..PLAIN }),
+    ("cursors are refused", Profile { page: 2, rewrites: |request, answer| if request.target.contains("cursor") { *answer = ("400 Bad Request".into(), Value::Null) }, ..PLAIN }),
     ("names are in lower case", Profile { rewrites: |_, answer| rename(&mut answer.1, &str::to_lowercase), ..PLAIN }),
     ("names are in upper case", Profile { rewrites: |_, answer| rename(&mut answer.1, &str::to_uppercase), ..PLAIN }),
     ("schemas are in lower case", Profile { rewrites: |_, answer| lower_schemas(&mut answer.1), ..PLAIN }),

@@ -15,13 +15,16 @@ const MIB: u64 = 1024 * 1024;
 async fn peak_memory(members: i32, patches: bool) -> u64 {
     let (world, scratch) = (World::new().await, Scratch::new());
     let value = |id: usize| json!({ "value": format!("{id:036}"), "display": "Somebody", "type": "User" });
-    let there = (0..members as usize).map(value).collect::<Value>();
+    // Half of them do not belong.
+    let there = (members as usize / 2..members as usize * 3 / 2).map(value).collect::<Value>();
     let group = json!({ "id": 7, "displayName": "Staff", "members": there }).to_string();
     let found = format!("{{\"totalResults\":1,\"Resources\":[{group}]}}");
     let config = json!({ "patch": { "supported": patches } }).to_string();
     let answer = move |request: &Request| match &*request.method {
         "GET" if request.target.ends_with("ServiceProviderConfig") => ("200 OK".to_owned(), config.clone()),
-        "GET" => ("200 OK".to_owned(), found.replacen("\"id\"", &external_id(request), 1)),
+        "GET" if request.target.contains("filter") => {
+            ("200 OK".to_owned(), found.replacen("\"id\"", &external_id(request), 1))
+        }
         "PATCH" => ("204 No Content".to_owned(), String::new()),
         _ => ("200 OK".to_owned(), group.clone()),
     };

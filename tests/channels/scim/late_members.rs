@@ -22,14 +22,8 @@ async fn with_staff(world: &World, behind: Behind) -> (Front, AccountId, GroupId
     let front = world.front(behind).await;
     world.destination("app", &front.url()).await;
     let (ben, staff) = (world.account("ben").await, world.group("Staff").await);
-    deliver(world).await;
+    world.deliver().await;
     (front, ben, staff)
-}
-
-async fn deliver(world: &World) {
-    let subsystem = world.start().await;
-    world.settled().await;
-    subsystem.shut_down().await;
 }
 
 async fn retry_the_failed_one(world: &World) {
@@ -50,12 +44,12 @@ async fn a_refused_account_joins_a_group_that_the_destination_has_already() {
         if with_ben {
             world.join(staff, ben).await;
         }
-        deliver(&world).await;
+        world.deliver().await;
         assert!(mock.named("ada-lovelace").is_null());
 
         world.change(ada, "update postrider_identity.accounts set handle = 'ada' where id = $1").await;
         retry_the_failed_one(&world).await;
-        deliver(&world).await;
+        world.deliver().await;
         assert_eq!(mock.everything(), world.everything().await, "{:?}, with ben: {with_ben}", profile.methods);
     }
 }
@@ -71,11 +65,11 @@ async fn an_account_that_is_linked_joins_its_group_even_if_its_update_fails() {
     };
     let (_front, _, staff) = with_staff(&world, Behind::Script(Arc::new(refusing))).await;
     world.join(staff, world.account("ada").await).await;
-    deliver(&world).await;
+    world.deliver().await;
     assert_ne!(mock.everything(), world.everything().await);
 
     retry_the_failed_one(&world).await;
-    deliver(&world).await;
+    world.deliver().await;
     assert_eq!(world.ends().await.iter().filter(|end| end.starts_with("failed")).count(), 1);
     assert_eq!(mock.everything(), world.everything().await);
 }

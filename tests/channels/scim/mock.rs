@@ -39,6 +39,14 @@ pub struct Profile {
     pub mixes_changes: bool,
     /// Whether a PATCH may set or remove all members.
     pub sets_members: bool,
+    /// Whether a PATCH may add a member whom the group has already.
+    pub adds_again: bool,
+    /// Whether a group shows its members.
+    pub shows_members: bool,
+    /// Whether a user who is disabled leaves all groups.
+    pub strips_disabled: bool,
+    /// Whether lists have cursors (RFC 9865) instead of `startIndex`. Without a cursor, the first page then looks complete.
+    pub has_cursors: bool,
     /// The name of the list in an answer.
     pub list: &'static str,
     /// Every fifth write is answered with this head instead.
@@ -70,6 +78,10 @@ pub const PLAIN: Profile = Profile {
     removes_at_once: usize::MAX,
     mixes_changes: true,
     sets_members: true,
+    adds_again: true,
+    shows_members: true,
+    strips_disabled: false,
+    has_cursors: false,
     list: "Resources",
     too_many: "",
     keeps_what_is_left_out: false,
@@ -146,6 +158,62 @@ impl Mock {
             .insert("emails".into(), json!([{ "value": address }]));
     }
 
+    /// Stores a resource as an administrator of the destination would, whatever the rules. Returns its id.
+    pub fn put(&self, endpoint: &str, resource: &Value) -> String {
+        let (mut state, mut resource) = (self.state.lock().unwrap(), resource.as_object().unwrap().clone());
+        state.last_id += 1;
+        let id = resource.entry("id").or_insert(json!(state.last_id.to_string())).as_str().unwrap().to_owned();
+        state.resources.insert((endpoint.into(), id.clone()), resource);
+        self.strip(&mut state, endpoint, &id);
+        id
+    }
+
+    /// Sets an attribute of the resource with this name.
+    pub fn set(&self, name: &str, attribute: &str, value: Value) {
+        let mut resource = self.named(name);
+        resource[attribute] = value;
+        self.put(if resource.get("userName").is_some() { "Users" } else { "Groups" }, &resource);
+    }
+
+    /// Deletes a resource as an administrator would. A user leaves her groups.
+    pub fn delete(&self, endpoint: &str, id: &str) {
+        let mut state = self.state.lock().unwrap();
+        state.resources.remove(&(endpoint.into(), id.into()));
+        leave_groups(&mut state, id);
+    }
+
+    pub fn resources(&self, endpoint: &str) -> Vec<Value> {
+        let state = self.state.lock().unwrap();
+        state.resources.iter().filter(|((of, _), _)| of == endpoint).map(|(_, one)| one.clone().into()).collect()
+    }
+
+    /// The names of a group's members, sorted.
+    pub fn members(&self, group: &str) -> Vec<String> {
+        let (group, state) = (self.named(group), self.state.lock().unwrap());
+        let name = |member: &Value| {
+            let user = state.resources.get(&("Users".to_owned(), member["value"].as_str().unwrap().to_owned()));
+            user.map_or("deleted", |user| user["userName"].as_str().unwrap()).to_owned()
+        };
+        let mut names: Vec<String> = group["members"].as_array().into_iter().flatten().map(name).collect();
+        names.sort();
+        names
+    }
+
+    fn strip(&self, state: &mut State, endpoint: &str, id: &str) {
+        let resource = &state.resources[&(endpoint.to_owned(), id.to_owned())];
+        if self.profile.strips_disabled && resource.get("active") == Some(&json!(false)) {
+            leave_groups(state, id);
+        }
+    }
+
+    fn shown(&self, resource: &Map<String, Value>) -> Value {
+        let mut shown = resource.clone();
+        if let (Some(members), false) = (shown.get_mut("members"), self.profile.shows_members) {
+            *members = json!([]);
+        }
+        shown.into()
+    }
+
     /// The most members that one request changed.
     pub fn most_members(&self) -> usize {
         self.state.lock().unwrap().most_members
@@ -201,7 +269,7 @@ impl Mock {
         if request.method == "GET" {
             return match id {
                 Some(id) => match state.resources.get(&(endpoint, id)) {
-                    Some(found) => ("200 OK".into(), found.clone().into()),
+                    Some(found) => ("200 OK".into(), self.shown(found)),
                     None => ("404 Not Found".into(), Value::Null),
                 },
                 None => self.search(&state, &endpoint, query),
@@ -222,10 +290,12 @@ impl Mock {
                 if !state.resources.contains_key(&key) {
                     return ("404 Not Found".into(), Value::Null);
                 }
-                match method {
-                    "PUT" => self.replace(&mut state, key, &request.body),
-                    _ => self.patch(&mut state, key, &request.body),
-                }
+                let answer = match method {
+                    "PUT" => self.replace(&mut state, key.clone(), &request.body),
+                    _ => self.patch(&mut state, key.clone(), &request.body),
+                };
+                self.strip(&mut state, &key.0, &key.1);
+                answer
             }
             _ => ("405 Method Not Allowed".into(), Value::Null),
         }
@@ -246,24 +316,36 @@ impl Mock {
                     return refused("filter");
                 }
                 let value: String = serde_json::from_str(value).unwrap();
+                let members =
+                    state.resources.get(&("Groups".to_owned(), value.clone())).and_then(|group| group.get("members"));
                 let has = |one: &&Map<String, Value>| match attribute {
-                    "emails.value" => addresses(one.get("emails")).any(|theirs| *theirs == *value),
+                    "groups.value" => values(members).any(|member| *member == one["id"]),
+                    "emails.value" => values(one.get("emails")).any(|theirs| *theirs == *value),
                     _ => one.get(attribute).is_some_and(|theirs| *theirs == *value),
                 };
-                all.filter(has).cloned().collect()
+                all.filter(has).collect()
             }
-            _ => all.cloned().collect(),
+            _ => all.collect(),
         };
         let head = if found.is_empty() { self.profile.nothing_found } else { "200 OK" };
-        let first: usize = parameter("startIndex").map_or(1, |first| first.parse().unwrap());
-        let page: Vec<_> = found.iter().skip(first - 1).take(self.profile.page).collect();
-        (head.into(), json!({ "totalResults": found.len(), self.profile.list: page }))
+        let number = |name: &str| parameter(name).map(|number| number.parse::<usize>().unwrap());
+        let first = number(if self.profile.has_cursors { "cursor" } else { "startIndex" }).unwrap_or(1);
+        let size = self.profile.page.min(number("count").unwrap_or(usize::MAX));
+        let page: Vec<_> = found.iter().skip(first - 1).take(size).map(|one| self.shown(one)).collect();
+        let next = Some(first + page.len()).filter(|next| *next <= found.len()).map(|next| next.to_string());
+        let mut body = match (self.profile.has_cursors, query.split('&').any(|one| one.starts_with("cursor"))) {
+            (false, _) => json!({ "totalResults": found.len() }),
+            (true, false) => json!({ "totalResults": page.len(), "itemsPerPage": page.len(), "startIndex": 1 }),
+            (true, true) => json!({ "itemsPerPage": page.len(), "nextCursor": next }),
+        };
+        body[self.profile.list] = page.into();
+        (head.into(), body)
     }
 
     /// Whether `user` keeps others from having these `emails`.
     fn has_any(&self, user: &Map<String, Value>, emails: Option<&Value>) -> bool {
-        let is_wanted = |theirs| addresses(emails).any(|wanted| wanted == theirs);
-        self.profile.has_unique_emails && addresses(user.get("emails")).any(is_wanted)
+        let is_wanted = |theirs| values(emails).any(|wanted| wanted == theirs);
+        self.profile.has_unique_emails && values(user.get("emails")).any(is_wanted)
     }
 
     /// The reason to refuse a whole resource.
@@ -336,6 +418,9 @@ impl Mock {
                     if joined.iter().any(|member| !is_user(state, member)) {
                         return refused("no such user");
                     }
+                    if !self.profile.adds_again && joined.iter().any(|one| members.contains(one)) {
+                        return ("409 Conflict".into(), json!({ "scimType": "uniqueness" }));
+                    }
                     added += joined.len();
                     members.extend(joined.iter().filter(|one| !members.contains(one)).cloned().collect::<Vec<_>>());
                     changed.insert("members".into(), members.into());
@@ -382,8 +467,15 @@ impl Mock {
     }
 }
 
-fn addresses(emails: Option<&Value>) -> impl Iterator<Item = &Value> {
-    emails.and_then(Value::as_array).into_iter().flatten().map(|email| &email["value"])
+fn leave_groups(state: &mut State, user: &str) {
+    for members in state.resources.values_mut().filter_map(|group| group.get_mut("members")?.as_array_mut()) {
+        members.retain(|member| member["value"] != user);
+    }
+}
+
+/// The values of a list, such as that of addresses.
+fn values(list: Option<&Value>) -> impl Iterator<Item = &Value> {
+    list.and_then(Value::as_array).into_iter().flatten().map(|one| &one["value"])
 }
 
 fn is_user(state: &State, member: &Value) -> bool {

@@ -2,8 +2,10 @@
 
 mod addresses;
 mod checks;
+mod comparing;
 mod destinations;
 mod django;
+mod existing_groups;
 mod front;
 mod habits;
 mod interruptions;
@@ -15,6 +17,7 @@ mod played;
 mod profiles;
 mod provisioning;
 mod scimmy;
+mod seeded;
 mod server;
 mod statuses;
 mod synchronising;

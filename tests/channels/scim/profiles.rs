@@ -17,9 +17,13 @@ use crate::scim::world::World;
 
 /// <https://docs.aws.amazon.com/singlesignon/latest/developerguide/>: createuser, listusers, listgroups, patchgroup and
 /// limitations.
-const AWS_IAM_IDENTITY_CENTER: Profile = Profile {
+pub const AWS_IAM_IDENTITY_CENTER: Profile = Profile {
     user_needs: &["/userName", "/displayName", "/name/givenName", "/name/familyName", "/emails/0/primary"],
     most_emails: 1,
+    user_filters: &["userName", "externalId", "groups.value"],
+    shows_members: false,
+    has_cursors: true,
+    page: 100,
     excludes_attributes: false,
     adds_at_once: 100,
     removes_at_once: 100,
@@ -106,8 +110,17 @@ const CARELESS: Profile = Profile {
     ..PLAIN
 };
 
+pub const PROFILES: [(&str, Profile); 6] = [
+    ("AWS", AWS_IAM_IDENTITY_CENTER),
+    ("GitHub", GITHUB),
+    ("Okta", FOR_OKTA),
+    ("Entra ID", ENTRA_ID),
+    ("Slack", SLACK),
+    ("careless", CARELESS),
+];
+
 /// Adds what Entra ID demands of a user and the reference domain does not have.
-struct WithMailNickname;
+pub struct WithMailNickname;
 
 #[async_trait]
 impl ProvisioningDirectory for WithMailNickname {

@@ -12,14 +12,16 @@ use postrider::identity::{
 };
 use postrider::outbound::{HttpsClient, HttpsConfig};
 use postrider::queue::{self, DeliveryRow, Listing, Reads};
-use postrider::scim::{NewDestination, Synchronised, add_destination, synchronise};
+use postrider::scim::{Comparison, NewDestination, Repaired, Synchronised, add_destination, synchronise};
 use postrider::secrets::{SecretError, SecretRef, SecretText, Secrets};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::EngineConfig;
+use serde_json::{Value, json};
 use sqlx::{PgConnection, PgPool};
 
 use crate::clock::patient_engine;
 use crate::scim::front::{Behind, Front};
+use crate::scim::mock::{Mock, Profile};
 use crate::scim::server::{Everything, ScimServer, TOKEN};
 use support::outbound::{Ca, NEVER, config, loopback};
 use support::{TestDatabase, eventually};
@@ -89,6 +91,25 @@ impl World {
         let mut connection = self.database.pool().acquire().await.unwrap();
         let done = synchronise(&mut connection, &self.recorder, &ReferenceDirectory, destination, &mut |_| ()).await;
         done.unwrap()
+    }
+
+    /// Reads a destination, and changes nothing.
+    pub async fn compare(&self, destination: DestinationId) -> Comparison {
+        self.channel().compare(&mut self.database.connect().await, destination, None, &mut |_| ()).await.unwrap()
+    }
+
+    pub async fn repair(&self, comparison: &Comparison) -> Repaired {
+        self.channel()
+            .repair(&mut self.database.connect().await, &self.recorder, comparison, &mut |_| ())
+            .await
+            .unwrap()
+    }
+
+    /// Sends all that is pending.
+    pub async fn deliver(&self) {
+        let subsystem = self.start().await;
+        self.settled().await;
+        subsystem.shut_down().await;
     }
 
     pub async fn start(&self) -> Subsystem {
@@ -226,6 +247,45 @@ impl World {
             users: users.into_iter().map(|(id, name, active, emails)| (id, (name, active, emails))).collect(),
             groups: groups.into_iter().map(|(id, name, members)| (id, (name, members))).collect::<BTreeMap<_, _>>(),
         }
+    }
+}
+
+/// An identity provider, with an imitated destination.
+pub struct Imitated {
+    pub world: World,
+    pub mock: Mock,
+    pub front: Front,
+    pub destination: DestinationId,
+}
+
+impl Imitated {
+    pub async fn new(profile: Profile) -> Self {
+        let mock = Mock::new(profile);
+        Self::behind(mock.behind(), mock).await
+    }
+
+    /// `behind` passes requests on to `mock`.
+    pub async fn behind(behind: Behind, mock: Mock) -> Self {
+        let world = World::new().await;
+        let front = world.front(behind).await;
+        let destination = world.destination("app", &front.url()).await;
+        Self { world, mock, front, destination }
+    }
+
+    /// Sends the accounts ada, ben and eve, and the group Staff with the first two.
+    pub async fn staff(&self) -> ([AccountId; 3], GroupId) {
+        let world = &self.world;
+        let accounts = [world.account("ada").await, world.account("ben").await, world.account("eve").await];
+        let staff = world.group("Staff").await;
+        assert!(world.join(staff, accounts[0]).await && world.join(staff, accounts[1]).await);
+        world.deliver().await;
+        self.front.requests();
+        (accounts, staff)
+    }
+
+    /// The users with these names, as the members of a group.
+    pub fn users(&self, names: &[&str]) -> Value {
+        names.iter().map(|name| json!({ "value": self.mock.named(name)["id"] })).collect()
     }
 }
 

@@ -1,0 +1,191 @@
+//! Compares the attributes that Postrider manages with those that a destination shows.
+//!
+//! Destinations drop attributes that they do not support, and sending those again would never help. So an absent attribute
+//! differs only if another resource shows it, which is known once the whole list has been read.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::report::Gap;
+use crate::channels::scim::body::Resource;
+use crate::channels::scim::content::{Content, is_empty};
+use crate::channels::scim::shown::Shown;
+use crate::channels::scim::subject::Subject;
+
+/// A way in which one attribute may differ.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Finding {
+    kind: &'static str,
+    attribute: String,
+    /// The path that is absent. `None` if a value is wrong.
+    absent: Option<String>,
+}
+
+#[derive(Default)]
+pub(super) struct Attributes {
+    /// Each finding once, because many resources have the same.
+    findings: Vec<Finding>,
+    /// The places in `findings` for each subject that was checked.
+    of_subjects: HashMap<Uuid, Vec<usize>>,
+    /// The paths that some resource of each kind has shown.
+    shown: HashSet<(&'static str, String)>,
+    /// The number of subjects for each path that no resource has shown.
+    unshown: BTreeMap<(&'static str, String), u64>,
+}
+
+impl Attributes {
+    /// Notes how `there` differs from `content`. Returns whether it is the same.
+    pub(super) fn check(&mut self, content: &Content, there: &Resource) -> bool {
+        let (kind, mut places) = (content.subject.kind(), Vec::new());
+        for (attribute, value) in content.attributes() {
+            for absent in self.judge(content.subject, attribute, value, there) {
+                let finding = Finding { kind, attribute: attribute.clone(), absent };
+                places.push(self.findings.iter().position(|known| *known == finding).unwrap_or_else(|| {
+                    self.findings.push(finding);
+                    self.findings.len() - 1
+                }));
+            }
+        }
+        let is_same = places.is_empty();
+        self.of_subjects.insert(content.subject.id(), places);
+        is_same
+    }
+
+    pub(super) fn has_checked(&self, subject: Subject) -> bool {
+        self.of_subjects.contains_key(&subject.id())
+    }
+
+    /// The attributes of a subject that differ. Call it once for each, after all lists have been read.
+    pub(super) fn differing(&mut self, subject: Subject) -> Vec<String> {
+        let mut differing = Vec::new();
+        for place in self.of_subjects.remove(&subject.id()).unwrap_or_default() {
+            let Finding { kind, attribute, absent } = &self.findings[place];
+            match absent.clone().map(|path| (*kind, path)).filter(|path| !self.shown.contains(path)) {
+                Some(path) => *self.unshown.entry(path).or_default() += 1,
+                None => differing.push(attribute.clone()),
+            }
+        }
+        differing.dedup();
+        differing
+    }
+
+    pub(super) fn gaps(&self) -> impl Iterator<Item = Gap> {
+        self.unshown.iter().map(|((kind, path), count)| Gap::Attribute { kind, attribute: path.clone(), count: *count })
+    }
+
+    /// One entry for each wrong value, and one with its path for each absent value. Values that other clients have added
+    /// beside the managed ones do not count, such as `name.middleName`.
+    fn judge(&mut self, subject: Subject, attribute: &str, value: &Value, there: &Resource) -> Vec<Option<String>> {
+        let kind = subject.kind();
+        if is_empty(value) {
+            let name = attribute.to_lowercase();
+            let is_below =
+                |path: &str| path.strip_prefix(&name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+            return there.shown.iter().any(|(path, _)| is_below(path)).then_some(None).into_iter().collect();
+        }
+        if let ("emails", Some(emails)) = (attribute, value.as_array()) {
+            self.shown.extend((1..=there.emails.len()).map(|count| (kind, emails_path(count))));
+            return judge_emails(emails, there).into_iter().collect();
+        }
+        let wanted = Shown::of(attribute, value);
+        let mut paths: Vec<&str> = wanted.iter().map(|(path, _)| path).collect();
+        paths.sort_unstable();
+        paths.dedup();
+        let mut findings = Vec::new();
+        for path in paths {
+            let (mut ours, mut theirs) = (wanted.at(path), there.shown.at(path));
+            // An absent `primary` is false (RFC 7643 2.4).
+            if path.ends_with(".primary") {
+                [&mut ours, &mut theirs].into_iter().for_each(|marks| marks.retain(|mark| *mark == "true"));
+            }
+            let is_same = match (ours.as_slice(), theirs.as_slice()) {
+                ([ours], [theirs]) if attribute == "userName" => ours.to_lowercase() == theirs.to_lowercase(),
+                _ => ours == theirs,
+            };
+            if !theirs.is_empty() {
+                self.shown.insert((kind, path.to_owned()));
+            }
+            if !is_same {
+                findings.push(theirs.is_empty().then(|| path.to_owned()));
+            }
+        }
+        findings
+    }
+}
+
+/// Compares addresses without case. A destination that refuses so many has been sent only the primary one.
+fn judge_emails(emails: &[Value], there: &Resource) -> Option<Option<String>> {
+    let address = |email: &Value| email["value"].as_str().unwrap_or_default().to_lowercase();
+    let ours: HashSet<String> = emails.iter().map(address).collect();
+    let theirs: HashSet<String> = there.emails.iter().map(|theirs| theirs.to_lowercase()).collect();
+    let primary = emails.iter().find(|email| email["primary"] == true).or(emails.first()).map(address)?;
+    if there.primary_email.as_ref().is_some_and(|theirs| theirs.to_lowercase() != primary) {
+        Some(None)
+    } else if theirs == ours {
+        None
+    } else if theirs.is_empty() {
+        Some(Some(emails_path(1)))
+    } else {
+        Some((theirs.len() == 1 && theirs.contains(&primary)).then(|| emails_path(ours.len())))
+    }
+}
+
+/// Stands for a user's having at least so many addresses.
+fn emails_path(count: usize) -> String {
+    if count == 1 { "emails".to_owned() } else { format!("e-mail address no. {count}") }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::channels::scim::body::{BodyReader, Keep};
+    use crate::identity::directory::{ProvisionedEmail, ProvisionedUser};
+
+    /// The attributes that differ, and the gaps, if one user is shown with `changes` and another with `other_changes`.
+    fn judged(changes: &Value, other_changes: &Value) -> (String, usize) {
+        let mut attributes = Attributes::default();
+        for (id, changes) in [(1, changes), (2, other_changes)] {
+            let email = |address: &str, is_primary| ProvisionedEmail { address: address.into(), is_primary };
+            let emails = vec![email("a@a.example", true), email("b@a.example", false)];
+            let user = ProvisionedUser { user_name: "ada".into(), is_active: true, display_name: None, emails };
+            let others = json!({ "title": null, "urn:x:2.0:User": { "floor": 3 } }).as_object().unwrap().clone();
+            let content = Content::of_user(Subject::of("user", Uuid::from_u128(id)), user, others);
+            let mut shown = content.new_resource();
+            shown.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+            let mut reader = BodyReader::new(Keep::Resources);
+            reader.read(json!({ "Resources": [shown] }).to_string().as_bytes()).unwrap();
+            attributes.check(&content, &reader.end().unwrap().resources[0]);
+        }
+        (attributes.differing(Subject::of("user", Uuid::from_u128(1))).join(" "), attributes.gaps().count())
+    }
+
+    #[test]
+    fn an_attribute_differs_if_its_value_does_or_if_only_others_show_it() {
+        let (first, second) = (json!({ "value": "A@a.example" }), json!({ "value": "b@a.example" }));
+        for (changes, differing) in [
+            (json!({ "userName": "ADA", "active": "True", "nickName": "A", "emails": [second, first] }), ""),
+            (json!({ "name": { "GIVENNAME": "ada", "familyName": "ada", "middleName": "King" } }), ""),
+            (json!({ "urn:x:2.0:User": { "floor": "3" }, "title": "" }), ""),
+            (json!({ "urn:x:2.0:User": { "floor": 4 }, "title": "Dr" }), "title urn:x:2.0:User"),
+            (json!({ "active": false, "displayName": "Ada" }), "active displayName"),
+            (json!({ "emails": [first, { "primary": true, "value": "b@a.example" }] }), "emails"),
+            (json!({ "emails": [second] }), "emails"),
+        ] {
+            assert_eq!(judged(&changes, &changes), (differing.to_owned(), 0), "{changes}");
+        }
+        for (changes, attribute) in [
+            (json!({ "externalId": null }), "externalId"),
+            (json!({ "name": { "givenName": "ada" } }), "name"),
+            (json!({ "emails": [] }), "emails"),
+            (json!({ "emails": [first] }), "emails"),
+        ] {
+            assert_eq!(judged(&changes, &json!({})), (attribute.to_owned(), 0), "{changes}");
+            assert_eq!(judged(&changes, &changes), (String::new(), 1), "{changes}");
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Compares what a destination really has with the host's accounts and groups, and repairs the differences.
+//!
+//! A comparison only reads. The host and the deliveries go on meanwhile, so it may be out of date when it ends. The repair
+//! therefore sends nothing that the comparison has seen: it puts links in [doubt](super::doubts) and records deliveries,
+//! which read the host's state in their turn.
+
+mod attributes;
+mod error;
+mod memberships;
+mod repair;
+mod report;
+mod strays;
+mod survey;
+
+use sqlx::PgConnection;
+
+pub use self::error::CompareError;
+pub use self::report::{Action, Comparison, ComparisonProgress, Difference, Gap, Repaired};
+use self::survey::Survey;
+use super::attempt::Unusable;
+use super::pace::Pace;
+use super::peer::Purpose;
+use super::{Scim, destination};
+use crate::host::recorder::Recorder;
+use crate::identity::directory::ids::DestinationId;
+use crate::queue::Operator;
+
+impl Scim {
+    /// Reads all users and groups of a destination, also of a held one, and compares them with the directory's. It changes
+    /// nothing, here or there; [`repair`](Self::repair) does.
+    ///
+    /// With `takeover_by`, it also plans to link the users and groups that carry another provider's `externalId`.
+    ///
+    /// It sends one request at a time, within [`Limits::owner_per_second`](crate::model::limits::Limits::owner_per_second),
+    /// and waits as long as the destination asks. Pass a `connection` that is in no transaction, because this can take
+    /// minutes. `progress` is called after each page and each group.
+    ///
+    /// # Errors
+    /// See [`CompareError`].
+    pub async fn compare(
+        &self,
+        connection: &mut PgConnection,
+        id: DestinationId,
+        takeover_by: Option<Operator>,
+        progress: &mut (dyn FnMut(ComparisonProgress) + Send),
+    ) -> Result<Comparison, CompareError> {
+        let sending = self.sending.as_ref().ok_or(CompareError::CannotSend)?;
+        let found = destination(&mut *connection, id).await?.ok_or(CompareError::NoDestination)?;
+        let purpose = Purpose::Comparison(Pace::new(self.limits.owner_per_second));
+        let peer = sending.peer(&found, purpose).map_err(|unusable| match unusable {
+            Unusable::Url(error) => CompareError::Url(error),
+            Unusable::Secret(error) => CompareError::Secret(error),
+        })?;
+        let comparison = Comparison::new(id, takeover_by);
+        let links_by_name = self.linking_by_name.contains(&id);
+        let comparison =
+            Survey::new(connection, &*self.directory, peer, links_by_name, comparison, progress).run().await?;
+        // A destination that was removed meanwhile has lost its links, so everything there has looked unmanaged.
+        destination(connection, id).await?.ok_or(CompareError::NoDestination)?;
+        Ok(comparison)
+    }
+
+    /// Makes the links that `comparison` has planned, records a takeover in the history, and then does all that
+    /// [`synchronise`](super::synchronise()) does. Each difference gets a delivery, in its subject's order. `recorder` must
+    /// know this channel.
+    ///
+    /// It works in short transactions and sends no request. If it is interrupted, compare again. `progress` is called
+    /// after each transaction and each page of the directory.
+    ///
+    /// # Errors
+    /// The database failed, or the destination has been removed.
+    pub async fn repair(
+        &self,
+        connection: &mut PgConnection,
+        recorder: &Recorder,
+        comparison: &Comparison,
+        progress: &mut (dyn FnMut(Repaired) + Send),
+    ) -> Result<Repaired, CompareError> {
+        repair::repair(connection, recorder, &*self.directory, comparison, progress).await
+    }
+}

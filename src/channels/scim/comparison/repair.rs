@@ -1,0 +1,92 @@
+//! Writes the result of a comparison to the links, and records the deliveries that follow from them.
+
+use serde_json::json;
+use sqlx::types::Json;
+use sqlx::{Connection, PgConnection};
+use uuid::Uuid;
+
+use super::error::CompareError;
+use super::report::{Action, Comparison, Difference, Repaired};
+use crate::channels::scim::content::enabled;
+use crate::channels::scim::doubts::doubt;
+use crate::channels::scim::links::{Link, forget, insert_new};
+use crate::channels::scim::subject::Subject;
+use crate::channels::scim::synchronise::synchronise_others;
+use crate::channels::scim::{Destinations, Synchronised};
+use crate::host::recorder::Recorder;
+use crate::identity::directory::ProvisioningDirectory;
+use crate::identity::directory::ids::DestinationId;
+use crate::queue::note_event;
+use crate::receivers::ReceiverKind;
+
+/// The number of differences in one transaction.
+const BATCH: usize = 500;
+
+pub(super) async fn repair(
+    connection: &mut PgConnection,
+    recorder: &Recorder,
+    directory: &dyn ProvisioningDirectory,
+    comparison: &Comparison,
+    progress: &mut (dyn FnMut(Repaired) + Send),
+) -> Result<Repaired, CompareError> {
+    let (id, mut taken_over) = (comparison.destination, 0);
+    for batch in comparison.differences.chunks(BATCH) {
+        taken_over += correct_links(connection, comparison, batch).await?;
+        progress(Repaired { taken_over, ..Repaired::default() });
+    }
+    let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
+    let (equal, progress) = (comparison.equal.clone(), &mut |done| progress(repaired(done)));
+    let done = synchronise_others(connection, recorder, directory, id, equal, progress).await?;
+    // Nothing is recorded for a destination that has been removed.
+    keep_destination(connection, id).await?;
+    Ok(repaired(done))
+}
+
+/// Returns the number of resources taken over. It locks no ordering key, so no login waits for it.
+async fn correct_links(
+    connection: &mut PgConnection,
+    comparison: &Comparison,
+    differences: &[Difference],
+) -> Result<u64, CompareError> {
+    let (id, mut taken_over) = (comparison.destination, Vec::<Uuid>::new());
+    let mut transaction = connection.begin().await?;
+    let name = keep_destination(&mut transaction, id).await?;
+    for difference in differences {
+        let Some(subject) = difference.id.map(|id| Subject::of(difference.kind, id)) else { continue };
+        // Without the link, her groups wait for her instead of naming an id that the destination would refuse.
+        if let Some(lost) = &difference.lost {
+            forget(&mut transaction, id, subject, lost).await?;
+        }
+        match (difference.action, &difference.remote_id) {
+            (Action::Link | Action::TakeOver, Some(remote_id)) => {
+                // This spares the search for the groups of a user who is enabled again.
+                let content = Json(if difference.is_enabled { enabled() } else { Default::default() });
+                let link = Link { content, ..Link::adopted(subject, remote_id.clone(), None) };
+                if insert_new(&mut transaction, id, subject, &link).await? && difference.action == Action::TakeOver {
+                    taken_over.push(subject.id());
+                }
+            }
+            (Action::Update, _) if difference.has_details() => {
+                let members = difference.members.clone().unwrap_or_default();
+                doubt(&mut transaction, id, subject, &difference.attributes, &members).await?;
+            }
+            _ => {}
+        }
+    }
+    if let (Some(by), false) = (&comparison.takeover_by, taken_over.is_empty()) {
+        // No names and no former ids, so that `erase` has nothing to find here.
+        let act = json!({
+            "receiver": Destinations::NOUN, "owner": id, "name": name, "by": by.name(),
+            "count": taken_over.len(), "subjects": taken_over,
+        });
+        note_event(&mut transaction, "receiver_taken_over", &act).await?;
+    }
+    transaction.commit().await?;
+    Ok(taken_over.len() as u64)
+}
+
+/// Returns the destination's name. Its removal, which locks all links in any order, waits until the transaction ends.
+async fn keep_destination(connection: &mut PgConnection, id: DestinationId) -> Result<String, CompareError> {
+    let lock = "select d.name from postrider_identity.scim_destinations d where d.id = $1 for key share";
+    sqlx::query_scalar(lock).bind(id).fetch_optional(connection).await?.ok_or(CompareError::NoDestination)
+}

@@ -1,0 +1,64 @@
+//! The resources at a destination that are linked to no account or group.
+
+use std::collections::HashMap;
+
+use crate::channels::scim::body::Resource;
+use crate::channels::scim::content::{ACTIVE, Content};
+
+/// A resource without a link, with the attributes that can prove whose it is.
+pub(super) struct Stray {
+    pub(super) id: Box<str>,
+    pub(super) external_id: Option<Box<str>>,
+    pub(super) emails: Box<[String]>,
+    pub(super) is_enabled: bool,
+    /// Whether it is reported as the holder of a name that a subject needs.
+    pub(super) is_in_the_way: bool,
+}
+
+/// How a subject has found a stray.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Match {
+    ExternalId,
+    Name,
+    /// Several have the name, so it proves nothing.
+    SharedName,
+}
+
+#[derive(Default)]
+pub(super) struct Strays {
+    /// The place of one that will be linked is empty.
+    all: Vec<Option<Stray>>,
+    by_external_id: HashMap<Box<str>, usize>,
+    /// By the name in lower case.
+    by_name: HashMap<Box<str>, (usize, Match)>,
+}
+
+impl Strays {
+    pub(super) fn add(&mut self, id: String, name: &str, resource: Resource) {
+        let (place, is_enabled) = (self.all.len(), resource.shown.at(ACTIVE) == ["true"]);
+        let external_id = resource.external_id.map(Box::<str>::from);
+        if let Some(external_id) = &external_id {
+            self.by_external_id.entry(external_id.clone()).or_insert(place);
+        }
+        let named = self.by_name.entry(name.to_lowercase().into());
+        named.and_modify(|(_, how)| *how = Match::SharedName).or_insert((place, Match::Name));
+        // A copy has the exact size. Shrinking the list would leave a gap beside each of many.
+        let emails = resource.emails.as_slice().into();
+        self.all.push(Some(Stray { id: id.into(), external_id, emails, is_enabled, is_in_the_way: false }));
+    }
+
+    /// The place of the one with the subject's `externalId`, or else with its name. Empty it to claim the resource.
+    pub(super) fn find(&mut self, content: &Content) -> Option<(&mut Option<Stray>, Match)> {
+        let own = self.by_external_id.get(content.external_id()).map(|place| (*place, Match::ExternalId));
+        let (place, how) = own.or_else(|| self.by_name.get(&*content.name().to_lowercase()).copied())?;
+        Some((self.all.get_mut(place)?, how))
+    }
+
+    /// The ids of those that no subject has claimed or found in its way.
+    pub(super) fn into_unmanaged(self) -> Vec<Box<str>> {
+        let unmanaged = self.all.into_iter().flatten().filter(|stray| !stray.is_in_the_way);
+        let mut ids: Vec<Box<str>> = unmanaged.map(|stray| stray.id).collect();
+        ids.shrink_to_fit();
+        ids
+    }
+}

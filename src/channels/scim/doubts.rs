@@ -1,0 +1,167 @@
+//! Doubts about a link: the parts of a resource that may differ at the destination from what the link says.
+//!
+//! An attempt writes its whole link when it ends, so it would overwrite a correction that was made meanwhile. Others
+//! therefore only append doubts, and an attempt removes as many as it has read. A doubt does not say what is right. The
+//! attempt reads that from the host, so an outdated doubt costs a request and does no harm. A doubt outlasts a delivery
+//! that is cancelled, expires or is sent by an older release, and the next synchronisation finds it.
+//!
+//! Statements that lock several links lock those of users first, and each kind in the order of its subjects.
+
+use sqlx::PgConnection;
+use sqlx::types::Json;
+use uuid::Uuid;
+
+use super::links::Link;
+use super::remote_ids::RemoteIds;
+use super::subject::Subject;
+use crate::identity::directory::ids::DestinationId;
+
+/// The doubted attribute that stands for all but [`MEMBERS`].
+const ALL: &str = "*";
+/// The doubted attribute that has a group's members replaced, or else read and corrected.
+pub(super) const MEMBERS: &str = "members";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, sqlx::FromRow)]
+pub(super) struct Doubts {
+    /// The names of attributes to send again.
+    #[sqlx(rename = "doubted_attributes")]
+    pub(super) attributes: Vec<String>,
+    /// The remote ids of users who may or may not be in the group.
+    #[sqlx(rename = "doubted_members", try_from = "String")]
+    pub(super) members: RemoteIds,
+    /// The length of the stored list of members, which can name one several times.
+    #[sqlx(rename = "doubted_entries")]
+    entries: i32,
+}
+
+/// How many entries an attempt has read of each list of doubts about its subject.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Heeded {
+    subject: Option<Subject>,
+    pub(super) attributes: i32,
+    pub(super) members: i32,
+}
+
+impl Heeded {
+    pub(super) fn of(subject: Subject, link: Option<&Link>) -> Self {
+        link.map_or_else(Self::default, |Link { doubts, .. }| Self {
+            subject: Some(subject),
+            attributes: i32::try_from(doubts.attributes.len()).unwrap_or_default(),
+            members: doubts.entries,
+        })
+    }
+
+    /// An attempt may also write the link of a name's holder. That one keeps its doubts for a delivery of its own.
+    pub(super) fn about(self, subject: Subject) -> Self {
+        if self.subject == Some(subject) { self } else { Self::default() }
+    }
+}
+
+impl Link {
+    pub(super) fn is_doubted(&self) -> bool {
+        !self.doubts.attributes.is_empty() || !self.doubts.members.is_empty() || self.unread_members.is_some()
+    }
+
+    /// The link that differs from any content in the doubted attributes.
+    pub(super) fn heeding_doubts(mut self) -> Self {
+        let doubted = std::mem::take(&mut self.doubts.attributes);
+        // The names stay, so that an attribute that the host has dropped is still removed.
+        for (name, digest) in self.content.iter_mut() {
+            if doubted.iter().any(|doubted| doubted == name || doubted == ALL) {
+                digest.clear();
+            }
+        }
+        if doubted.iter().any(|doubted| doubted == MEMBERS) {
+            self.unread_members = Some(Json::default());
+        }
+        Self { etag: None, ..self }
+    }
+}
+
+/// Puts attributes and members of one resource in doubt.
+pub(super) async fn doubt(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    subject: Subject,
+    attributes: &[String],
+    members: &RemoteIds,
+) -> Result<(), sqlx::Error> {
+    sqlx::query(
+        "update postrider_identity.scim_links l
+            set doubted_attributes = l.doubted_attributes || $3,
+                doubted_members = l.doubted_members || string_to_array($4, E'\\n')
+          where l.destination_id = $1 and l.subject = $2",
+    )
+    .bind(destination)
+    .bind(subject.id())
+    .bind(attributes)
+    .bind(members.lines())
+    .execute(connection)
+    .await
+    .map(drop)
+}
+
+/// Puts all attributes and members of `subjects` in doubt.
+pub(super) async fn doubt_everything(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    subjects: &[Subject],
+) -> Result<(), sqlx::Error> {
+    sqlx::query(
+        "update postrider_identity.scim_links l
+            set doubted_attributes = l.doubted_attributes || case l.kind when 'group' then array[$3, $4] else array[$3] end
+          where l.destination_id = $1
+            and l.subject = any (array(select locked.subject from postrider_identity.scim_links locked
+                                        where locked.destination_id = $1 and locked.subject = any ($2)
+                                        order by locked.kind = 'group', locked.subject
+                                          for no key update))",
+    )
+    .bind(destination)
+    .bind(subjects.iter().map(|subject| subject.id()).collect::<Vec<_>>())
+    .bind(ALL)
+    .bind(MEMBERS)
+    .persistent(false)
+    .execute(connection)
+    .await
+    .map(drop)
+}
+
+/// Puts a user's membership in doubt in each group that was sent with her.
+pub(super) async fn doubt_memberships(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    remote_id: &str,
+) -> Result<(), sqlx::Error> {
+    sqlx::query(
+        "update postrider_identity.scim_links l
+            set doubted_members = l.doubted_members || $2::text
+          where l.destination_id = $1
+            and l.subject = any (array(select locked.subject from postrider_identity.scim_links locked
+                                        where locked.destination_id = $1 and locked.kind = 'group'
+                                          and locked.members @> array[$2::text]
+                                        order by locked.subject
+                                          for no key update))",
+    )
+    .bind(destination)
+    .bind(remote_id)
+    .persistent(false)
+    .execute(connection)
+    .await
+    .map(drop)
+}
+
+/// The groups in which a user's membership is in doubt.
+pub(super) async fn groups_doubting(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    remote_id: &str,
+) -> Result<Vec<Uuid>, sqlx::Error> {
+    sqlx::query_scalar(
+        "select l.subject from postrider_identity.scim_links l
+          where l.destination_id = $1 and l.kind = 'group' and l.doubted_members @> array[$2::text]",
+    )
+    .bind(destination)
+    .bind(remote_id)
+    .fetch_all(connection)
+    .await
+}
