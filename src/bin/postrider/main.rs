@@ -110,6 +110,7 @@ async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output
         Command::Audit(arguments) => return unless_interrupted(&mut signals, audit::run(global, arguments)).await,
         Command::Doctor(arguments) => return unless_interrupted(&mut signals, doctor::run(global, arguments)).await,
         Command::Health(arguments) => return unless_interrupted(&mut signals, health::run(arguments)).await,
+        Command::Scim(command) => return unless_interrupted(&mut signals, scim::run(global, command)).await,
         Command::Top(arguments) => top::run(arguments, &mut signals).await,
         Command::Announce(arguments) => unless_interrupted(&mut signals, announce::run(global, arguments)).await,
         Command::Keys(command) => keys::run(command),
@@ -124,9 +125,10 @@ async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output
         Command::Deliveries(command) => deliveries::run(global, command, &mut signals).await,
         Command::Clients(command) => unless_interrupted(&mut signals, receivers::run(global, command)).await,
         Command::Streams(command) => unless_interrupted(&mut signals, streams::run(global, command)).await,
-        Command::Scim(command) => unless_interrupted(&mut signals, scim::run(global, command)).await,
         Command::Test(command) => unless_interrupted(&mut signals, test::run(global, command)).await,
-        Command::History(arguments) => unless_interrupted(&mut signals, commands::history::run(global, arguments)).await,
+        Command::History(arguments) => {
+            unless_interrupted(&mut signals, commands::history::run(global, arguments)).await
+        }
         Command::Erase(arguments) => unless_interrupted(&mut signals, commands::erase::run(global, arguments)).await,
         Command::Tokens(command) => unless_interrupted(&mut signals, commands::tokens::run(global, command)).await,
         Command::Webhooks(command) => unless_interrupted(&mut signals, webhooks::run(global, command)).await,

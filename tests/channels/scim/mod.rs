@@ -20,5 +20,6 @@ mod scimmy;
 mod seeded;
 mod server;
 mod statuses;
+mod sync_command;
 mod synchronising;
 mod world;

@@ -1,14 +1,16 @@
 //! `postrider scim`: manages the destinations that receive accounts and groups.
 
+mod differences;
+mod reading;
 mod sync;
 
 use clap::{Args, Subcommand, ValueEnum};
 use postrider::channels::scim::{ChangeMethod, DestinationDetails, DestinationSettings, Destinations};
-use postrider::identity::DestinationId;
 use postrider::keys::secrets::SecretRef;
-use uuid::Uuid;
 
+use self::sync::SyncArguments;
 use super::receivers::{self, Flags, Nothing, Verb};
+use crate::Output;
 use crate::arguments::Global;
 use crate::failure::Failure;
 
@@ -21,10 +23,7 @@ pub(crate) enum ScimCommand {
     Destinations(Verb<DestinationFlags>),
     /// Compare destinations with every account and group, and send the differences. Older deliveries that are pending
     /// or failed are cancelled, because this replaces them.
-    Sync {
-        /// The destination's id. Default: all destinations.
-        id: Option<Uuid>,
-    },
+    Sync(Box<SyncArguments>),
 }
 
 #[derive(Debug, Args)]
@@ -80,9 +79,11 @@ impl Flags for DestinationFlags {
     }
 }
 
-pub(crate) async fn run(global: &Global, command: &ScimCommand) -> Result<String, Failure> {
+pub(crate) async fn run(global: &Global, command: &ScimCommand) -> Result<Output, Failure> {
     match command {
-        ScimCommand::Shared(verb) | ScimCommand::Destinations(verb) => receivers::run(global, verb).await,
-        ScimCommand::Sync { id } => sync::run(global, id.map(DestinationId)).await,
+        ScimCommand::Shared(verb) | ScimCommand::Destinations(verb) => {
+            receivers::run(global, verb).await.map(Output::from)
+        }
+        ScimCommand::Sync(arguments) => sync::run(global, arguments).await,
     }
 }

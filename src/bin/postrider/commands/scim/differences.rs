@@ -1,0 +1,79 @@
+//! Prints what `postrider scim sync` has found at a destination.
+
+use postrider::channels::scim::{Action, Comparison, Difference, Repaired};
+use serde::Serialize;
+
+use crate::shell::visible;
+
+/// The most members that a line names. `--json` has all.
+const NAMED_MEMBERS: usize = 20;
+
+#[derive(Serialize)]
+pub(super) struct Report {
+    pub(super) name: String,
+    #[serde(flatten)]
+    pub(super) comparison: Comparison,
+    /// `None` in a dry run.
+    pub(super) repaired: Option<Repaired>,
+}
+
+impl Report {
+    pub(super) fn text(&self) -> String {
+        let Comparison { compared, differences, gaps, .. } = &self.comparison;
+        let unmanaged = self.comparison.count(Action::Unmanaged);
+        let end = match self.repaired {
+            Some(Repaired { recorded, superseded, taken_over, .. }) => {
+                let taken_over = if taken_over > 0 { format!("; taken over: {taken_over}") } else { String::new() };
+                format!("changes to send: {recorded}; older deliveries cancelled: {superseded}{taken_over}")
+            }
+            None => format!("differences: {}; nothing was changed", differences.len() - unmanaged),
+        };
+        let not_compared = if gaps.is_empty() { String::new() } else { format!("; not compared: {}", gaps.len()) };
+        let summary = format!(
+            "{}: compared {compared} accounts and groups; unmanaged: {unmanaged}{not_compared}; {end}",
+            self.name
+        );
+        let lines = differences.iter().map(line).chain(gaps.iter().map(|gap| format!("not compared: {gap}")));
+        lines.chain([summary]).map(|line| visible(&line) + "\n").collect()
+    }
+
+    /// The next steps for differences that a repair leaves.
+    pub(super) fn advice(&self) -> impl Iterator<Item = String> {
+        let next = [
+            (Action::Foreign, "of another provider", "--take-over with the destination's id links them"),
+            (Action::Conflict, "in conflict", "give each the account's verified address there, or rename it"),
+        ];
+        next.into_iter().filter_map(|(action, which, next)| {
+            let count = self.comparison.count(action);
+            (count > 0).then(|| format!("{}: users and groups {which}: {count}; {next}", visible(&self.name)))
+        })
+    }
+}
+
+fn line(difference: &Difference) -> String {
+    let Difference { action, kind, name, attributes, joining, leaving, .. } = difference;
+    let (verb, why) = match action {
+        Action::Create => ("create", None),
+        Action::Restore => ("restore", Some("deleted at the destination")),
+        Action::Update if attributes.len() + joining.len() + leaving.len() == 0 => {
+            ("update", Some("not yet sent in full"))
+        }
+        Action::Update => ("update", None),
+        Action::Delete => ("delete", None),
+        Action::Link => ("link", None),
+        Action::TakeOver => ("take over", None),
+        Action::Foreign => ("foreign", Some("has the externalId of another provider")),
+        Action::Conflict => ("conflict", Some("another one has the name, and nothing proves that it is the same")),
+        _ => ("unmanaged", None),
+    };
+    let attributes = (!attributes.is_empty()).then(|| attributes.join(", "));
+    let details = [why.map(str::to_owned), attributes, members("add", joining), members("remove", leaving)];
+    let details: Vec<String> = details.into_iter().flatten().collect();
+    format!("{verb:<9}  {kind:<5}  {name}{}{}", if details.is_empty() { "" } else { ": " }, details.join("; "))
+}
+
+fn members(verb: &str, names: &[String]) -> Option<String> {
+    let (named, others) = names.split_at(names.len().min(NAMED_MEMBERS));
+    let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    (!named.is_empty()).then(|| format!("{verb} {}{others}", named.join(", ")))
+}
