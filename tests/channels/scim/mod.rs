@@ -2,8 +2,10 @@
 
 mod addresses;
 mod checks;
+mod comparing;
 mod destinations;
 mod django;
+mod existing_groups;
 mod front;
 mod habits;
 mod interruptions;
@@ -15,7 +17,9 @@ mod played;
 mod profiles;
 mod provisioning;
 mod scimmy;
+mod seeded;
 mod server;
 mod statuses;
+mod sync_command;
 mod synchronising;
 mod world;
