@@ -5,8 +5,8 @@ from typing import Any
 
 import django
 from django.conf import settings
-from django.core import checks
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.core import checks, mail
+from django.db import DEFAULT_DB_ALIAS, NotSupportedError, connections
 from django.utils.connection import ConnectionDoesNotExist, ConnectionProxy
 
 from .. import Recorder, SealError, SealKey
@@ -26,6 +26,11 @@ def database() -> str:
     return alias
 
 
+def is_testing() -> bool:
+    """Whether a test runner has replaced the e-mail backend, as Django's and pytest-django do."""
+    return hasattr(mail, "outbox")
+
+
 def seal_key() -> SealKey | None:
     """The key of the setting POSTRIDER_SEAL_KEY, a path or a `SealKey`, or else of the variable with that name.
 
@@ -43,6 +48,11 @@ def seal_key() -> SealKey | None:
 
 def recorder() -> Recorder:
     """A recorder on Django's connection. Its deliveries commit with the surrounding `atomic` block."""
+    if connections[database()].vendor != "postgresql":
+        raise NotSupportedError(
+            f"Nothing was recorded, because the database {database()!r} is not PostgreSQL. "
+            "Use PostgreSQL, also for the tests that call Postrider."
+        )
     # Each thread has its own connection, and `sync_to_async` makes the call in another thread than this one.
     connection: Any = ConnectionProxy(connections, database())
     return Recorder(connection, seal_key=seal_key())
@@ -53,7 +63,8 @@ def check_settings(**_: Any) -> list[checks.CheckMessage]:
     found: list[checks.CheckMessage] = []
     hint = "Change DATABASES, or name another alias in POSTRIDER_DATABASE."
     try:
-        if connections[database()].vendor != "postgresql":
+        # Tests that only read `mail.outbox` may run on any database.
+        if connections[database()].vendor != "postgresql" and not is_testing():
             found.append(checks.Error(f"The database {database()!r} is not PostgreSQL.", hint, id="postrider.E001"))
     except ConnectionDoesNotExist as error:
         found.append(checks.Error(str(error), hint, id="postrider.E001"))

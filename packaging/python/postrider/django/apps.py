@@ -2,8 +2,8 @@ from django.apps import AppConfig
 from django.core import checks
 from django.db.models.signals import post_migrate
 
-from ._flush import forget_mail_of_test
 from ._settings import check_settings
+from ._test_database import prepare_for_tests
 
 
 class PostriderConfig(AppConfig):
@@ -13,4 +13,4 @@ class PostriderConfig(AppConfig):
     def ready(self) -> None:
         checks.register(check_settings)
         # For every sender, because Django sends none for an app without models.
-        post_migrate.connect(forget_mail_of_test)
+        post_migrate.connect(prepare_for_tests)
