@@ -1,22 +1,21 @@
 #!/usr/bin/env bash
-# Builds the libraries for applications, without the program: scripts/build-packages.sh PROGRAM FOLDER [python] [node].
-# Prints the path of each file. PROGRAM is the postrider whose schema the wheel carries. It installs flit and TypeScript,
-# unless POSTRIDER_DIST_TOOLS names a folder that has them.
+# Builds the libraries for applications, without the program: scripts/build-packages.sh FOLDER [python] [node].
+# Prints the path of each file. It needs no Rust. It installs flit and TypeScript, unless POSTRIDER_DIST_TOOLS names a
+# folder that has them.
 set -euo pipefail
-program=$(realpath "$1")
-mkdir -p "$2"
-folder=$(realpath "$2")
-shift 2
+mkdir -p "$1"
+folder=$(realpath "$1")
+shift
 cd "$(dirname "$0")/.."
 tools=${POSTRIDER_DIST_TOOLS:-$PWD/target/dist-tools}
-version=$("$program" --version | cut -d' ' -f2)
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 fail() { echo "build-packages.sh: $1" >&2; exit 1; }
 prepare() {
     [ -n "${POSTRIDER_DIST_TOOLS:-}" ] || scripts/install-dist-tools.sh "$1" >&2
-    cp -r "packaging/$1" "$work/$1" && cp LICENSE-APACHE LICENSE-MIT "$work/$1"
+    tar -c -C packaging --exclude node_modules "$1" | tar -x -C "$work"
 }
 
 build_python() {
@@ -26,16 +25,17 @@ build_python() {
     compgen -G "$migrations/*_$name" >/dev/null ||
         fail "add $migrations/NNNN_$name: a copy of the last one that depends on it"
     prepare python
-    "$program" migrate --print-sql >"$work/python/postrider/django/schema.sql"
     "$tools/bin/python" -m flit_core.wheel --outdir "$folder" "$work/python" >/dev/null
     echo "$folder/postrider_client-$version-py3-none-any.whl"
 }
 
 build_node() {
-    grep -q "\"version\": \"$version\"" packaging/node/package.json || fail "set package.json to version $version"
+    for manifest in package.json packaging/node/package.json; do
+        grep -q "\"version\": \"$version\"" "$manifest" || fail "set $manifest to version $version"
+    done
     prepare node
-    "$tools/node_modules/.bin/tsc" --project "$work/node" --typeRoots "$tools/node_modules/@types" >&2
-    (cd "$work/node" && npm pack --offline --silent --cache "$work/cache" --pack-destination "$folder" >/dev/null)
+    ln -s "$tools/node_modules" "$work/node/node_modules"
+    (cd "$work/node" && npm pack --offline --ignore-scripts=false --loglevel=error --cache "$work/cache" --pack-destination "$folder" >/dev/null)
     echo "$folder/postrider-$version.tgz"
 }
 

@@ -13,11 +13,16 @@ strip -o "$work/postrider" "$program"
 [ ! -e "$program.notices" ] || cp "$program.notices" "$work/postrider.notices"
 program=$work/postrider
 
+if ! "$program" migrate --print-sql | cmp --silent - packaging/python/postrider/django/schema.sql; then
+    echo "dist.sh: the program has another schema than the package for Python; build it again, or run make schema" >&2
+    exit 1
+fi
+
 [ $# != 0 ] || set -- python node archive deb image
 for kind in "$@"; do
     case $kind in
     python | node)
-        library=$(scripts/build-packages.sh "$program" "$folder" "$kind")
+        library=$(scripts/build-packages.sh "$folder" "$kind")
         echo "$library"
         python3 scripts/dist/add_program.py "$library" "$program" "$(scripts/needed-glibc.sh "$program")"
         ;;

@@ -28,9 +28,8 @@ program)
 python) from_pypi flit_core==4.2.0 ;;
 node)
     need npm nodejs npm
-    # The releases that check the source.
-    wanted=$(node -p 'const { dependencies } = require("./tests/peers/package.json");
-        ["typescript", "@types/node"].map((name) => name + "@" + dependencies[name]).join(" ")')
+    wanted=$(node -p 'const { devDependencies } = require("./packaging/node/package.json");
+        Object.entries(devDependencies).map((pair) => pair.join("@")).join(" ")')
     if [ "$(cat "$folder/node_modules/installed" 2>/dev/null)" != "$wanted" ]; then
         mkdir -p "$folder"
         # shellcheck disable=SC2086 # one word for each package

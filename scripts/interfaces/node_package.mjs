@@ -122,7 +122,7 @@ function listNames(at, type) {
 
 for (const [path, target] of Object.entries(manifest.exports)) {
   const entry = manifest.name + path.slice(1);
-  const file = program.getSourceFile(resolve(folder, target.replace(/dist\/(.*)\.js$/, "src/$1.ts")));
+  const file = program.getSourceFile(resolve(folder, target.default.replace(/dist\/(.*)\.js$/, "src/$1.ts")));
   const module = file && checker.getSymbolAtLocation(file);
   if (module === undefined) throw new Error(`src has no module for the entry point ${entry}`);
   lines.add(entry);

@@ -10,8 +10,8 @@ import { fileURLToPath } from "node:url";
 
 const PLATFORM = `${process.platform}-${process.arch}`;
 const ELSEWHERE =
-  "The library works without it. Run Postrider's image in a container, or build the program with `cargo install`: " +
-  "see docs/install.md in the manual.";
+  "Get it with `cargo install --locked --git URL postrider`, where URL is Postrider's repository, " +
+  "or without Rust as its docs/install.md says.";
 
 function findProgram(): string | undefined {
   const own = fileURLToPath(new URL(`../programs/${PLATFORM}/postrider`, import.meta.url));

@@ -7,8 +7,11 @@ import { outsideBatch } from "./prisma-batch.js";
 import { keyInEnvironment, SealError, type SealKey } from "./seal.js";
 import { type Arguments, type Call, record, rowsCall, run, valueCall } from "./sql.js";
 
-/** The name of a method that only the transport for nodemailer calls. */
-export const SEND_COMPOSED: unique symbol = Symbol("sendComposed");
+/**
+ * The name of a method that only the transport for nodemailer calls. It is global, because an application may load the
+ * recorder with `require` and the transport with `import`.
+ */
+export const SEND_COMPOSED: unique symbol = Symbol.for("postrider.sendComposed");
 
 export type Id = string | number | bigint;
 

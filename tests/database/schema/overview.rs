@@ -1,4 +1,4 @@
-//! The files in `migrations/schema` show today's schemas. `make schema` writes them.
+//! The files in `migrations/schema` show today's schemas, and Django's migration has today's SQL. `make schema` writes them.
 
 use std::collections::BTreeMap;
 
@@ -49,4 +49,15 @@ async fn the_schema_files_show_what_the_migrations_make() {
     }
     assert!(notes.is_empty(), "notes.txt describes objects that do not exist: {:?}", notes.keys());
     assert!(unexplained.is_empty(), "each table and partial index needs a sentence in notes.txt: {unexplained:?}");
+}
+
+/// The file is kept in git, so that pip can install the package from there without Rust.
+#[test]
+fn the_package_for_python_has_the_sql_that_migrate_prints() {
+    let file = support::repository("packaging/python/postrider/django/schema.sql");
+    let sql = postrider::queue::migration_sql(true);
+    if std::env::var_os("POSTRIDER_RENEW_SCHEMA").is_some() {
+        std::fs::write(&file, &sql).unwrap();
+    }
+    assert!(std::fs::read_to_string(&file).unwrap() == sql, "{} is stale; run `make schema`", file.display());
 }

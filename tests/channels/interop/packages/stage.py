@@ -55,7 +55,7 @@ def run(*command: str | Path, **variables: str) -> str:
 
 def build(kind: str) -> str:
     """Builds a package and returns its file."""
-    return run(ROOT / "scripts/build-packages.sh", PROGRAM, "built", kind, **TOOLS)
+    return run(ROOT / "scripts/build-packages.sh", "built", kind, **TOOLS)
 
 
 def make_seal_key() -> None:
