@@ -141,7 +141,7 @@ chaos: prerequisites
 		$(CARGO) test $(CARGO_FLAGS) --test chaos -- \
 		--exact nothing_is_lost_unexplained_or_out_of_order_whatever_breaks --nocapture
 
-# Takes four Patroni clusters through a switchover, a kill and a silent primary, and prints the table of docs/failover.md. It
+# Takes four Patroni clusters through a switchover, a kill and a silent primary, and prints the table of tests/README.md. It
 # takes about three minutes. Its bounds need a machine that does little else.
 .PHONY: failovers patroni
 failovers: prerequisites patroni

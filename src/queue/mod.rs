@@ -1,5 +1,5 @@
 //! The queue on PostgreSQL: everything that Postrider does to deliveries in the database. The actors call it through
-//! [`PgQueue`]. Each folder has one kind of operation, each file one operation with its SQL. `docs/queue.md` names the
+//! [`PgQueue`]. Each folder has one kind of operation, each file one operation with its SQL. `README.md` here names the
 //! concepts. Functions that serve only the admin page and the command line are hidden from this documentation.
 //!
 //! Locks are taken in one order everywhere: first the delivery's row, then its key's row in `delivery_orderings`. Only

@@ -2,7 +2,7 @@
 
 usage: scripts/with-postgres.sh python3 tests/chart/run.py PROGRAM
 
-`make test-chart` runs this. docs/kubernetes.md says what is real here, and what is not.
+`make test-chart` runs this. tests/README.md says what is real here, and what is not.
 """
 
 import json
@@ -33,20 +33,16 @@ LOOPBACK = ["--allow-network-for-tests-and-demos", "127.0.0.1/32"]
 REPLICAS = {"eu": 2, "us": 1}
 KEYS = "/etc/postrider/credentials"
 
-
 def example(page: str, heading: str, language: str) -> str:
     """Returns the first block of code in this language below a heading of the manual."""
     section = (ROOT / "docs" / page).read_text().split(f"## {heading}\n")[1]
     return section.split(f"```{language}\n")[1].split("```")[0]
 
-
 def url(database: str, role: str = "postgres") -> str:
     return SERVER.replace("/postgres?", f"/{database}?").replace("user=postgres", f"user={role}")
 
-
 def sql(database: str, statements: str) -> str:
     return run(["psql", "-qXAt", "--set", "ON_ERROR_STOP=1", url(database)], stdin=statements)
-
 
 class Scenario:
     def __init__(self, program: Path, folder: Path, ends: ExitStack) -> None:
@@ -250,7 +246,6 @@ class Scenario:
             assert scaler["scaleTargetRef"]["name"] == f"postrider-{database}"
             assert scaler["metrics"][0]["external"]["metric"]["selector"]["matchLabels"] == {"database": database}
 
-
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
@@ -276,7 +271,6 @@ def main() -> None:
             step()
             print(f"ok after {time.monotonic() - started:.0f} s: {step.__name__.replace('_', ' ')}", flush=True)
     print(f"test result: ok. {len(steps)} passed; finished in {time.monotonic() - started:.0f}s")
-
 
 if __name__ == "__main__":
     main()

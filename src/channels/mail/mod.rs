@@ -34,7 +34,7 @@ pub use self::receivers::{TEST_PAGE, send_test, send_test_announcement};
 pub use crate::identity::email_address::{AddressError, EmailAddress};
 pub use crate::keys::seal_key::SealKey;
 
-/// The example of docs/mail.md is compiled with the documentation's tests.
+/// The examples of docs/rust-parts.md are compiled with the documentation's tests.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/mail.md")]
+#[doc = include_str!("../../../docs/rust-parts.md")]
 struct Guide;

@@ -25,11 +25,6 @@ mod stream_events;
 mod stream_key;
 mod subject;
 
-/// The example of docs/ssf.md is compiled with the documentation's tests.
-#[cfg(doctest)]
-#[doc = include_str!("../../../docs/ssf.md")]
-struct Guide;
-
 pub use self::payload::SetPayload;
 #[cfg(feature = "http")]
 pub use self::poll::{Poll, router};

@@ -1,4 +1,5 @@
-//! A later release can add a field to deliveries while hosts record. The steps are those of "Add a column" in docs/queue.md.
+//! A later release can add a field to deliveries while hosts record. The steps are those of "Add a column" in
+//! src/queue/README.md.
 
 use std::time::Duration;
 

@@ -8,4 +8,5 @@ mod guides;
 mod hosts;
 mod packages;
 mod quick_starts;
+mod reference;
 mod transcripts;
