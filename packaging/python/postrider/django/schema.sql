@@ -1399,11 +1399,11 @@ $text$create index events_of_removed_receivers on postrider.events (lower(left(s
 $text$),
 
 (0, 'postrider.queue_migrations', true, -52, $text$last settings$text$,
-'0d7f04550d7be107e97ae91dbfcaa2043e204b4804bbe85888b0aca747e8f4b1e34ce564ecc38cda494e79a800d4d77c',
+'f36cb88f1b4635f6b3254bb9ef6b35abbff266e9572ea405b96b34f01ccf878e31fdacce709ba5a0901a072829787e6d',
 '{postrider.compatibility}'::text[],
 $text$alter table postrider.compatibility add column last_settings jsonb not null default '{}';
 comment on column postrider.compatibility.last_settings is
-    'The issuer and the fingerprints of the keys at the last start, by flag. Other ones suggest a copy of production.';
+    'The issuer and the fingerprints of the webhook keys at the last start. Others suggest a copy of production.';
 $text$),
 
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
@@ -3882,8 +3882,8 @@ declare
 begin
     -- No longer text is an address, and its pattern could be too complex for the server.
     for address, until in select a.key, a.value from jsonb_each_text(addresses) a where length(a.key) <= 320 loop
-        -- It must not be a part of a longer address. A hyphen may follow, as in the name of a token.
-        pattern := '(?<![[:alnum:]._+-])' || regexp_replace(address, E'[][\\\\^$.|?*+(){}]', E'\\\\\\&', 'g')
+        -- It must not be a part of a longer address, such as o'hara@example.com. A hyphen may follow, as in the name of a token.
+        pattern := '(?<![[:alnum:]._+-]|[[:alnum:]]'')' || regexp_replace(address, E'[][\\\\^$.|?*+(){}]', E'\\\\\\&', 'g')
                    || '(?![[:alnum:]]|[[:alnum:]-]*[.][[:alnum:]])';
 
         ids := array(
@@ -3927,7 +3927,7 @@ begin
 
         -- These tables are small, so they need no index. The last is missing without the identity schema.
         for place in
-            select *
+            select p.name, p.author, p.since
               from (values ('postrider.channels', 'held_by', 'held_since'),
                            ('postrider.delivery_holds', 'held_by', 'held_since'),
                            ('postrider.operator_plans', 'run_by', 'planned_at'),
