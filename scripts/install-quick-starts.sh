@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 folder=$PWD/target/quick-starts
 wheels=tests/peers/python/newest.txt lock=tests/peers/package-lock.json
-modules=(better-auth drizzle-orm pg)
+modules=(better-auth pg)
 
 wanted=$({ cat "$wheels" "$lock" && echo "${modules[*]}" && npm config get registry; } | sha256sum)
 [ "$(cat "$folder/installed" 2>/dev/null)" != "$wanted" ] || exit 0

@@ -34,6 +34,7 @@ use support::{eventually, sized};
 /// The guides' receivers. One local server plays all of them.
 const HOSTS: [&str; 2] = ["shop.example", "hooks.acme.example"];
 const RELAY: &str = "relay.example";
+const SECOND_PORT: &str = ":8643";
 const LOOPBACK: &str = "--allow-network-for-tests-and-demos 127.0.0.0/8";
 /// These commands change nothing, so they are repeated until `serve` has caught up with the guide.
 const LOOKS: [&str; 6] = [" list", " summary", " explain", " doctor", " health", " audit"];
@@ -84,6 +85,8 @@ impl Outside {
 
 struct Reader {
     serve: Option<Serve>,
+    /// A second replica on the same machine.
+    beside: Option<Serve>,
     is_dev: bool,
     scratch: Scratch,
     scene: Scene,
@@ -117,7 +120,9 @@ impl Reader {
     }
 
     async fn run(&mut self, line: &str) {
-        if line.starts_with("postrider serve") || line == "postrider dev" {
+        if let Some(line) = line.strip_suffix(SECOND_PORT) {
+            self.beside = Some(Serve::of(&self.scratch, self.shell(&format!("{line}:0"))).await);
+        } else if line.starts_with("postrider serve") || line == "postrider dev" {
             self.serve = Some(Serve::of(&self.scratch, self.shell(line)).await);
             self.is_dev = line == "postrider dev";
         } else if line.starts_with("export POSTRIDER_") || line.starts_with(". ") {
@@ -197,7 +202,7 @@ impl Reader {
 async fn follow(page: &str, scene: Scene, outside: Outside) {
     let text = std::fs::read_to_string(support::repository("docs").join(page)).unwrap().replace("\\\n", " ");
     let (scratch, exports, ids) = (Scratch::new(), String::new(), Ids::new());
-    let mut reader = Reader { serve: None, is_dev: false, scratch, scene, outside, exports, ids };
+    let mut reader = Reader { serve: None, beside: None, is_dev: false, scratch, scene, outside, exports, ids };
     let (mut lines, mut compared) = (text.lines(), 0);
     while let Some(line) = lines.next() {
         if let Some(direction) = line.strip_prefix("<!-- ").and_then(|rest| rest.strip_suffix(" -->")) {
@@ -228,7 +233,9 @@ async fn follow(page: &str, scene: Scene, outside: Outside) {
         }
     }
     assert!(compared > 0, "{page} shows no output");
-    reader.serve.take().unwrap().terminate().await;
+    for serve in reader.beside.take().into_iter().chain([reader.serve.take().unwrap()]) {
+        serve.terminate().await;
+    }
 }
 
 async fn follow_in_an_empty_database(page: &str) {

@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 import django
 from asgiref.sync import sync_to_async
 from django.contrib.auth import get_user
+from django.contrib.auth.forms import PasswordResetForm
 from django.contrib.auth.models import Group, User
 from django.core import checks, mail
 from django.core.exceptions import SynchronousOnlyOperation
@@ -20,7 +21,7 @@ from django.test import Client, TestCase, TransactionTestCase, override_settings
 from postrider import Attachment, SealKey
 from postrider.django import EmailBackend, recorder, seal_key
 from postrider.testing import forget_mail, recorded_mail
-from stage import ROOT, Postrider, printed, reveals, text_of
+from stage import REPLICA, ROOT, Postrider, printed, reveals, text_of
 
 BACKEND = "postrider.django.EmailBackend"
 MAILERS = {"default": {"BACKEND": BACKEND}}
@@ -71,6 +72,19 @@ class Backend(TestCase):
             self.assertEqual(send_mass_mail(messages, fail_silently=True), 2)
         self.assertRegex("".join(logs.output), "^WARNING:postrider:Dropped a mail to 1 .*not an e-mail address")
         self.assertEqual(len(recorded_mail(connection, seal_key())), 2)
+
+    def test_a_reset_from_a_domain_that_serve_does_not_allow_is_only_logged_as_the_production_guide_says(self) -> None:
+        User.objects.create_user("ada", "ada@club.test", "a password")
+        with connection.cursor() as cursor:
+            cursor.execute(REPLICA)
+        form = PasswordResetForm({"email": "ada@club.test"})
+        self.assertTrue(form.is_valid())
+        # The usual text of the mail needs the URLs of a reset.
+        text = "registration/password_reset_subject.txt"
+        with self.assertLogs("django.contrib.auth", "ERROR") as logs:
+            form.save("shop.example", email_template_name=text, from_email="post@news.shop.example")
+        self.assertIn(printed("docs/mail-in-production.md", "text")[0], "".join(logs.output))
+        self.assertEqual(recorded_mail(connection), [])
 
     def test_a_handler_that_mails_the_warning_about_a_dropped_mail_causes_no_loop(self) -> None:
         handler = logging.Handler()

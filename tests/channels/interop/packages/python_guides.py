@@ -23,7 +23,7 @@ from stage import ROOT, SEAL_KEY, eventually, printed, run, running
 class Guides(unittest.TestCase):
     def test_the_manual_names_the_releases_that_are_tested(self) -> None:
         page = (ROOT / "docs/python.md").read_text()
-        rows = re.findall(r"^\| (\w+)[^|]* \| ([\d.]+), ([\d.]+) \|", page, re.MULTILINE)
+        rows = re.findall(r"^\| (\w+)[^|]* \| ([\d.]+) to ([\d.]+) \|", page, re.MULTILINE)
         self.assertEqual(len(rows), 5)
         for library, oldest, newest in rows:
             self.assertEqual(version(library.replace("2", "2-binary")), newest if IS_NEWEST else oldest)

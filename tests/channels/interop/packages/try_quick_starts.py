@@ -1,9 +1,15 @@
-"""Follows the manual's quick starts as printed, from the files of `make dist` to a mail in the inbox.
+"""Follows the manual's quick starts to a mail in the inbox.
 
-The reader is not root, has no cargo, and has no database. pip and npm take all other packages from the downloads of
-scripts/install-quick-starts.sh. Servers get ports that the system chooses.
+The reader has no cargo and no database. Servers get ports that the system chooses.
 
-usage: try_quick_starts.py [FOLDER]     (the files of `make dist`; without it, TEST_PROGRAM is packed)
+usage: try_quick_starts.py [FOLDER]
+
+    The reader is not root, and installs the files of `make dist` in place of the git URLs. Without FOLDER,
+    TEST_PROGRAM is packed. pip and npm take all other packages from the downloads of scripts/install-quick-starts.sh.
+
+usage: try_quick_starts.py --from-git
+
+    The reader has TEST_PROGRAM, and installs the last commit as printed. pip and npm need their registries.
 """
 
 import contextlib
@@ -26,11 +32,16 @@ from stage import PROGRAM, ROOT, TOOLS, run  # noqa: E402
 
 DOWNLOADS = ROOT / "target/quick-starts"
 PATIENCE = 180
+IS_FROM_GIT = sys.argv[1:] == ["--from-git"]
+FILES = {
+    '"git+$REPO#subdirectory=packaging/python"': '"$DIST"/postrider_client-*manylinux*.whl',
+    '"git+$REPO"': '"$DIST"/postrider-*-linux-*.tgz',
+}
 # The page, the heading, and the start of the mail's subject.
 QUICK_STARTS = [
     ("django.md", "Quick start", "Test email"),
     ("fastapi.md", "Quick start", "Welcome"),
-    ("node.md", "Quick start with better-auth on Drizzle", "Verify your e-mail address"),
+    ("node.md", "Quick start with better-auth", "Verify your e-mail address"),
 ]
 # The command that starts a server, its address in the manual, and the line that has its real address.
 SERVERS = [
@@ -39,7 +50,7 @@ SERVERS = [
 ]
 # Otherwise Django asks a name server for the domain of a Message-ID.
 WITHOUT_LOOKUP = 'from django.core.mail.utils import DNS_NAME\nDNS_NAME._fqdn = "shop.test"\n'
-READER = pwd.getpwnam("nobody") if os.geteuid() == 0 else None
+READER = pwd.getpwnam("nobody") if os.geteuid() == 0 and not IS_FROM_GIT else None
 AS_READER = {"user": READER.pw_uid, "group": READER.pw_gid, "extra_groups": []} if READER else {}
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -61,10 +72,6 @@ def within_reach(program: Path, home: Path) -> Path:
 
 def prepare(home: Path) -> dict[str, str]:
     """Fills the reader's home, and returns the reader's variables."""
-    if sys.argv[1:]:
-        shutil.copytree(sys.argv[1], home / "dist")
-    else:
-        run(ROOT / "scripts/dist.sh", PROGRAM, home / "dist", "python", "node", **TOOLS)
     assert DOWNLOADS.exists(), f"{DOWNLOADS} is missing: run scripts/install-test-peers.sh"
     shutil.copytree(DOWNLOADS, home / "downloads")
     (home / "bin").mkdir()
@@ -72,18 +79,34 @@ def prepare(home: Path) -> dict[str, str]:
     for name in ("sh", "env", "curl", "node", "npm", "npx", "sha256sum", "basename", "uname"):
         (home / "bin" / name).symlink_to(within_reach(Path(shutil.which(name)), home))
     postgres = within_reach(Path(run(ROOT / "scripts/find-postgres.sh"), "postgres"), home)
+    variables = from_git(home) if IS_FROM_GIT else from_files(home)
     give(home)
+    ports = {"POSTRIDER_LISTEN": "127.0.0.1:0", "POSTRIDER_NAME_SERVER": "127.0.0.1:9", "UVICORN_PORT": "0"}
+    return variables | ports | {"PATH": f"{home}/bin:{postgres.parent}", "PIP_COMPILE": "0"}
+
+
+def from_git(home: Path) -> dict[str, str]:
+    run("git", "clone", "--quiet", "--bare", ROOT, home / "postrider.git")
+    for name in ("git", "sed"):
+        (home / "bin" / name).symlink_to(shutil.which(name))
+    (home / "bin/postrider").symlink_to(Path(PROGRAM).resolve())
+    own = {name: value for name, value in os.environ.items() if not name.startswith(("DATABASE_URL", "POSTRIDER_"))}
+    releases = str(ROOT / "tests/peers/python/newest.txt")
+    return own | {"REPO": (home / "postrider.git").as_uri(), "PIP_CONSTRAINT": releases, "npm_config_audit": "false"}
+
+
+def from_files(home: Path) -> dict[str, str]:
+    if sys.argv[1:]:
+        shutil.copytree(sys.argv[1], home / "dist")
+    else:
+        run(ROOT / "scripts/dist.sh", PROGRAM, home / "dist", "python", "node", **TOOLS)
     return {
         "HOME": str(home),
         "TMPDIR": str(home),
-        "PATH": f"{home}/bin:{postgres.parent}",
         "DIST": f"{home}/dist",
-        "POSTRIDER_LISTEN": "127.0.0.1:0",
-        "UVICORN_PORT": "0",
         "PIP_CONFIG_FILE": os.devnull,
         "PIP_NO_INDEX": "1",
         "PIP_FIND_LINKS": f"{home}/downloads/wheels",
-        "PIP_COMPILE": "0",
         "npm_config_offline": "true",
         "npm_config_audit": "false",
         "npm_config_update_notifier": "false",
@@ -165,6 +188,8 @@ def end(shell: subprocess.Popen[bytes]) -> None:
 def follow(page: str, heading: str, subject: str, reader: Reader) -> None:
     section = (ROOT / "docs" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
     assert "The mail appears at <http://127.0.0.1:8642/>" in section, page
+    for url, file in {} if IS_FROM_GIT else FILES.items():
+        section = section.replace(url, file)
     with contextlib.ExitStack() as terminals:
         for words, language, block in re.findall(r"(.*?)^```(\w+)\n(.*?)^```", section, re.MULTILINE | re.DOTALL):
             server = next((server for server in SERVERS if block.rstrip().endswith(server[0])), None)
@@ -201,11 +226,13 @@ with tempfile.TemporaryDirectory(dir="/tmp", ignore_cleanup_errors=True) as scra
         give(home / name)
         return Reader(home / name, variables)
 
-    reader_in("dist").types("sha256sum --check SHA256SUMS && ! command -v cargo && ! command -v postrider")
+    if not IS_FROM_GIT:
+        reader_in("dist").types("sha256sum --check SHA256SUMS && ! command -v cargo && ! command -v postrider")
     # The lock file stands for the registry's choice of releases.
     shutil.copytree(home / "downloads/project", home / "node")
     for page, heading, subject in QUICK_STARTS:
         started = time.monotonic()
         follow(page, heading, subject, reader_in(page.removesuffix(".md")))
         print(f"ok: {page}, {heading}, in {time.monotonic() - started:.0f} s", flush=True)
-    without_the_program(reader_in("plain"))
+    if not IS_FROM_GIT:
+        without_the_program(reader_in("plain"))

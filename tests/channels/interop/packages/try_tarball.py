@@ -65,7 +65,8 @@ def setUpModule() -> None:
     assert "DATABASE_URL })" in settings
     settings = settings.replace("DATABASE_URL })", "DATABASE_URL, max: 1 })")
     Path("auth.ts").write_text(settings)
-    plain = "SealKey.fromEnv() })"
+    plain = "new Recorder(pool)"
+    assert plain in settings
     Path("auth-with-templates.ts").write_text(settings.replace(plain, plain + ", { templates: true }"))
     provider = Path("provider.ts")
     provider.write_text(provider.read_text().replace("// The manual's lines follow.\n", logouts))
@@ -132,7 +133,8 @@ class Libraries(unittest.TestCase):
     def test_each_library_keeps_the_contract_and_only_its_committed_mail_arrives(self) -> None:
         [shown] = printed("docs/nodemailer.md", "text")
         for file in ("contract", "nodemailer", "content"):
-            run("node", f"{file}.test.js", TEST_VERDICTS=str(VERDICTS), TEST_REPLICA=REPLICA, TEST_SHOWN=shown)
+            cases = {"TEST_VERDICTS": str(VERDICTS), "TEST_REPLICA": REPLICA, "TEST_SHOWN": shown}
+            run("node", f"{file}.test.js", POSTRIDER_SEAL_KEY=SEAL_KEY, **cases)
         shown = "".join(printed("docs/node-mail.md", "text"))
         self.assertEqual(run("node", "manual-mail.js", POSTRIDER_SEAL_KEY=Path(SEAL_KEY).read_text()), shown.strip())
         # The manual's replaced codes. `deliver` expects every delivery to succeed.
@@ -176,9 +178,25 @@ class Libraries(unittest.TestCase):
             self.assertEqual(claimed, [release("oldest-" + name.strip("@").replace("/", "-")), release(name)], name)
         claim = f"nodemailer {release('oldest-nodemailer')} to {release('newest-nodemailer')}."
         self.assertIn(claim, (ROOT / "docs/nodemailer.md").read_text())
-        for name, version in installed.items():
-            if name.endswith(("better-auth", "oidc-provider")) and not name.startswith("@types"):
-                self.assertIn(version.rpartition("@")[2], (ROOT / "docs/node.md").read_text())
+        for name in ("better-auth", "oidc-provider"):
+            oldest = installed[f"oldest-{name}"].rpartition("@")[2]
+            self.assertIn(f"{name} {oldest} to {installed[name]}.", (ROOT / "docs/node.md").read_text())
+
+    def test_pg_takes_the_database_url_of_the_production_guide(self) -> None:
+        [url] = re.findall("DATABASE_URL='(.*)'", (ROOT / "docs/mail-in-production.md").read_text())
+        # A client connects only when it is asked to.
+        has_tls = "Boolean(new (require('pg').Client)(process.argv[1]).ssl)"
+        self.assertEqual(run("node", "--print", has_tls, url), "true")
+
+
+class Manifests(unittest.TestCase):
+    def test_a_git_url_installs_the_same_package_as_the_tarball(self) -> None:
+        own = json.loads((ROOT / "packaging/node/package.json").read_text())
+        at_root = json.loads((ROOT / "package.json").read_text().replace("packaging/node/", ""))
+        for name in (own.keys() | at_root.keys()) - {"//", "keywords", "files", "preferUnplugged", "devDependencies"}:
+            self.assertEqual(at_root.get(name), own.get(name), name)
+        peers = json.loads((ROOT / "tests/peers/package.json").read_text())["dependencies"]
+        self.assertLessEqual(own["devDependencies"].items(), peers.items())
 
 
 class BetterAuth(unittest.TestCase):
@@ -219,15 +237,13 @@ class BetterAuth(unittest.TestCase):
         english = ["Verify your e-mail address", "Reset your password", "Your one-time code", "Your sign-in link"]
         self.assertEqual(subjects, {"ada@club.test": english})
 
-    def test_the_quick_start_on_drizzle_mails_a_link_and_all_flows_work_on_one_connection(self) -> None:
-        heading = "Quick start with better-auth on Drizzle"
-        schema, settings = examples("node.md", heading, "js")
-        Path("schema.mjs").write_text(schema)
+    def test_the_lines_for_drizzle_mail_a_link_and_all_flows_work_on_one_connection(self) -> None:
+        [settings] = examples("node.md", "better-auth on Drizzle", "js")
         Path("auth.mjs").write_text(settings)
         # The other tests have their own tables and users, whether they run before or after this one.
         self.addCleanup(drop_tables_of_better_auth)
         drop_tables_of_better_auth()
-        run("sh", "-c", examples("node.md", heading, "sh")[1])
+        run("node", "drizzle-sign-up.mjs", BETTER_AUTH_URL="http://localhost:3000", POSTRIDER_SEAL_KEY=SEAL_KEY)
         self.assertEqual(postrider.count('"user"'), 1)
         postrider.deliver({"ada@club.test": r"http://localhost:3000/\S+/verify-email\?token=(?P<secret>[^&]+)"})
 

@@ -1,0 +1,8 @@
+// Creates better-auth's tables, and signs up through the manual's lines on Drizzle.
+
+import { getMigrations } from "better-auth/db/migration";
+import { auth, db } from "./auth.mjs";
+
+await (await getMigrations({ ...auth.options, database: db.$client })).runMigrations();
+await auth.api.signUpEmail({ body: { name: "Ada", email: "ada@club.test", password: "correct horse" } });
+process.exit();
