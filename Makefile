@@ -96,13 +96,21 @@ test-postgres test-postgres-18: prerequisites peers
 # Packages the crates of the last commit. From the packages and from a git URL alike, outside the checkout, it installs
 # the program and builds the README's example, and each must deliver. So must the program in each file of `make dist`, and
 # in the quick starts. It needs micromamba, mamba or conda for glibc 2.28. `make test-dist` runs only that second half.
-.PHONY: test-dist
-test-install: prerequisites test-dist
+.PHONY: test-dist test-libraries
+test-install: prerequisites test-dist test-libraries
 	scripts/with-postgres.sh python3 tests/install/run.py
 test-dist: prerequisites peers dist
 	@scripts/install-old-glibc.sh
 	scripts/with-postgres.sh python3 -B tests/install/files.py target/dist
 	target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py target/dist
+
+# Another part of test-install, without a release build. It installs the libraries from the last commit without Rust, and uses
+# them with Jest, Next.js, pytest and migration tools from their registries. PROGRAM=FILE takes a program that is already built.
+test-libraries: prerequisites peers
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
+	scripts/with-postgres.sh python3 -B tests/install/libraries.py $(or $(PROGRAM),target/debug/postrider)
+	TEST_PROGRAM="$(or $(PROGRAM),target/debug/postrider)" \
+		target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py --from-git
 
 # Installs and upgrades the Helm chart against a Kubernetes API server, and runs its pods as processes. It needs micromamba,
 # mamba or conda, and promtool. It builds the program as `make test` does, so that nothing is compiled twice. PROGRAM=FILE
@@ -225,7 +233,7 @@ endif
 openapi: prerequisites
 	POSTRIDER_RENEW_OPENAPI=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test program api::document::
 
-# Renews the files in migrations/schema.
+# Renews the files in migrations/schema, and the SQL of Django's migration.
 .PHONY: schema
 schema: prerequisites
 	POSTRIDER_RENEW_SCHEMA=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test database schema::overview::

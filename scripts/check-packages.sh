@@ -10,6 +10,9 @@ ruff=(--quiet --no-cache --config packaging/python/pyproject.toml packaging/pyth
 "$tools/bin/ruff" check --per-file-ignores '**/tests/install/*:ANN' "${ruff[@]}"
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy packaging/python/postrider
 
+"$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy --follow-imports silent --allow-untyped-calls \
+    tests/install/libraries.py
+
 # The scripts that list the packages' public names for `make api`.
 interfaces=$PWD/scripts/interfaces
 "$tools/bin/ruff" format --check --quiet --no-cache --config packaging/python/pyproject.toml "$interfaces"
@@ -58,5 +61,8 @@ ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/clients)
 "$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node tests/clients/portal.ts
 
 cd packaging/node
-"$tools/node_modules/.bin/biome" ci --error-on-warnings . "$tests"
+"$tools/node_modules/.bin/biome" ci --error-on-warnings src ./*.json build.mjs ../../package.json "$tests"
+"$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path . ../../tests/install/app
+"$tools/node_modules/.bin/tsc" --typeRoots "$tools/node_modules/@types" --types node --noEmit --strict --skipLibCheck \
+    --ignoreConfig --module nodenext --allowJs --checkJs build.mjs
 "$tools/node_modules/.bin/tsc" --typeRoots "$tools/node_modules/@types" --noEmit
