@@ -143,6 +143,7 @@ class Drivers(TestCase):
         self.assertEqual([mail.id for mail in recorded_mail(other, KEY)], ids)
         self.assertRaises(psycopg.DataError, Recorder(other, seal_key=KEY).send_mail, "eve", mime=MIME)
 
+    @mock.patch.dict(os.environ, POSTRIDER_SEAL_KEY=SEAL_KEY)
     def test_the_example_of_the_readme_records_a_mail(self) -> None:
         [example] = printed("packaging/python/README.md", "python")
         uncommitted, shown = mock.Mock(cursor=django_connection.cursor), mock.Mock()
