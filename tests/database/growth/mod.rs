@@ -16,7 +16,7 @@ use support::program::Scratch;
 /// The statements that may grow: the start of a step's name, a piece of the statement, the most buffers, and the reason.
 const MAY_GROW: &[(&str, &str, i64, &str)] = &[
     ("/deliveries", "select pg_catalog.count(*) from (select from", 20_000, "a list counts its matches, up to 10,000"),
-    ("/", "order by d.id desc offset", 200, "a step of a search finds its end in the primary key, up to 10,000 ids back"),
+    ("/", "order by d.id desc offset", 200, "a step of a search finds its end up to 10,000 ids back"),
     ("/deliveries?error=", "[c.nth]", 5_000, "a step of a search without an index reads up to 10,000 deliveries"),
     ("erase", "postrider.index_key", 1_500, BY_PERIOD),
     ("purge_account", "postrider.index_key", 500, BY_PERIOD),
