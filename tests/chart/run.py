@@ -33,16 +33,20 @@ LOOPBACK = ["--allow-network-for-tests-and-demos", "127.0.0.1/32"]
 REPLICAS = {"eu": 2, "us": 1}
 KEYS = "/etc/postrider/credentials"
 
+
 def example(page: str, heading: str, language: str) -> str:
     """Returns the first block of code in this language below a heading of the manual."""
     section = (ROOT / "docs" / page).read_text().split(f"## {heading}\n")[1]
     return section.split(f"```{language}\n")[1].split("```")[0]
 
+
 def url(database: str, role: str = "postgres") -> str:
     return SERVER.replace("/postgres?", f"/{database}?").replace("user=postgres", f"user={role}")
 
+
 def sql(database: str, statements: str) -> str:
     return run(["psql", "-qXAt", "--set", "ON_ERROR_STOP=1", url(database)], stdin=statements)
+
 
 class Scenario:
     def __init__(self, program: Path, folder: Path, ends: ExitStack) -> None:
@@ -246,6 +250,7 @@ class Scenario:
             assert scaler["scaleTargetRef"]["name"] == f"postrider-{database}"
             assert scaler["metrics"][0]["external"]["metric"]["selector"]["matchLabels"] == {"database": database}
 
+
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
@@ -271,6 +276,7 @@ def main() -> None:
             step()
             print(f"ok after {time.monotonic() - started:.0f} s: {step.__name__.replace('_', ' ')}", flush=True)
     print(f"test result: ok. {len(steps)} passed; finished in {time.monotonic() - started:.0f}s")
+
 
 if __name__ == "__main__":
     main()
