@@ -1,6 +1,6 @@
 // A login service in Node.js. A session ends, and everyone who must know is told, in one transaction.
 //
-//     npm install pg
+//     npm install --no-save pg
 //     psql "$DATABASE_URL" -c 'create table sessions (id text primary key, account text, email text, company text)'
 //     PORT=3000 node examples/login.js
 //     curl -X DELETE http://127.0.0.1:3000/sessions/s1

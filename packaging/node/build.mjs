@@ -1,8 +1,12 @@
 // Compiles src into dist for `import`, and into dist/cjs for `require`. npm runs this when it packs the package, and when
 // it installs it from a folder or a git URL.
+//
+// Two copies in one application would each have their own classes, which breaks `instanceof`. So package.json gives
+// `require` the ES modules too wherever that works: "module-sync" in newer Node.js, and "module" in bundlers.
 
 import { execFileSync, execSync } from "node:child_process";
-import { chmodSync, existsSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const COMPILER = "node_modules/typescript/bin/tsc";
@@ -17,6 +21,12 @@ rmSync("dist", { recursive: true, force: true });
 for (const project of ["tsconfig.json", "tsconfig.cjs.json"]) {
   execFileSync(process.execPath, [COMPILER, "--project", project], { stdio: ["ignore", 2, 2] });
 }
+writeFileSync("dist/package.json", '{ "type": "module" }\n');
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');
+// Classes with private fields fit only their own declaration, so both copies share one.
+for (const entry of Object.values(JSON.parse(readFileSync("package.json", "utf8")).exports)) {
+  const file = basename(entry.default, ".js");
+  writeFileSync(`dist/${file}.d.ts`, `export * from "./cjs/${file}.js";\n`);
+}
 // npm does this only when it links the command, and a later build would undo it.
 chmodSync("dist/launcher.js", 0o755);

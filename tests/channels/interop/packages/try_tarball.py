@@ -193,7 +193,8 @@ class Manifests(unittest.TestCase):
     def test_a_git_url_installs_the_same_package_as_the_tarball(self) -> None:
         own = json.loads((ROOT / "packaging/node/package.json").read_text())
         at_root = json.loads((ROOT / "package.json").read_text().replace("packaging/node/", ""))
-        for name in (own.keys() | at_root.keys()) - {"//", "keywords", "files", "preferUnplugged", "devDependencies"}:
+        differ = {"//", "type", "keywords", "files", "preferUnplugged", "devDependencies"}
+        for name in (own.keys() | at_root.keys()) - differ:
             self.assertEqual(at_root.get(name), own.get(name), name)
         peers = json.loads((ROOT / "tests/peers/package.json").read_text())["dependencies"]
         self.assertLessEqual(own["devDependencies"].items(), peers.items())
