@@ -35,7 +35,14 @@ build_node() {
     done
     prepare node
     ln -s "$tools/node_modules" "$work/node/node_modules"
-    (cd "$work/node" && npm pack --offline --ignore-scripts=false --loglevel=error --cache "$work/cache" --pack-destination "$folder" >/dev/null)
+    (
+        cd "$work/node"
+        export npm_config_offline=true npm_config_loglevel=error npm_config_cache=$work/cache
+        node build.mjs
+        # The tarball has no sources, so the build would fail where npm runs it again, as for an unpacked copy.
+        npm pkg delete scripts devDependencies
+        npm pack --pack-destination "$folder" >/dev/null
+    )
     echo "$folder/postrider-$version.tgz"
 }
 
