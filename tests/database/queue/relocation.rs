@@ -20,7 +20,11 @@ const SOON: Duration = Duration::from_secs(60);
 
 /// Moves everything from `laws` to `other`.
 async fn relocate(postgres: &Postgres) -> Relocation {
-    let (mut connection, from, to) = (postgres.connect().await, name("laws"), name("other"));
+    relocate_between(postgres, "laws", "other").await
+}
+
+async fn relocate_between(postgres: &Postgres, from: &str, to: &str) -> Relocation {
+    let (mut connection, from, to) = (postgres.connect().await, name(from), name(to));
     let mut so_far = Relocation::default();
     while !so_far.done {
         so_far = queue::relocate(&mut connection, (&from, &to), so_far, &operator()).await.unwrap();
@@ -64,6 +68,20 @@ async fn what_is_unfinished_moves_with_its_order_and_what_has_ended_stays() {
         let next = postgres.ask(channel, vec![ordered("key")]).await;
         assert_eq!(postgres.claimed(channel).await, next);
     }
+}
+
+#[tokio::test]
+async fn a_key_that_is_moved_back_was_not_overtaken_by_its_earlier_successes() {
+    let postgres = postgres().await;
+    let key = postgres.ask("laws", vec![ordered("key"), ordered("key"), ordered("key")]).await;
+    for _ in 0..2 {
+        postgres.end_all("laws", Verdict::Succeeded).await;
+    }
+    for (from, to) in [("laws", "other"), ("other", "laws")] {
+        assert_eq!(relocate_between(&postgres, from, to).await.moved, 1);
+    }
+    nothing_is_found(&postgres, "the third has the ordinal 1, and the second keeps its 2").await;
+    assert_eq!(sent_in_order(&postgres, "laws").await, key[2..]);
 }
 
 #[tokio::test]

@@ -102,7 +102,8 @@ pub(super) async fn claimable(
 }
 
 /// Looks at the deliveries that succeeded last, and finds those that overtook an unfinished one of their key. A
-/// forgotten key begins anew, so a delivery that was created later does not count as earlier, whatever its ordinal.
+/// forgotten key begins anew, so a delivery that was created later does not count as earlier, whatever its ordinal. A move
+/// can give old deliveries such low ordinals too, so a success before a move into its channel proves nothing.
 pub(super) async fn succeeded(
     connection: &mut PgConnection,
     policy: &AuditPolicy,
@@ -112,14 +113,18 @@ pub(super) async fn succeeded(
         "select sent.channel, sent.kind, pg_catalog.count(*) as found, (pg_catalog.array_agg(sent.id))[1:$3] as examples
            from (select c.name as channel, d.id,
                         case when d.ordering_key is null then null
-                             when exists (select from postrider.deliveries before
-                                           where before.channel = c.name and before.ordering_key = d.ordering_key
-                                             and before.status in ('pending', 'failed') and before.ordinal < d.ordinal
-                                             and before.created_at <= d.created_at)
+                             when not exists (select from postrider.deliveries before
+                                               where before.channel = c.name and before.ordering_key = d.ordering_key
+                                                 and before.status in ('pending', 'failed') and before.ordinal < d.ordinal
+                                                 and before.created_at <= d.created_at)
+                             then null
+                             when not exists (select from postrider.events e
+                                               where e.kind = 'deliveries_moved' and e.recorded_at > d.status_since
+                                                 and e.payload ->> 'to' = c.name)
                              then 'out_of_order' end as kind
                    from pg_catalog.unnest($1::text[]) as c (name)
                   cross join lateral (
-                        select done.id, done.ordering_key, done.ordinal, done.created_at
+                        select done.id, done.ordering_key, done.ordinal, done.created_at, done.status_since
                           from postrider.deliveries done
                          where done.channel = c.name and done.status = 'succeeded'
                          order by done.status_since desc
