@@ -94,7 +94,9 @@ impl Operator {
     }
 
     async fn copy_from(&mut self, text: &str) {
-        for suggested in commands(text) {
+        // A hold is named in the explanation and in a note, and ends only once.
+        let mut seen = BTreeSet::new();
+        for suggested in commands(text).into_iter().filter(|command| seen.insert(command.clone())) {
             let done = self.enter(&suggested).await;
             assert_eq!(done.code, Some(0), "{suggested}\n{done:?}\nsuggested by: {text}");
             self.followed.insert(suggested);
