@@ -247,6 +247,7 @@ pub(super) async fn forget(
 
 /// A fact about a destination that an attempt found out. It holds whatever the attempt's outcome is.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "an attempt keeps only a few, and nearly all have a link")]
 pub(super) enum Learnt {
     /// The subject has this resource now.
     Has(Subject, Link),

@@ -147,7 +147,7 @@ async fn both_values_of_a_pair_narrow_the_search_and_other_meanings_are_offered(
         remove_endpoint(connection, EndpointId(endpoint)).await.unwrap();
     }
     assert_eq!(typed(connection, "8 bolt works").await.1, [ids[3]]);
-    assert_eq!(typed(connection, "Bolt Works 9").await.1, [Uuid::nil(); 0]);
+    assert_eq!(typed(connection, "Bolt Works 9").await.1, Vec::<Uuid>::new());
     let mut of_customer = listed(connection, &[(Criterion::Customer, "Bolt Works".into())]).await;
     of_customer.sort_unstable_by_key(|id| ids.iter().position(|known| known == id));
     assert_eq!(of_customer, [ids[1], ids[3]], "Bolt Works (EU) is another customer");
