@@ -17,6 +17,8 @@ export NEXTEST_TEST_THREADS ?= $(THREADS)
 export RUST_TEST_THREADS ?= $(THREADS)
 # With --workspace, the dependencies get the features that the tests need, so the tests compile none of them again.
 BUILD_PROGRAM = $(CARGO) build $(CARGO_FLAGS) --workspace --bin postrider
+# Builds with other features than the tests' have a folder of their own, so that they need not wait for Cargo's lock.
+OTHER_BUILDS = target/other
 NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 ifdef NEXTEST
 RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
@@ -30,7 +32,7 @@ endif
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX = $(CURDIR)/target/pycache
 
-.PHONY: test-docs test-long test-statements lint-source lint-rust lint-packages
+.PHONY: test-docs test-long test-statements lint-source lint-workspace lint-features lint-packages build-benches other-builds
 .PHONY: demo deb image packages test test-peers test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
@@ -79,12 +81,13 @@ test-peers: prerequisites peers patroni
 
 # Runs the lines of docs/rust-drivers.md with each driver, and prints the table of drivers and rules. It builds the library once
 # more, with a host's features.
-.PHONY: test-drivers
+.PHONY: test-drivers build-drivers
 DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml
-test-drivers: prerequisites
+test-drivers: build-drivers
+	@scripts/with-postgres.sh $(OTHER_BUILDS)/debug/postrider-drivers
+build-drivers: prerequisites
 	@scripts/install-libpq.sh
-	$(CARGO) build $(DRIVERS) --target-dir target
-	@scripts/with-postgres.sh target/debug/postrider-drivers
+	$(CARGO) build $(DRIVERS) --target-dir $(OTHER_BUILDS)
 
 # Runs the suites that use a database on another release of PostgreSQL: make test-postgres VERSION=14
 test-postgres-18: VERSION = 18
@@ -238,7 +241,7 @@ openapi: prerequisites
 schema: prerequisites
 	POSTRIDER_RENEW_SCHEMA=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test database schema::overview::
 
-lint: lint-source lint-rust lint-packages
+lint: lint-source lint-workspace lint-features lint-packages
 
 lint-source: prerequisites
 	$(CARGO) fmt --all --check
@@ -260,19 +263,26 @@ lint-packages: peers
 	@target/peers/bin/mdbook build
 	scripts/check-packages.sh
 
-# It has a folder of its own, so that it can run beside a build without waiting for Cargo's lock.
-lint-rust: export CARGO_TARGET_DIR = $(CURDIR)/target/lint
-lint-rust: export CARGO_TERM_QUIET = true
-lint-rust: prerequisites
+# .ci/run does not need this: its builds run Clippy, and `make api` has rustdoc's lints.
+lint-workspace: prerequisites
 	$(CARGO) clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(CARGO_FLAGS) --workspace --no-deps
+	$(CARGO) clippy $(DRIVERS) --target-dir $(OTHER_BUILDS) -- -D warnings
+
+# No test compiles the benchmarks.
+build-benches: prerequisites
+	$(CARGO) build $(CARGO_FLAGS) --workspace --bench figures
+
+other-builds: build-drivers lint-features
+
+lint-features: export CARGO_TARGET_DIR = $(CURDIR)/$(OTHER_BUILDS)
+lint-features: prerequisites
 	@# What a host compiles that embeds the library alone, with the pages, and as a service.
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features -- -D warnings
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features http -- -D warnings
 	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features service -- -D warnings
 	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
 	RUSTC_WRAPPER="$(CURDIR)/scripts/rustc-fuzzing.sh" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
-	$(CARGO) clippy $(DRIVERS) -- -D warnings
 
 clean:
 	$(CARGO) clean
