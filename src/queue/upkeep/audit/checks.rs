@@ -103,7 +103,7 @@ pub(super) async fn claimable(
 
 /// Looks at the deliveries that succeeded last, and finds those that overtook an unfinished one of their key. A
 /// forgotten key begins anew, so a delivery that was created later does not count as earlier, whatever its ordinal. A move
-/// can give old deliveries such low ordinals too, so a success before a move into its channel proves nothing.
+/// can give old deliveries such low ordinals too, so a success before a move proves nothing.
 pub(super) async fn succeeded(
     connection: &mut PgConnection,
     policy: &AuditPolicy,
@@ -119,8 +119,7 @@ pub(super) async fn succeeded(
                                                  and before.created_at <= d.created_at)
                              then null
                              when not exists (select from postrider.events e
-                                               where e.kind = 'deliveries_moved' and e.recorded_at > d.status_since
-                                                 and e.payload ->> 'to' = c.name)
+                                               where e.kind = 'deliveries_moved' and e.recorded_at > d.status_since)
                              then 'out_of_order' end as kind
                    from pg_catalog.unnest($1::text[]) as c (name)
                   cross join lateral (
