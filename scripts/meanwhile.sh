@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # meanwhile.sh NICENESS TARGET CMD...: runs CMD, and `make TARGET` beside it. With a niceness of 19 the target gets only
-# the time that CMD leaves idle. The target's output is printed last. The script fails if either fails.
+# the time that CMD leaves idle. The target's output is printed last. The script fails if either fails, and
+# ends the target if CMD fails.
 set -euo pipefail
 niceness=$1 target=$2
 shift 2
@@ -33,6 +34,7 @@ command=$!
 status=0
 wait "$command" || status=$?
 command=
+[ "$status" = 0 ] || exit "$status"
 echo "== make $target, which started meanwhile"
 has_failed=
 wait "$beside" || has_failed=yes
@@ -42,4 +44,3 @@ if [ -n "$has_failed" ]; then
     echo "== make $target: failed" >&2
     exit 1
 fi
-exit "$status"
