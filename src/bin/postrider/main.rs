@@ -50,6 +50,9 @@ const LEFTOVERS: Duration = Duration::from_secs(2);
 fn main() -> ExitCode {
     memory::return_large_buffers();
     let given: Vec<_> = std::env::args_os().collect();
+    if let Some(help) = arguments::help::without_command(&given) {
+        help.exit();
+    }
     let settings::Read { matches, warnings } = match settings::read(arguments::help::command(&given), given) {
         Ok(read) => read,
         Err(failure) => return report(&failure),

@@ -84,6 +84,13 @@ pub(crate) fn command(given: &[OsString]) -> Command {
         })
 }
 
+/// The list of commands, for a call without any word. Clap would take a variable such as `DATABASE_URL` for an argument, and
+/// answer with a bare error instead.
+pub(crate) fn without_command(given: &[OsString]) -> Option<clap::Error> {
+    let without_variables = || command(given).mut_args(|argument| argument.env(None));
+    (given.len() == 1).then(|| without_variables().try_get_matches_from(given).err()).flatten()
+}
+
 /// Lists each command with the first sentence of its description.
 fn commands(program: &Command) -> String {
     let row = |name: &&str| {
@@ -128,7 +135,8 @@ mod tests {
 
     fn help(words: &[&str]) -> String {
         let given: Vec<OsString> = ["postrider"].iter().chain(words).map(OsString::from).collect();
-        command(&given).try_get_matches_from(&given).unwrap_err().render().to_string()
+        let error = without_command(&given).or_else(|| command(&given).try_get_matches_from(&given).err());
+        error.unwrap().render().to_string()
     }
 
     #[test]
