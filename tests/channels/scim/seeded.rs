@@ -221,7 +221,8 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
     let subsystem = world.start_over(Arc::clone(&directory)).await;
     host.populate(&world, dice).await;
     for _ in 0..sized(2, 4) {
-        world.settled().await;
+        // A group fails if a new member was deleted at the destination, and its later changes wait for the sync.
+        world.settled_or_blocked().await;
         for Destination { server, front, .. } in &destinations {
             for _ in 0..3 {
                 server.tamper(tampering).await;
@@ -232,7 +233,7 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
             host.change(&world, dice, change).await;
         }
     }
-    world.settled().await;
+    world.settled_or_blocked().await;
 
     let (scim, connection) = (world.channel_over(directory), &mut world.database.connect().await);
     let mut strangers = Vec::new();

@@ -213,6 +213,16 @@ impl World {
         self.settled_within(SOON).await;
     }
 
+    /// Waits until all that is pending waits behind a failure.
+    pub async fn settled_or_blocked(&self) {
+        let moving = "select count(*) from postrider.deliveries d where status = 'pending' and not exists (
+                          select from postrider.deliveries f where f.status = 'failed' and f.ordering_key = d.ordering_key)";
+        eventually(SOON, "everything is settled or blocked", async || {
+            sqlx::query_scalar::<_, i64>(moving).fetch_one(self.pool()).await.unwrap() == 0
+        })
+        .await;
+    }
+
     pub async fn settled_within(&self, deadline: Duration) {
         let waiting = "select count(*) from postrider.deliveries where status = 'pending'";
         eventually(deadline, "everything is settled", async || {
