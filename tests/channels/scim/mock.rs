@@ -281,8 +281,14 @@ impl Mock {
         }
         match (&*request.method, id) {
             ("POST", None) => self.create(&mut state, endpoint, &request.body),
-            ("DELETE", Some(id)) => match state.resources.remove(&(endpoint, id)) {
-                Some(_) => ("204 No Content".into(), Value::Null),
+            ("DELETE", Some(id)) => match state.resources.remove(&(endpoint, id.clone())) {
+                Some(_) => {
+                    // Here only a search for users finds members, so no client could see one that outlasts her user.
+                    if !self.profile.shows_members {
+                        leave_groups(&mut state, &id);
+                    }
+                    ("204 No Content".into(), Value::Null)
+                }
                 None => ("404 Not Found".into(), Value::Null),
             },
             (method, Some(id)) if self.profile.methods.contains(&method) => {
