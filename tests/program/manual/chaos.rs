@@ -65,11 +65,17 @@ async fn a_mail_survives_its_sender_and_health_answers_as_the_guide_shows() -> A
     assert_eq!(relay.received_by("ada@example.com").len(), 1);
     check_that_the_pages_show_the_actors(&post, &[GUIDE, include_str!("../../../README.md")]).await;
 
-    while post.health().tree.is_well() {
-        chaos.kill("email/claimer").await?;
-    }
-    sign_up(&pool, &post, "bob@example.com").await?; // still succeeds, and the mail waits
-    let (status, body) = get(&post, "/health/ready").await;
+    let (status, body) = loop {
+        while post.health().tree.is_well() {
+            chaos.kill("email/claimer").await?;
+        }
+        sign_up(&pool, &post, "bob@example.com").await?; // still succeeds, and the mail waits
+        let answer = get(&post, "/health/ready").await;
+        // If the machine has stalled for 10 s, the claimer is back.
+        if !post.health().tree.is_well() {
+            break answer;
+        }
+    };
     assert!(status == 503 && GUIDE.contains(&body), "{status} {body}");
     assert_eq!(get(&post, "/health/live").await.0, 200);
     post.shut_down().await;
