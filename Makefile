@@ -59,7 +59,7 @@ WITHOUT_PEERS = -- $(addprefix --skip ,$(PEER_TESTS))
 test test-long: export POSTRIDER_TEST_WITHOUT_PEERS = yes
 test: prerequisites
 	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
-	@POSTRIDER_PG_STATEMENTS=yes scripts/with-postgres.sh scripts/meanwhile.sh 0 test-docs $(MAKE) --no-print-directory test-statements
+	@POSTRIDER_PG_STATEMENTS=yes scripts/with-postgres.sh $(MAKE) --no-print-directory test-statements
 
 test-docs:
 	$(CARGO) test $(CARGO_FLAGS) --workspace --doc
@@ -67,13 +67,15 @@ test-docs:
 # Every TLS client would parse all of the machine's roots. The tests bring their own, so any one certificate will do here.
 test-statements test-long: export SSL_CERT_FILE = $(CURDIR)/tests/data/keys/refused_certificate.pem
 test-statements test-long: export SSL_CERT_DIR =
-test-statements test-postgres test-postgres-18: export POSTRIDER_TEST_EXAMPLES_BUILT = yes
+test-statements test-long test-postgres test-postgres-18: export POSTRIDER_TEST_EXAMPLES_BUILT = yes
 test-statements:
 	@$(RUN_TESTS) $(WITHOUT_PEERS) $(if $(filter full,$(SIZE)),,$(addprefix --skip ,$(LONG_TESTS)))
 	@if command -v python3 >/dev/null; then scripts/check-statements.py; else echo "without Python: statements not checked"; fi
 
+# The examples in the documentation compile while these tests wait for their timers.
 test-long: prerequisites
-	@scripts/with-postgres.sh $(RUN_TESTS) $(WITHOUT_PEERS) $(LONG_TESTS)
+	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
+	@scripts/with-postgres.sh scripts/meanwhile.sh 0 test-docs $(RUN_TESTS) $(WITHOUT_PEERS) $(LONG_TESTS)
 
 # Runs the other tests. It installs third-party servers, frameworks and a browser: see scripts/install-test-peers.sh.
 test-peers: prerequisites peers patroni
