@@ -58,7 +58,8 @@ def pip_brings_the_program(system, folder):
     pip = [ROOT / "target/peers/bin/python", "-m", "pip", "install", "--quiet", "--root-user-action", "ignore"]
     run(*pip, *choice, "--target", folder / system, "postrider-client")
     assert (folder / system / "postrider/django/schema.sql").exists(), system
-    return (folder / system / "bin/postrider").exists()
+    # Without the program, the command is a script that looks for it on the PATH.
+    return (folder / system / "bin/postrider").read_bytes().startswith(b"\x7fELF")
 
 
 def main():
