@@ -16,7 +16,7 @@ pub(crate) struct CompletionsArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct ManArguments {
-    /// The folder for the pages. It must exist.
+    /// The folder for the pages. It is created if necessary.
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
 }
