@@ -32,7 +32,7 @@ endif
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX = $(CURDIR)/target/pycache
 
-.PHONY: test-docs test-long test-statements lint-source lint-workspace lint-features lint-packages build-benches other-builds
+.PHONY: test-docs test-long test-on-server lint-source lint-workspace lint-features lint-packages build-benches other-builds
 .PHONY: demo deb image packages test test-peers test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 # Starts its own PostgreSQL and shows deliveries being made. The first build takes a few minutes.
@@ -56,21 +56,22 @@ LONG_TESTS = $(shell grep '^[a-z]' tests/long.txt)
 WITHOUT_PEERS = -- $(addprefix --skip ,$(PEER_TESTS))
 
 # Tests every feature with PostgreSQL alone, and installs nothing else. SIZE=full adds the tests of tests/long.txt.
+# STATEMENTS=yes also names each statement in src that no test has run. It needs Python, and slows the tests by a tenth.
 test test-long: export POSTRIDER_TEST_WITHOUT_PEERS = yes
 test: prerequisites
 	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
-	@POSTRIDER_PG_STATEMENTS=yes scripts/with-postgres.sh $(MAKE) --no-print-directory test-statements
+	@POSTRIDER_PG_STATEMENTS=$(STATEMENTS) scripts/with-postgres.sh $(MAKE) --no-print-directory test-on-server
 
 test-docs:
 	$(CARGO) test $(CARGO_FLAGS) --workspace --doc
 
 # Every TLS client would parse all of the machine's roots. The tests bring their own, so any one certificate will do here.
-test-statements test-long: export SSL_CERT_FILE = $(CURDIR)/tests/data/keys/refused_certificate.pem
-test-statements test-long: export SSL_CERT_DIR =
-test-statements test-long test-postgres test-postgres-18: export POSTRIDER_TEST_EXAMPLES_BUILT = yes
-test-statements:
+test-on-server test-long: export SSL_CERT_FILE = $(CURDIR)/tests/data/keys/refused_certificate.pem
+test-on-server test-long: export SSL_CERT_DIR =
+test-on-server test-long test-postgres test-postgres-18: export POSTRIDER_TEST_EXAMPLES_BUILT = yes
+test-on-server:
 	@$(RUN_TESTS) $(WITHOUT_PEERS) $(if $(filter full,$(SIZE)),,$(addprefix --skip ,$(LONG_TESTS)))
-	@if command -v python3 >/dev/null; then scripts/check-statements.py; else echo "without Python: statements not checked"; fi
+	@$(if $(STATEMENTS),scripts/check-statements.py)
 
 # The examples in the documentation compile while these tests wait for their timers.
 test-long: prerequisites
