@@ -11,6 +11,8 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection};
 use uuid::Uuid;
 
+const CATALOGS: &str = "pg_attribute, pg_class, pg_constraint, pg_depend, pg_index, pg_proc, pg_trigger, pg_type";
+
 /// Brings the database up to date.
 pub async fn migrate(connection: &mut PgConnection) {
     postrider::migrate(connection).await.unwrap();
@@ -78,6 +80,8 @@ async fn make_template(connection: &mut PgConnection, name: &str, preparation: &
     for statements in preparation {
         sqlx::raw_sql(AssertSqlSafe(*statements)).execute(&mut inside).await.unwrap();
     }
+    // Otherwise each copy prunes the rows that the migrations left dead. Postrider's own tables keep their statistics.
+    execute(&mut inside, format!("vacuum (freeze) {CATALOGS}")).await;
     inside.close().await.unwrap();
     execute(connection, format!("alter database {unfinished} with allow_connections false")).await;
     execute(connection, format!("alter database {unfinished} rename to {name}")).await;
@@ -94,7 +98,7 @@ async fn execute(connection: &mut PgConnection, statement: String) {
     sqlx::query(AssertSqlSafe(statement)).execute(connection).await.unwrap();
 }
 
-/// A hash of the migrations' names and content.
+/// A hash of the migrations' names, sizes and times of change. Each test's process needs it, so it does not read the files.
 fn migrations_hash() -> u64 {
     let mut files: Vec<_> = migrations()
         .iter()
@@ -105,7 +109,8 @@ fn migrations_hash() -> u64 {
     let mut hasher = DefaultHasher::new();
     for file in files {
         file.file_name().hash(&mut hasher);
-        fs::read(&file).unwrap_or_default().hash(&mut hasher);
+        let about = fs::metadata(&file).unwrap();
+        (about.len(), about.modified().unwrap()).hash(&mut hasher);
     }
     hasher.finish()
 }
