@@ -60,7 +60,7 @@ WITHOUT_PEERS = -- $(addprefix --skip ,$(PEER_TESTS))
 test test-long: export POSTRIDER_TEST_WITHOUT_PEERS = yes
 test: prerequisites
 	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
-	@POSTRIDER_PG_STATEMENTS=$(STATEMENTS) scripts/with-postgres.sh $(MAKE) --no-print-directory test-on-server
+	@POSTRIDER_PG_STATEMENTS=$(filter yes,$(STATEMENTS)) scripts/with-postgres.sh $(MAKE) --no-print-directory test-on-server
 
 test-docs:
 	$(CARGO) test $(CARGO_FLAGS) --workspace --doc
@@ -71,7 +71,7 @@ test-on-server test-long: export SSL_CERT_DIR =
 test-on-server test-long test-postgres test-postgres-18: export POSTRIDER_TEST_EXAMPLES_BUILT = yes
 test-on-server:
 	@$(RUN_TESTS) $(WITHOUT_PEERS) $(if $(filter full,$(SIZE)),,$(addprefix --skip ,$(LONG_TESTS)))
-	@$(if $(STATEMENTS),scripts/check-statements.py)
+	@$(if $(filter yes,$(STATEMENTS)),scripts/check-statements.py)
 
 # The examples in the documentation compile while these tests wait for their timers.
 test-long: prerequisites
