@@ -80,7 +80,8 @@ async fn make_template(connection: &mut PgConnection, name: &str, preparation: &
     for statements in preparation {
         sqlx::raw_sql(AssertSqlSafe(*statements)).execute(&mut inside).await.unwrap();
     }
-    // Otherwise each copy prunes the rows that the migrations left dead. Postrider's own tables keep their statistics.
+    // Otherwise each copy prunes the rows that the migrations left dead. A vacuum of Postrider's own tables
+    // would change their statistics, and so their plans.
     execute(&mut inside, format!("vacuum (freeze) {CATALOGS}")).await;
     inside.close().await.unwrap();
     execute(connection, format!("alter database {unfinished} with allow_connections false")).await;

@@ -13,7 +13,7 @@
 //! one and sets the variable. Without it, each test process starts a private cluster and ends it.
 //!
 //! If you use a cluster of your own, the templates (`postrider_template_*`) stay in it, and so do the databases (`t_*`)
-//! of tests that were killed.
+//! of tests that were killed. Each checkout, and each change of a migration's file, adds templates.
 // Helpers fail by panicking, and many start a server, which is no default.
 #![allow(clippy::new_without_default)]
 
