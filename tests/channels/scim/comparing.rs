@@ -100,6 +100,32 @@ async fn changes_at_the_destination_are_listed_and_repaired_and_unmanaged_resour
     }
 }
 
+/// Ben is a member at the host, and Eve is not.
+#[tokio::test]
+async fn one_repair_removes_the_ids_that_a_group_has_kept_of_deleted_users() {
+    for profile in [PLAIN, Profile { declares_patch: Some(false), ..PLAIN }] {
+        let site = Imitated::new(profile).await;
+        let (world, mock) = (&site.world, &site.mock);
+        site.staff().await;
+        let members = site.users(&["ada", "ben", "eve"]);
+        let [ben, eve] = [1, 2].map(|nth| members[nth]["value"].as_str().unwrap().to_owned());
+        delete(&site, "Users", "ben");
+        delete(&site, "Users", "eve");
+        mock.set("Staff", "members", members);
+
+        let comparison = world.compare(site.destination).await;
+        world.repair(&comparison).await;
+        world.deliver().await;
+        assert_eq!(mock.members("Staff"), ["ada", "ben"], "{:?}", world.ends().await);
+        let (first, second) = ((&ben).min(&eve), (&ben).max(&eve));
+        assert_eq!(
+            found(&comparison),
+            ["Restore ben", "Restore eve", &format!("Update Staff +ben -{first} -{second}")]
+        );
+        assert_eq!(found(&world.compare(site.destination).await), [""; 0]);
+    }
+}
+
 #[tokio::test]
 async fn a_failed_short_or_repeating_page_is_an_error() {
     let played: Arc<Mutex<Option<(&str, Answer)>>> = Arc::default();

@@ -90,9 +90,10 @@ impl Survey<'_> {
         // The reading may have taken a while, so ask the host again.
         let (Some(content), _) = self.read(group).await? else { return Ok(()) };
         let (wanted, created) = self.memberships.planned(&content, &self.found.differences);
-        let Memberships { disabled, lost, .. } = &self.memberships;
+        let disabled = &self.memberships.disabled;
         let joining: Vec<&str> = wanted.iter().filter(|id| !there.contains(id) && !disabled.contains(*id)).collect();
-        let leaving: Vec<&str> = there.iter().filter(|id| !wanted.contains(id) && !lost.contains_key(*id)).collect();
+        // Some destinations keep the id of a deleted user in her groups, so the ids of lost resources leave too.
+        let leaving: Vec<&str> = there.iter().filter(|id| !wanted.contains(id)).collect();
         let users = &self.lists[place(Subject::ANY_USER)];
         difference.joining = joining.iter().map(|id| users.name_of(id)).chain(created).collect();
         difference.leaving = leaving.iter().map(|id| users.name_of(id)).collect();
