@@ -82,7 +82,7 @@ impl Survey<'_> {
                 difference.attributes.push(MEMBERS.to_owned());
                 return Ok(());
             }
-            // A destination may also find nobody because it does not know the filter.
+            // The search may also be empty because the destination does not know the filter.
             _ if there.is_empty() => _ = self.memberships.unshown.insert(group.id(), name),
             _ if paging.has_changed => self.found.gaps.push(Gap::ChangingMembers { group: name }),
             _ => {}
