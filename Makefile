@@ -179,7 +179,7 @@ upgrades: prerequisites
 # Replaces two replicas of an earlier release while hosts log in, and checks that every message arrives. It takes under a
 # minute, after building the commit FROM from git. OLD=FILE and NEW=FILE use programs that are already built.
 .PHONY: rolling-upgrade
-rolling-upgrade: FROM = bf0734d
+rolling-upgrade: FROM = 5d12e26c
 rolling-upgrade: prerequisites
 	$(if $(NEW),,$(BUILD_PROGRAM))
 	@old=$$($(if $(OLD),echo "$(OLD)",scripts/build-commit.sh "$(FROM)")) && \
@@ -214,25 +214,24 @@ history: prerequisites
 		python3 -B benches/history/run.py $(or $(PROGRAM),target/release/postrider) $(if $(ROWS),--rows $(ROWS))
 
 # Lists what no longer works for users of earlier releases: in the crates, in the HTTP API, and in the packages for Python
-# and Node.js. It runs rustdoc once, on the crates that `make test` built. make api KEEP=NAME writes the lists of a new
-# release.
+# and Node.js. It also fails on a public item that no list names: make api RENEW=yes adds it to tests/data/unreleased.
+# make api KEEP=NAME writes the lists of a new release. It runs rustdoc once, on the crates that `make test` built.
 RELEASES = tests/data/releases
 LISTS = openapi python node
 api: prerequisites peers
 	@rm -rf target/api && mkdir -p target/api/lists
 	@POSTRIDER_API_FOLDER="$(CURDIR)/target/api" RUSTDOC="$(CURDIR)/scripts/rustdoc-json.sh" \
-		$(CARGO) test $(CARGO_FLAGS) --workspace --doc
-	@python3 scripts/api.py target/api $(if $(KEEP),--keep $(RELEASES)/$(KEEP).api,$(RELEASES)/*.api)
+		$(CARGO) test $(CARGO_FLAGS) --workspace --exclude postrider-test-support --doc
+	@python3 scripts/api.py target/api >target/api/lists/now.api
 	@POSTRIDER_OPENAPI_FILE="$(CURDIR)/target/api/lists/openapi.json" \
 		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test program upgrade::openapi::
 	@python3 scripts/interfaces/openapi.py target/api/lists/openapi.json >target/api/lists/now.openapi
 	@target/peers/bin/python scripts/interfaces/python_package.py packaging/python >target/api/lists/now.python
 	@node scripts/interfaces/node_package.mjs packaging/node >target/api/lists/now.node
-ifdef KEEP
-	@for list in $(LISTS); do cp target/api/lists/now.$$list $(RELEASES)/$(KEEP).$$list || exit 1; done
-else
+	@for list in $(if $(KEEP),api $(LISTS)); do cp target/api/lists/now.$$list $(RELEASES)/$(KEEP).$$list || exit 1; done
+	@python3 scripts/api.py target/api $(RELEASES)/*.api
 	@python3 scripts/interfaces/compare.py target/api/lists $(addprefix $(RELEASES)/*.,$(LISTS))
-endif
+	@python3 scripts/interfaces/unreleased.py target/api/lists $(RELEASES) tests/data/unreleased $(if $(KEEP)$(RENEW),--renew)
 
 # Renews docs/openapi.json after a change of the HTTP API.
 .PHONY: openapi

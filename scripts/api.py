@@ -2,7 +2,7 @@
 """Compares the public interface of the crates with lists of what releases promised.
 
     api.py FOLDER RELEASE.api...    prints what is gone or another, and fails if anything is
-    api.py FOLDER --keep FILE       writes the list of a new release
+    api.py FOLDER                   prints today's list
 
 FOLDER has what scripts/rustdoc-json.sh wrote of each crate. A line of a list is a promise: a kind, the name of an item, and
 its signature or a set. Whatever is added breaks none, but for three sets: the fields of a struct that others build, the
@@ -15,6 +15,7 @@ A new list leaves out every `#[doc(hidden)]` path. If an earlier release offered
 """
 
 import json
+import re
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -32,6 +33,7 @@ GAINS_NOTHING = {
     "implemented-by": "a trait that others implement requires more",
 }
 HIDDEN = {"other": "#[doc(hidden)]"}
+PATH = re.compile(r"\w+(?:::\w+)+")
 AUTO_TRAITS = {"Send", "Sync", "Unpin"}
 # derive(PartialEq) adds these traits for the compiler.
 OF_THE_COMPILER = {"StructuralPartialEq", "StructuralEq"}
@@ -70,6 +72,7 @@ class Interface:
         self.crates = {crate.name: crate for crate in crates}
         self.paths: dict[Key, set[str]] = {}
         self.hidden: set[str] = set()
+        self.omits_hidden = False
         for crate in crates:
             self._walk((crate.name, crate.root), crate.name, ())
 
@@ -176,6 +179,13 @@ class Promises:
         index = self.interface.crates[self.crate].index
         return (index[str(id)] for id in ids if id is not None and str(id) in index)
 
+    def _name_within(self, owner: str, item: Json) -> str:
+        """The name of a method, field or variant. Notes it if it is hidden."""
+        name = f"{owner}::{item['name']}"
+        if HIDDEN in item["attrs"]:
+            self.interface.hidden.add(name)
+        return name
+
     def _struct(self, name: str, item: Json, what: Json, generics: str) -> None:
         kind = what["kind"]
         shape, of_shape = ("unit", {}) if kind == "unit" else next(iter(kind.items()))
@@ -190,13 +200,13 @@ class Promises:
     _union = _struct
 
     def _fields(self, name: str, fields: Iterable[Json]) -> None:
-        self.lines.extend(f"field {name}::{field['name']} {self.type(inner(field)[1])}" for field in fields)
+        self.lines.extend(f"field {self._name_within(name, field)} {self.type(inner(field)[1])}" for field in fields)
 
     def _enum(self, name: str, item: Json, what: Json, generics: str) -> None:
         self.lines.append(f"enum {name} {generics}")
         variants = list(self._items(what["variants"]))
         for variant in variants:
-            path, kind = f"{name}::{variant['name']}", inner(variant)[1]["kind"]
+            path, kind = self._name_within(name, variant), inner(variant)[1]["kind"]
             shape, of_shape = (kind, {}) if kind == "plain" else next(iter(kind.items()))
             fields = list(self._items(of_shape if shape == "tuple" else of_shape.get("fields", [])))
             self.lines.append(f"variant {path} {shape}")
@@ -225,7 +235,7 @@ class Promises:
 
     def _member(self, owner: str, item: Json) -> None:
         kind, what = inner(item)
-        name = f"{owner}::{item['name']}"
+        name = self._name_within(owner, item)
         if kind == "function":
             self.lines.append(f"fn {name} {self.function(what)}")
         elif kind == "assoc_const":
@@ -240,8 +250,6 @@ class Promises:
             if what["trait"] is None:
                 with self.numbering(what["generics"]):
                     for item in self._items(what["items"]):
-                        if HIDDEN in item["attrs"]:
-                            self.interface.hidden.add(f"{name}::{item['name']}")
                         self._member(name, item)
 
     def _trait_impls(self, crate: Crate) -> None:
@@ -255,7 +263,10 @@ class Promises:
                 continue
             with self.numbering(what["generics"]) as generics:
                 implemented, of = self.path(what["trait"]) + generics, self.type(what["for"])
-            if "(private)" not in implemented + of:
+            is_hidden = self.interface.omits_hidden and (
+                HIDDEN in item["attrs"] or not self.interface.hidden.isdisjoint(PATH.findall(f"{implemented} {of}"))
+            )
+            if "(private)" not in implemented + of and not is_hidden:
                 self.impls.setdefault(of.replace(" ", "_"), set()).add(implemented)
 
     def numbering(self, generics: Json) -> "Numbering":
@@ -453,15 +464,16 @@ def breaks(old: list[str], interface: Interface) -> list[str]:
 
 
 def offered(interface: Interface) -> list[str]:
-    """The promises of a new release."""
+    """The promises that a release of this interface would make."""
+    interface.omits_hidden = True
     interface.paths = {key: paths - interface.hidden or paths for key, paths in interface.paths.items()}
     return [line for line in Promises(interface, {}).lines if interface.hidden.isdisjoint(owners(split(line)[1]))]
 
 
 def main(folder: str, *arguments: str) -> None:
     interface = Interface(Path(folder))
-    if arguments[0] == "--keep":
-        Path(arguments[1]).write_text("".join(f"{line}\n" for line in offered(interface)))
+    if not arguments:
+        print(*offered(interface), sep="\n")
         return
     broken = False
     for file in map(Path, arguments):
@@ -473,6 +485,6 @@ def main(folder: str, *arguments: str) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 3:
+    if len(sys.argv) < 2:
         sys.exit(__doc__)
     main(*sys.argv[1:])
