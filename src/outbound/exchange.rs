@@ -58,8 +58,7 @@ impl Link {
     {
         let (stream, allowance) = Metered::new(stream);
         let (sender, connection) = http1::Builder::new()
-            .max_buf_size(MAX_HEAD_BYTES) // limits a head that never ends
-            .max_header_size(MAX_HEAD_BYTES) // limits a head that arrives in a single read
+            .max_buf_size(MAX_HEAD_BYTES)
             .max_headers(MAX_HEADERS)
             .handshake(TokioIo::new(stream))
             .await

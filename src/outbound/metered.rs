@@ -8,6 +8,8 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::reply::MAX_BODY_BYTES;
+
 /// Reads up to the allowed number of bytes, then fails with [`OverLimit`].
 pub(super) struct Metered<S> {
     inner: S,
@@ -42,11 +44,13 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         if left == 0 {
             return Poll::Ready(Err(io::Error::other(OverLimit)));
         }
+        // hyper checks the size of a head only between two reads, so one read ends where the head's share does.
+        let most = if left > MAX_BODY_BYTES { left - MAX_BODY_BYTES } else { left };
         let before = buf.filled().len();
-        if buf.remaining() <= left {
+        if buf.remaining() <= most {
             ready!(Pin::new(&mut self.inner).poll_read(cx, buf))?;
         } else {
-            let mut rest = vec![0; left];
+            let mut rest = vec![0; most];
             let mut part = ReadBuf::new(&mut rest);
             ready!(Pin::new(&mut self.inner).poll_read(cx, &mut part))?;
             buf.put_slice(part.filled());

@@ -13,41 +13,42 @@ use super::Admin;
 use super::visit::Visit;
 use crate::queue::inspect::messages::{ago, at};
 
-macro_rules! file {
+// A macro named `file` would replace the one that older releases of tracing call.
+macro_rules! admin_file {
     ($name:literal) => {
         include_str!(concat!("../../../templates/admin/", $name))
     };
 }
 
 const TEMPLATES: [(&str, &str); 28] = [
-    ("frame", file!("frame.html.hbs")),
-    ("time", file!("time.html.hbs")),
-    ("token", file!("token.html.hbs")),
-    ("tiles", file!("tiles.html.hbs")),
-    ("rows", file!("rows.html.hbs")),
-    ("facts", file!("facts.html.hbs")),
-    ("receivers", file!("receivers.html.hbs")),
-    ("overview", file!("overview.html.hbs")),
-    ("wrong_now", file!("wrong_now.html.hbs")),
-    ("wrong_rows", file!("wrong_rows.html.hbs")),
-    ("replicas", file!("replicas.html.hbs")),
-    ("actor", file!("actor.html.hbs")),
-    ("edit", file!("edit.html.hbs")),
-    ("input", file!("input.html.hbs")),
-    ("secret", file!("secret.html.hbs")),
-    ("chart", file!("chart.html.hbs")),
-    ("channel", file!("channel.html.hbs")),
-    ("history", file!("history.html.hbs")),
-    ("list", file!("list.html.hbs")),
-    ("delivery", file!("delivery.html.hbs")),
-    ("confirm", file!("confirm.html.hbs")),
-    ("operation", file!("operation.html.hbs")),
-    ("holds", file!("holds.html.hbs")),
-    ("stop_mail", file!("stop_mail.html.hbs")),
-    ("announcements", file!("announcements.html.hbs")),
-    ("announcement", file!("announcement.html.hbs")),
-    ("problem", file!("problem.html.hbs")),
-    ("log_in", file!("log_in.html.hbs")),
+    ("frame", admin_file!("frame.html.hbs")),
+    ("time", admin_file!("time.html.hbs")),
+    ("token", admin_file!("token.html.hbs")),
+    ("tiles", admin_file!("tiles.html.hbs")),
+    ("rows", admin_file!("rows.html.hbs")),
+    ("facts", admin_file!("facts.html.hbs")),
+    ("receivers", admin_file!("receivers.html.hbs")),
+    ("overview", admin_file!("overview.html.hbs")),
+    ("wrong_now", admin_file!("wrong_now.html.hbs")),
+    ("wrong_rows", admin_file!("wrong_rows.html.hbs")),
+    ("replicas", admin_file!("replicas.html.hbs")),
+    ("actor", admin_file!("actor.html.hbs")),
+    ("edit", admin_file!("edit.html.hbs")),
+    ("input", admin_file!("input.html.hbs")),
+    ("secret", admin_file!("secret.html.hbs")),
+    ("chart", admin_file!("chart.html.hbs")),
+    ("channel", admin_file!("channel.html.hbs")),
+    ("history", admin_file!("history.html.hbs")),
+    ("list", admin_file!("list.html.hbs")),
+    ("delivery", admin_file!("delivery.html.hbs")),
+    ("confirm", admin_file!("confirm.html.hbs")),
+    ("operation", admin_file!("operation.html.hbs")),
+    ("holds", admin_file!("holds.html.hbs")),
+    ("stop_mail", admin_file!("stop_mail.html.hbs")),
+    ("announcements", admin_file!("announcements.html.hbs")),
+    ("announcement", admin_file!("announcement.html.hbs")),
+    ("problem", admin_file!("problem.html.hbs")),
+    ("log_in", admin_file!("log_in.html.hbs")),
 ];
 
 pub(super) fn templates() -> Result<Handlebars<'static>, TemplateError> {
@@ -175,9 +176,9 @@ pub(super) fn timed_fact(name: &str, at: DateTime<Utc>, now: DateTime<Utc>) -> V
 /// Serves the style, the script and the icon, which change only with a release.
 pub(super) async fn asset(Path(name): Path<String>) -> Response {
     let (kind, content) = match name.as_str() {
-        "admin.css" => ("text/css; charset=utf-8", file!("admin.css")),
-        "admin.js" => ("text/javascript; charset=utf-8", file!("admin.js")),
-        "icon.svg" => ("image/svg+xml", file!("icon.svg")),
+        "admin.css" => ("text/css; charset=utf-8", admin_file!("admin.css")),
+        "admin.js" => ("text/javascript; charset=utf-8", admin_file!("admin.js")),
+        "icon.svg" => ("image/svg+xml", admin_file!("icon.svg")),
         _ => return (StatusCode::NOT_FOUND, "not found\n").into_response(),
     };
     ([(CONTENT_TYPE, kind), (CACHE_CONTROL, "no-cache")], content).into_response()
