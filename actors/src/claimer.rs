@@ -100,6 +100,7 @@ impl<E: Send + Sync + 'static> ClaimerState<E> {
     }
 }
 
+#[cfg_attr(feature = "ractor-async-trait", ractor::async_trait)]
 impl<Q: Queue> Actor for Claimer<Q> {
     type Msg = ClaimerMsg<Q::Effect>;
     type State = ClaimerState<Q::Effect>;

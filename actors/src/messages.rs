@@ -67,6 +67,15 @@ pub(crate) enum SupervisorMsg {
     Kill(ChildId),
 }
 
+/// With its feature `cluster`, ractor no longer takes every type as a message. These never leave the process.
+#[cfg(feature = "ractor-cluster")]
+mod in_a_cluster {
+    impl<E: Send + Sync + 'static> ractor::Message for super::ClaimerMsg<E> {}
+    impl<E: Send + Sync + 'static> ractor::Message for super::SenderMsg<E> {}
+    impl ractor::Message for super::PeriodicMsg {}
+    impl ractor::Message for super::SupervisorMsg {}
+}
+
 /// The result of a shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShutdownReport {

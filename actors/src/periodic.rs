@@ -43,6 +43,7 @@ pub(crate) struct Cleanup<Q: Queue> {
     pub(crate) stats: Arc<ActorStats>,
 }
 
+#[cfg_attr(feature = "ractor-async-trait", ractor::async_trait)]
 impl<Q: Queue> Actor for Cleanup<Q> {
     type Msg = PeriodicMsg;
     type State = PeriodicState;
@@ -91,6 +92,7 @@ pub(crate) struct GaugeState {
     audit_at: Instant,
 }
 
+#[cfg_attr(feature = "ractor-async-trait", ractor::async_trait)]
 impl<Q: Queue> Actor for Gauge<Q> {
     type Msg = PeriodicMsg;
     type State = GaugeState;

@@ -51,6 +51,7 @@ impl<E: Send + Sync + 'static> SenderState<E> {
     }
 }
 
+#[cfg_attr(feature = "ractor-async-trait", ractor::async_trait)]
 impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
     type Msg = SenderMsg<E>;
     type State = SenderState<E>;

@@ -87,6 +87,7 @@ struct Shutdown {
     _deadline: Timer,
 }
 
+#[cfg_attr(feature = "ractor-async-trait", ractor::async_trait)]
 impl<Q: Queue> Actor for Supervisor<Q> {
     type Msg = SupervisorMsg;
     type State = SupervisorState<Q::Effect>;
@@ -179,7 +180,8 @@ impl<Q: Queue> Actor for Supervisor<Q> {
             SupervisionEvent::ActorTerminated(cell, _, Some(why)) if why == "killed" => (cell, RestartReason::Killed),
             SupervisionEvent::ActorTerminated(cell, _, _) => (cell, RestartReason::Stopped),
             SupervisionEvent::ActorFailed(cell, _) => (cell, RestartReason::Failed),
-            SupervisionEvent::ActorStarted(_) | SupervisionEvent::ProcessGroupChanged(_) => return Ok(()),
+            // The features of ractor decide which other events there are.
+            _ => return Ok(()),
         };
         let id = ended.get_id();
         let child = state
