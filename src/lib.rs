@@ -56,6 +56,9 @@ pub mod channels;
 mod compat;
 pub mod host;
 pub mod identity;
+#[cfg(feature = "service")]
+#[doc(hidden)]
+pub mod internal;
 pub mod keys;
 #[cfg(feature = "cli")]
 pub mod local;

@@ -10,7 +10,7 @@ mod systemd;
 
 use clap::{Arg, ArgAction, Command};
 use libfuzzer_sys::fuzz_target;
-use postrider::service::failure;
+use postrider::internal::failure;
 
 /// Has one setting of each kind.
 fn command() -> Command {

@@ -12,22 +12,22 @@
 //! `postrider serve` is a host of this module too. The module installs no signal handler and no logger, and a recorder of
 //! metrics only [on request](Builder::install_metrics).
 
-// The hidden modules are for the program's other commands. They are not promised to hosts.
 mod builder;
+// `internal` exports parts of the hidden modules.
 #[doc(hidden)]
-pub mod checks;
+pub(crate) mod checks;
 #[doc(hidden)]
-pub mod database;
+pub(crate) mod database;
 #[doc(hidden)]
-pub mod failure;
+pub(crate) mod failure;
 mod generation;
 #[doc(hidden)]
-pub mod http;
+pub(crate) mod http;
 #[doc(hidden)]
-pub mod plan;
+pub(crate) mod plan;
 mod running;
 #[doc(hidden)]
-pub mod settings;
+pub(crate) mod settings;
 
 pub use self::builder::Builder;
 pub use self::failure::Failure;

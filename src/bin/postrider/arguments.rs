@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use postrider::Settings;
-pub(crate) use postrider::service::settings::{addresses, networks};
+pub(crate) use postrider::internal::settings::{addresses, networks};
 
 use super::doctor::DoctorArguments;
 use super::duration;

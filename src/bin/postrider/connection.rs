@@ -4,9 +4,9 @@ use std::error::Error;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
+pub(super) use postrider::internal::database::{ANSWER_TIMEOUT, NoAnswer, Patience, connect};
+use postrider::internal::database::{Limits, ORDINARY_SILENCE, check_schema, no_identity_schema, open, schema_failure};
 use postrider::queue::{LONGEST_SILENCE, has_identity_schema, was_cut_off};
-pub(super) use postrider::service::database::{ANSWER_TIMEOUT, NoAnswer, Patience, connect};
-use postrider::service::database::{Limits, ORDINARY_SILENCE, check_schema, no_identity_schema, open, schema_failure};
 use sqlx::{Connection, PgConnection};
 
 use super::arguments::Global;

@@ -2,10 +2,10 @@
 
 use std::io::IsTerminal;
 
+pub(super) use postrider::internal::CredentialRole;
+use postrider::internal::hash_password;
 use postrider::keys::text_file;
 use postrider::queue::Operator;
-pub(super) use postrider::service::http::credentials::CredentialRole;
-use postrider::service::http::credentials::hash_password;
 
 use super::failure::{Exit, Failure};
 use super::tell::tell;

@@ -3,8 +3,8 @@
 use std::ops::Deref;
 use std::path::PathBuf;
 
+use postrider::internal::database as service;
 use postrider::local::postgres::{self, Binaries, Error, Found, Options, PrivatePostgres, default_data_folder};
-use postrider::service::database as service;
 use sqlx::postgres::PgConnectOptions;
 
 use super::arguments::Global;

@@ -33,9 +33,9 @@ use std::time::Duration;
 
 use clap::FromArgMatches;
 use clap::parser::ValueSource;
+use postrider::internal::failure;
+use postrider::internal::settings::secrecy;
 use postrider::model::time::duration;
-use postrider::service::failure;
-use postrider::service::settings::secrecy;
 
 use self::arguments::{Arguments, Command, Global};
 use self::commands::{

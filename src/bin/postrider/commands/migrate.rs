@@ -2,8 +2,8 @@
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
+use postrider::internal::database::migrate;
 use postrider::queue::migration_sql;
-use postrider::service::database::migrate;
 
 use crate::arguments::Global;
 use crate::database::Database;

@@ -6,9 +6,9 @@ mod seal_keys;
 
 use clap::Args;
 use postrider::Settings;
+use postrider::internal::checks::settings::examine;
+use postrider::internal::checks::{activity, check, queue, receivers, server};
 use postrider::queue::has_identity_schema;
-use postrider::service::checks::settings::examine;
-use postrider::service::checks::{activity, check, queue, receivers, server};
 use serde::Serialize;
 
 use self::check::{Check, Verdict};

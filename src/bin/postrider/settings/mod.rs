@@ -8,8 +8,8 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Command};
-pub(crate) use postrider::service::settings::clean::{every_argument, with_default};
-use postrider::service::settings::{clean, guarded, key_variables, refusal};
+pub(crate) use postrider::internal::settings::clean::{every_argument, with_default};
+use postrider::internal::settings::{clean, guarded, key_variables, refusal};
 
 use self::clean::{arguments, with_clean_variables};
 use self::file::Secrets;

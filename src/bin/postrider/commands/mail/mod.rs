@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, StringValueParser, TypedValueParser};
 use clap::{Arg, Args, Command, Subcommand};
 use postrider::channels::mail::content::{Content, Letterhead, Rendered};
-use postrider::service::plan::custom_mail::renderer;
+use postrider::internal::renderer;
 
 use crate::failure::{Exit, Failure};
 use crate::signals::Signals;

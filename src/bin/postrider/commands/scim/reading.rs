@@ -12,10 +12,10 @@ use postrider::actors::{ChannelName, Reason};
 use postrider::channels::Scim;
 use postrider::channels::scim::CompareError;
 use postrider::identity::{DestinationId, ReferenceDirectory};
+use postrider::internal::settings::number;
+use postrider::internal::{https_client, local_secrets};
 use postrider::model::limits::Limits;
 use postrider::outbound::HttpsConfig;
-use postrider::service::plan::{https_client, local_secrets};
-use postrider::service::settings::number;
 use sqlx::PgConnection;
 use uuid::Uuid;
 

@@ -10,9 +10,9 @@ use postrider::channels::webhook::{
     Endpoint, EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, endpoint_secret, reseal,
     rotate_endpoint_secret,
 };
+use postrider::internal::webhook_key;
 use postrider::keys::text_file::shown;
 use postrider::queue::{Operator, replicas};
-use postrider::service::plan::webhooks::key;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -70,7 +70,7 @@ pub(crate) struct KeyFiles {
 
 impl KeyFiles {
     fn required(&self) -> Result<WebhookKey, Failure> {
-        key(&self.webhook_key)?.ok_or_else(|| {
+        webhook_key(&self.webhook_key)?.ok_or_else(|| {
             Failure::new(Exit::Usage, "--webhook-key (POSTRIDER_WEBHOOK_KEY) is missing")
                 .advise("pass the file that `serve` has")
         })
@@ -125,7 +125,7 @@ impl Flags for EndpointFlags {
     fn read_files(&self, settings: &mut EndpointSettings, has_new_url: bool) -> Result<(), Failure> {
         (settings.headers, settings.secret) = self.sealed.read()?;
         if has_new_url || settings.secret.is_some() || !settings.headers.is_empty() {
-            settings.key = key(&self.keys.webhook_key)?;
+            settings.key = webhook_key(&self.keys.webhook_key)?;
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
-use postrider::service::http::admin::is_local;
+use postrider::internal::is_local;
 
 use crate::failure::{Exit, Failure};
 

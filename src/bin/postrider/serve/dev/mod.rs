@@ -18,10 +18,10 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
+use postrider::internal::bind;
+use postrider::internal::database::migrate;
 use postrider::local::mailbox::Mailbox;
 use postrider::queue;
-use postrider::service::database::migrate;
-use postrider::service::http::server::bind;
 use tokio::task::JoinSet;
 
 use self::failures::Failures;

@@ -1,0 +1,30 @@
+//! The items that the program, the tests and the fuzz targets share with the library. **No release promises them.**
+
+#[cfg(feature = "service")]
+pub use crate::service::http::admin::is_local;
+#[cfg(feature = "service")]
+pub use crate::service::http::credentials::{CredentialRole, hash_password};
+pub use crate::service::http::server::bind;
+pub use crate::service::plan::custom_mail::renderer;
+pub use crate::service::plan::webhooks::key as webhook_key;
+pub use crate::service::plan::{https_client, local_secrets};
+
+/// The checks of `postrider doctor`.
+pub mod checks {
+    pub use crate::service::checks::{activity, check, queue, receivers, server, settings};
+}
+
+/// Connects and migrates, with failures that name the setting to change.
+pub mod database {
+    pub use crate::service::database::*;
+}
+
+/// Failures and exit codes.
+pub mod failure {
+    pub use crate::service::failure::*;
+}
+
+/// Reads flags and variables.
+pub mod settings {
+    pub use crate::service::settings::{addresses, clean, guarded, key_variables, networks, number, refusal, secrecy};
+}
