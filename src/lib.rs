@@ -2,7 +2,7 @@
 //! transaction, and supervised actors in your process send them after the commit, at least once.
 //!
 //! ```no_run
-//! # #[cfg(feature = "service")]
+//! # #[cfg(feature = "embed")]
 //! # async fn host(app: axum::Router, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
 //! use postrider::{Logout, Mail, Postrider, WebhookEvent};
 //!
@@ -41,10 +41,12 @@
 //!
 //! | feature | adds |
 //! | --- | --- |
-//! | none | recording, the channels and the actors |
+//! | none | recording, the channels, the actors, and a local relay for tests |
+//! | `embed` | `Postrider` with its settings, and routes for health and metrics. **Most hosts want this,** with `default-features = false` |
 //! | `http` | the admin page, the API and the receivers' pages, as axum routers |
-//! | `service` | `http`, and `Postrider` with its settings. **Most hosts want this,** with `default-features = false` |
-//! | `cli` (default) | `service`, the program, and local servers for tests |
+//! | `service` | `embed` and `http`: `Postrider` also serves the admin page, the API and the routes of security events |
+//! | `cli` (default) | `service`, the program, and more local servers for tests |
+//! | `ractor-async-trait`, `ractor-cluster` | for a host that turns on that feature of ractor |
 //!
 //! # Further
 //!
@@ -56,7 +58,7 @@ pub mod channels;
 mod compat;
 pub mod host;
 pub mod identity;
-#[cfg(feature = "service")]
+#[cfg(feature = "embed")]
 #[doc(hidden)]
 pub mod internal;
 pub mod keys;
@@ -69,7 +71,7 @@ pub mod queue;
 pub mod receivers;
 mod schema;
 pub mod send;
-#[cfg(feature = "service")]
+#[cfg(feature = "embed")]
 pub mod service;
 pub mod telemetry;
 #[cfg(feature = "http")]
@@ -87,13 +89,13 @@ pub use queue::Connections;
 pub use schema::{check_schema, migrate, migrate_without_identity};
 #[doc(inline)]
 pub use send::{Logout, Mail, Refusal, SendError, Statement, WebhookEvent};
-#[cfg(feature = "service")]
+#[cfg(feature = "embed")]
 #[doc(inline)]
 pub use service::{Failure, Key, Postrider, Settings};
 pub use telemetry::metrics::HISTOGRAM_BUCKETS;
 
 pub use postrider_actors as actors;
 
-#[cfg(all(doctest, feature = "service"))]
+#[cfg(all(doctest, feature = "embed"))]
 #[doc = include_str!("../README.md")]
 struct Readme;

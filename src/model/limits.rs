@@ -2,6 +2,15 @@
 
 use std::num::NonZeroU32;
 
+/// The defaults of the HTTP API. The settings have them also without that feature.
+#[cfg(any(feature = "embed", feature = "http"))]
+pub(crate) mod of_api {
+    use std::num::NonZeroU32;
+
+    pub(crate) const PER_SECOND: NonZeroU32 = NonZeroU32::new(100).unwrap();
+    pub(crate) const ENDPOINTS_PER_CUSTOMER: NonZeroU32 = NonZeroU32::new(100).unwrap();
+}
+
 /// Limits of a channel, counted over all replicas. None is set by default.
 ///
 /// ```

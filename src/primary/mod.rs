@@ -30,7 +30,7 @@ use tokio_util::task::AbortOnDropHandle;
 pub use self::database_url::{DatabaseUrl, UrlError};
 pub(crate) use self::follow::Server;
 use self::pools::Pools;
-pub(crate) use self::pools::{Adapt, LONGEST_RELEASE, answers};
+pub(crate) use self::pools::{Adapt, CloseIdle, LONGEST_RELEASE, answers};
 pub use self::search::NoPrimary;
 pub(crate) use self::search::{Unfit, judge};
 
@@ -81,7 +81,7 @@ impl Primary {
 
     /// A handle for pools that end sooner than this primary, which would otherwise keep their connections open.
     /// It lets go of them when the next pool is added, or at a failover.
-    #[cfg(feature = "service")]
+    #[cfg(feature = "embed")]
     pub(crate) fn apart(&self) -> Self {
         Self { keeper: Arc::default(), ..self.clone() }
     }

@@ -35,6 +35,17 @@ async fn answers_within(deadline: Duration, connection: &mut PgConnection) -> bo
     matches!(timeout(deadline, connection.ping()).await, Ok(Ok(())))
 }
 
+/// Closes the idle connections of these pools when it is dropped. It needs no runtime, so it also works while one ends.
+pub(crate) struct CloseIdle(pub(crate) Vec<PgPool>);
+
+impl Drop for CloseIdle {
+    fn drop(&mut self) {
+        for pool in &self.0 {
+            (0..pool.num_idle()).filter_map(|_| pool.try_acquire()).for_each(|idle| drop(idle.detach()));
+        }
+    }
+}
+
 /// A pool, and the keeper of the [`Primary`](super::Primary) that created it.
 type Follower = (PgPool, Adapt, Weak<()>);
 

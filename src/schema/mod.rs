@@ -19,7 +19,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 pub(crate) use self::installed::{Installed, installed_functions};
 use self::lock::Locks;
-#[cfg(feature = "service")]
+#[cfg(feature = "embed")]
 pub(crate) use self::retired::has_retired_indexes;
 pub use self::script::migration_sql;
 use self::settings::Before;

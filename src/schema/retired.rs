@@ -41,7 +41,7 @@ async fn may_drop(connection: &mut PgConnection) -> Result<Option<bool>, sqlx::E
 }
 
 /// Whether the database still has an index that only 0.3.0 uses.
-#[cfg(feature = "service")]
+#[cfg(feature = "embed")]
 pub(crate) async fn has_retired_indexes(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     Ok(may_drop(connection).await?.is_some())
 }

@@ -1,27 +1,23 @@
 //! The actors and routes of one set of settings. A reload starts another generation beside the one that runs.
 
+use std::future::pending;
 use std::time::Duration;
 
 use axum::Router;
-use axum::response::Redirect;
-use axum::routing::get;
 
 use super::checks::settings::watch_relays;
 use super::database::{Database, pooler_failure, schema_failure};
 use super::failure::{Exit, Failure};
 use super::http::health::Readiness;
-use super::http::{api, metrics, routes};
+use super::http::{metrics, routes};
 use super::plan::{HostParts, Plan, engine};
 use super::settings::Settings;
 use crate::channels::mail::unsubscribe::{self, Unsubscribe};
 use crate::host::subsystem::{SetupError, Subsystem};
 use crate::keys::signing::SigningKeys;
-use crate::queue;
+use crate::primary::CloseIdle;
 use crate::send::Outbox;
 
-/// The size of each of two pools: one for unsubscribing, one for fetching security events. Few connections suffice,
-/// because each request is short.
-const PAGES_CONNECTIONS: u32 = 2;
 /// The time for the checks and the first writes of the actors' start, after they have connected.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -42,23 +38,18 @@ impl Generation {
         plan: Plan,
     ) -> Result<Self, Failure> {
         let description = plan.description(settings);
-        let Plan { channels, config, keys, link_keys, ssf, admin, .. } = plan;
+        let Plan { channels, config, keys, link_keys, pages, .. } = plan;
         let primary = &database.primary;
         // Everything else that can fail comes before the actors, so that a failure leaves none running.
         let (relays, outbox) = (settings.relays_alone()?, outbox(settings, keys.as_ref())?);
-        let pool = || queue::pool(primary, settings.queue_timeout, PAGES_CONNECTIONS);
-        let mut router = routes::key_set(keys.as_ref())
-            .merge(metrics::router(parts.installs_metrics))
-            .nest_service("/api/v1", api::router(settings, primary)?)
-            .merge(parts.pages.clone());
+        let mut pools = Vec::new();
+        let pages = pages.open(settings, primary, &mut pools)?;
+        let mut router =
+            routes::key_set(keys.as_ref()).merge(metrics::router(parts.installs_metrics)).merge(parts.pages.clone());
         if let Some(keys) = link_keys {
-            router =
-                router.nest("/unsubscribe", unsubscribe::router(Unsubscribe::new(parts.directory(), keys, pool())));
+            let unsubscribe = Unsubscribe::new(parts.directory(), keys, routes::pool(settings, primary, &mut pools));
+            router = router.nest("/unsubscribe", unsubscribe::router(unsubscribe));
         }
-        if let Some(ssf) = ssf {
-            router = router.merge(ssf.router(pool())?);
-        }
-        let admin = admin.map(|access| access.page(settings, primary)).transpose()?;
 
         let limit = database.timeout.saturating_add(START_TIMEOUT);
         let spawn = Subsystem::spawn_following(primary, channels, config, settings.keep_events);
@@ -66,11 +57,13 @@ impl Generation {
         let subsystem = spawned.map_err(|error| failure(database, &error))?;
 
         let readiness = Readiness::new(subsystem.clone());
-        router = router.merge(routes::health(readiness.clone()));
-        if let Some(admin) = admin {
-            let pages = crate::web::admin::router(admin.with_subsystem(subsystem.clone()));
-            router = router.nest("/admin", pages).route("/admin/", get(async || Redirect::to("../admin")));
-        }
+        router = router.merge(routes::health(readiness.clone())).merge(pages(&subsystem));
+        // The pools stay open, because mounted routes still work after the actors' end.
+        let idle = CloseIdle(pools);
+        beside(&subsystem, async move {
+            let _at_the_end = idle;
+            pending().await
+        });
         beside(&subsystem, watch_relays(relays, settings.extra_roots.is_some(), settings.naming));
         if parts.installs_metrics {
             beside(&subsystem, metrics::keep_up());

@@ -123,17 +123,19 @@ impl Postrider {
 
     /// The admin page at `/admin`. It answers 404 unless [`Settings::admin_credentials`] is set. For your own logins, use
     /// [`Admin`](crate::web::admin::Admin).
+    #[cfg(feature = "service")]
     pub fn admin_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.0.switch.only(&["/admin", "/admin/", "/admin/{*rest}"])
     }
 
     /// The HTTP API at `/api/v1`. It needs a token from `postrider tokens add NAME`.
+    #[cfg(feature = "service")]
     pub fn api_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.0.switch.only(&["/api/v1", "/api/v1/", "/api/v1/{*rest}"])
     }
 
-    /// The routes that receivers call: `/jwks.json`, `/unsubscribe`, and those of security events below `/ssf` and
-    /// `/.well-known/ssf-configuration`.
+    /// The routes that receivers call: `/jwks.json`, `/unsubscribe`, and with the feature `service` those of security events
+    /// below `/ssf` and `/.well-known/ssf-configuration`.
     pub fn receiver_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.0.switch.only(&[
             "/jwks.json",

@@ -15,7 +15,7 @@ mod post;
 mod receivers;
 pub mod smtp;
 mod unsent;
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 pub mod unsubscribe;
 
 pub use self::announcement::{Announcement, AnnouncementPayload};

@@ -20,14 +20,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use axum::body::Bytes;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{DefaultBodyLimit, FromRequest, Multipart, Path, RawForm, Request, State};
+use axum::extract::{DefaultBodyLimit, FromRequest, Path, Request, State};
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use mail_parser::{MessageParser, MessagePart, MimeHeaders};
 use sqlx::PgPool;
 
 use crate::channels::mail::links::LinkKeys;
@@ -127,31 +129,24 @@ fn try_again() -> Response {
 
 /// Returns true if the body contains the field exactly once, in either of the formats that clients use (RFC 8058 3.2).
 async fn says_one_click(request: Request) -> bool {
-    let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let media_type = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    let values = match media_type.as_str() {
-        "application/x-www-form-urlencoded" => form_values(request).await,
-        "multipart/form-data" => multipart_values(request).await,
-        _ => None,
-    };
-    values.is_some_and(|values| values == [VALUE])
-}
-
-async fn form_values(request: Request) -> Option<Vec<String>> {
-    let RawForm(body) = RawForm::from_request(request, &()).await.ok()?;
-    let pairs = url::form_urlencoded::parse(&body);
-    Some(pairs.filter(|(name, _)| name == FIELD).map(|(_, value)| value.into_owned()).collect())
-}
-
-async fn multipart_values(request: Request) -> Option<Vec<String>> {
-    let mut parts = Multipart::from_request(request, &()).await.ok()?;
-    let mut values = Vec::new();
-    while let Some(part) = parts.next_field().await.ok()? {
-        if part.name() == Some(FIELD) {
-            values.push(part.text().await.ok()?);
+    let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let content_type = content_type.unwrap_or_default().to_owned();
+    let Ok(body) = Bytes::from_request(request, &()).await else { return false };
+    match content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase().as_str() {
+        "application/x-www-form-urlencoded" => {
+            url::form_urlencoded::parse(&body).filter(|(name, _)| name == FIELD).map(|(_, value)| value).eq([VALUE])
         }
+        "multipart/form-data" => {
+            // Such a form is the body of a MIME message (RFC 7578).
+            let form = [format!("Content-Type: {content_type}\r\n\r\n").as_bytes(), &body].concat();
+            let parts = MessageParser::default().parse(&form).map(|form| form.parts).unwrap_or_default();
+            let is_field = |part: &&MessagePart<'_>| {
+                part.content_disposition().and_then(|field| field.attribute("name")) == Some(FIELD)
+            };
+            parts.iter().filter(is_field).map(MessagePart::contents).eq([VALUE.as_bytes()])
+        }
+        _ => false,
     }
-    Some(values)
 }
 
 /// Builds a small page that loads nothing from other servers.

@@ -1,17 +1,31 @@
-//! The routes for health and for the key set.
+//! The routes for health and for the key set, and the pools of the receivers' routes.
 
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use axum::{Json, Router};
+use axum::Router;
+use sqlx::PgPool;
 
 use super::health::{Check, Readiness};
 use crate::keys::signing::SigningKeys;
+use crate::primary::Primary;
+use crate::queue;
+use crate::service::settings::Settings;
 
 /// How long receivers may cache the key set. A new key must be published for as long before it signs.
 const KEY_SET_LIFETIME: &str = "public, max-age=300";
+
+/// Few connections suffice, because each request is short.
+const CONNECTIONS: u32 = 2;
+
+/// Creates the pool for unsubscribing or for fetching security events, and adds it to `pools`.
+pub(crate) fn pool(settings: &Settings, primary: &Primary, pools: &mut Vec<PgPool>) -> PgPool {
+    let pool = queue::pool(primary, settings.queue_timeout, CONNECTIONS);
+    pools.push(pool.clone());
+    pool
+}
 
 pub(crate) fn key_set(keys: Option<&SigningKeys>) -> Router {
     let set = keys.map_or_else(|| r#"{"keys":[]}"#.to_owned(), |keys| keys.jwks().to_string());

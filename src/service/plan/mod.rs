@@ -4,8 +4,7 @@ pub mod custom_mail;
 pub(super) mod engine;
 pub(super) mod mail;
 mod scim;
-mod ssf;
-mod ssf_management;
+pub(super) mod ssf;
 pub mod webhooks;
 
 use std::sync::Arc;
@@ -13,8 +12,7 @@ use std::sync::Arc;
 use url::Url;
 
 use self::mail::MailPlan;
-use self::ssf::SsfPlan;
-use super::http::admin::Access;
+use super::http::pages::PagesPlan;
 use super::settings::{Settings, secrecy};
 use crate::channels::BackchannelLogout;
 use crate::channels::mail::SealKey;
@@ -115,10 +113,7 @@ pub(super) struct Plan {
     pub(super) keys: Option<SigningKeys>,
     /// `None` if this process sends no links and takes no unsubscribes.
     pub(super) link_keys: Option<LinkKeys>,
-    /// Present with `--ssf`.
-    pub(super) ssf: Option<SsfPlan>,
-    /// The access to the admin page, or `None` if the page is off.
-    pub(super) admin: Option<Access>,
+    pub(super) pages: PagesPlan,
     /// A line for people about the sender and the relays.
     pub(super) mail: String,
 }
@@ -132,11 +127,11 @@ impl Plan {
         let identity = settings.signs().then(|| Identity::new(settings)).transpose()?;
         secrets_folder(settings)?;
         settings.networks.prove()?;
-        let admin = settings.admin_access(parts.local_operator.as_ref())?;
+        let pages = PagesPlan::new(settings, parts.local_operator.as_ref(), identity.as_ref().map(|one| &one.keys))?;
         let config = SubsystemConfig { observers: Observers::new(parts.observers.clone()), ..settings.config() };
         let mut channels: Vec<Arc<dyn Channel>> = Vec::new();
-        let (mut link_keys, mut ssf, mut mail) =
-            (None, None, "e-mail is left to other processes, because --smtp-url is not set".to_owned());
+        let (mut link_keys, mut mail) =
+            (None, "e-mail is left to other processes, because --smtp-url is not set".to_owned());
         if let Some(Identity { issuer, keys }) = &identity {
             let logout = BackchannelLogout::new(parts.directory(), client(settings)?, issuer.clone(), keys.clone());
             channels.push(Arc::new(logout.with_limits(settings.limits())));
@@ -146,11 +141,8 @@ impl Plan {
             channels.extend(mail_plan.channels);
             (link_keys, mail) = (mail_plan.link_keys, mail_plan.told);
         }
-        if let Some(Identity { issuer, keys }) = &identity {
-            ssf = SsfPlan::new(settings, issuer, keys)?;
-            if let Some(ssf) = &ssf {
-                channels.extend(ssf.channels(settings)?);
-            }
+        if let Some(Identity { issuer, keys }) = identity.as_ref().filter(|_| settings.ssf) {
+            channels.extend(ssf::channels(settings, issuer, keys)?);
         }
         channels.extend(scim::channel(settings)?);
         channels.extend(webhooks::channel(settings)?);
@@ -160,7 +152,7 @@ impl Plan {
         settings.refuse_unknown_channels(&channels)?;
         let channels = channels.with_policies(|policy| settings.apply(policy));
         config.prove(&channels).map_err(|error| engine::refused(&error))?;
-        Ok(Self { channels, config, keys: identity.map(|identity| identity.keys), link_keys, ssf, admin, mail })
+        Ok(Self { channels, config, keys: identity.map(|identity| identity.keys), link_keys, pages, mail })
     }
 
     /// Lines for people about the channels, the keys and the relays.

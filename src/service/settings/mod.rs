@@ -28,8 +28,8 @@ use self::naming::Naming;
 use self::networks::Networks;
 pub use self::values::number;
 use self::values::{backoff, max_age, signing_key, switch};
+use crate::model::limits::of_api;
 use crate::model::time::duration;
-use crate::web::api::Api;
 
 // The headings of `serve --help`.
 const ADMIN: &str = "Admin page";
@@ -137,12 +137,12 @@ pub struct Settings {
 
     /// The most requests that this process takes from one token in a second. The API is at /api/v1, and off until
     /// `postrider tokens add NAME` has made a token.
-    #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = Api::PER_SECOND)]
+    #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = of_api::PER_SECOND)]
     #[arg(help_heading = API)]
     pub api_per_second: NonZeroU32,
 
     /// The number of endpoints at which a customer's token can add no more.
-    #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = Api::ENDPOINTS_PER_CUSTOMER)]
+    #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = of_api::ENDPOINTS_PER_CUSTOMER)]
     #[arg(help_heading = API)]
     pub api_endpoints_per_customer: NonZeroU32,
 

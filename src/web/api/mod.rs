@@ -54,6 +54,7 @@ use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
 use crate::channels::webhook::{Endpoints, WebhookKey};
 use crate::keys::seal_key::SealKey;
+use crate::model::limits::of_api;
 use crate::outbound::AddressPolicy;
 use crate::primary::Primary;
 
@@ -74,9 +75,9 @@ pub struct Api {
 
 impl Api {
     /// The default of [`with_rate`](Self::with_rate).
-    pub const PER_SECOND: NonZeroU32 = NonZeroU32::new(100).unwrap();
+    pub const PER_SECOND: NonZeroU32 = of_api::PER_SECOND;
     /// The default of [`with_endpoints_per_customer`](Self::with_endpoints_per_customer).
-    pub const ENDPOINTS_PER_CUSTOMER: NonZeroU32 = NonZeroU32::new(100).unwrap();
+    pub const ENDPOINTS_PER_CUSTOMER: NonZeroU32 = of_api::ENDPOINTS_PER_CUSTOMER;
 
     /// Creates the API over the database of `options`. It has a pool of four connections, so requests never take one from
     /// the actors. The pool connects at the first request. Call this within a Tokio runtime.
@@ -95,6 +96,11 @@ impl Api {
             endpoints_per_customer: Self::ENDPOINTS_PER_CUSTOMER,
             owner_per_second: None,
         }
+    }
+
+    #[cfg(feature = "service")]
+    pub(crate) const fn pool(&self) -> &sqlx::PgPool {
+        &self.connections.pool
     }
 
     /// Judges the addresses in URLs with the policy of your channels. Private networks stay closed to customers' tokens.

@@ -1,36 +1,52 @@
-//! Checks the settings that let receivers of security events set up their own streams.
+//! Builds the routes for receivers of security events, and checks their settings.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use axum::Router;
 
-use super::client_with;
 use crate::channels::ssf::management::{IssuerTokens, Management, ManagementError, router};
-use crate::channels::ssf::{Poll, StreamKey};
+use crate::channels::ssf::{self, Poll, StreamKey};
 use crate::keys::signing::SigningKeys;
 use crate::outbound::{AddressPolicy, Destination};
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
-use crate::service::settings::given_keys;
+use crate::service::plan::client_with;
+use crate::service::plan::ssf::NEW_KEY;
+use crate::identity::ReferenceDirectory;
+use crate::keys::secrets::Secrets;
 
 const FLAG: &str = "--ssf-management (POSTRIDER_SSF_MANAGEMENT)";
-const NEW_KEY: &str = "create one with `postrider keys generate-secret FILE`, and give every replica the same";
 /// The operator names the issuer, so it may be in a private network that stays closed to receivers.
 const PRIVATE: [&str; 5] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
 
-impl Settings {
-    /// `None` without `--ssf-key`. A replica that only sends needs the key too.
-    pub(crate) fn stream_key(&self) -> Result<Option<StreamKey>, Failure> {
-        let keys = given_keys::secrets(&self.ssf_keys).map_err(|error| {
-            Failure::new(Exit::Usage, "cannot use --ssf-key (POSTRIDER_SSF_KEYS)").because(&error).advise(NEW_KEY)
-        })?;
-        Ok(keys.iter().map(StreamKey::new).reduce(StreamKey::and))
+/// The endpoints at which receivers fetch their events, and manage their streams if they may.
+pub(super) struct SsfRoutes {
+    issuer: String,
+    keys: SigningKeys,
+    secrets: Arc<dyn Secrets>,
+    management: Option<ManagementPlan>,
+}
+
+impl SsfRoutes {
+    /// `None` without `--ssf`.
+    pub(super) fn new(settings: &Settings, keys: &SigningKeys) -> Result<Option<Self>, Failure> {
+        let management = ManagementPlan::new(settings, keys)?;
+        let secrets = Arc::new(settings.local_secrets());
+        Ok(settings.ssf.then(|| Self { issuer: settings.issuer.clone(), keys: keys.clone(), secrets, management }))
+    }
+
+    pub(super) fn router(self, pool: sqlx::PgPool) -> Result<Router, Failure> {
+        let poll = Poll::new(Arc::new(ReferenceDirectory), self.issuer, self.keys, self.secrets, pool);
+        match self.management {
+            Some(management) => management.router(poll),
+            None => Ok(Router::new().nest("/ssf/poll", ssf::router(poll))),
+        }
     }
 }
 
 /// Checked settings, which only lack the database.
-pub(crate) struct ManagementPlan {
+struct ManagementPlan {
     url: String,
     tokens: IssuerTokens,
     key: StreamKey,
@@ -40,7 +56,7 @@ pub(crate) struct ManagementPlan {
 
 impl ManagementPlan {
     /// `None` without `--ssf-management`.
-    pub(crate) fn new(settings: &Settings, keys: &SigningKeys) -> Result<Option<Self>, Failure> {
+    fn new(settings: &Settings, keys: &SigningKeys) -> Result<Option<Self>, Failure> {
         let Some(url) = settings.ssf_management.clone() else { return Ok(None) };
         if !settings.ssf {
             return Err(Failure::new(Exit::Usage, format!("{FLAG} needs --ssf (POSTRIDER_SSF)")).advise("set both"));
@@ -67,7 +83,7 @@ impl ManagementPlan {
         Ok(Some(Self { url, tokens, key, policy, streams_per_receiver: settings.ssf_streams_per_receiver }))
     }
 
-    pub(crate) fn router(self, poll: Poll) -> Result<Router, Failure> {
+    fn router(self, poll: Poll) -> Result<Router, Failure> {
         let management = Management::new(poll, &self.url, Arc::new(self.tokens), self.key).map_err(refused)?;
         Ok(router(management.with_policy(self.policy).with_streams_per_receiver(self.streams_per_receiver)))
     }

@@ -1,0 +1,59 @@
+//! The routes that the feature `service` adds: the admin page, the API and those of security events.
+
+use axum::Router;
+use axum::response::Redirect;
+use axum::routing::get;
+use sqlx::PgPool;
+
+use super::admin::Access;
+use super::api;
+use super::ssf::SsfRoutes;
+use crate::host::subsystem::Subsystem;
+use crate::keys::signing::SigningKeys;
+use crate::primary::Primary;
+use crate::queue::Operator;
+use crate::service::failure::Failure;
+use crate::service::settings::Settings;
+use crate::web;
+
+/// The checked settings of the pages.
+pub(crate) struct PagesPlan {
+    /// `None` if the page is off.
+    admin: Option<Access>,
+    /// Present with `--ssf`.
+    ssf: Option<SsfRoutes>,
+}
+
+impl PagesPlan {
+    pub(crate) fn new(
+        settings: &Settings,
+        local_operator: Option<&Operator>,
+        keys: Option<&SigningKeys>,
+    ) -> Result<Self, Failure> {
+        let admin = settings.admin_access(local_operator)?;
+        Ok(Self { admin, ssf: keys.map(|keys| SsfRoutes::new(settings, keys)).transpose()?.flatten() })
+    }
+
+    /// Does everything that can fail, and adds the pages' own pools to `pools`. The result makes the routes, once the actors run.
+    pub(crate) fn open(
+        self,
+        settings: &Settings,
+        primary: &Primary,
+        pools: &mut Vec<PgPool>,
+    ) -> Result<impl FnOnce(&Subsystem) -> Router + use<>, Failure> {
+        let api = api::new(settings, primary)?;
+        pools.push(api.pool().clone());
+        let mut router = Router::new().nest_service("/api/v1", web::api::router(api));
+        if let Some(ssf) = self.ssf {
+            router = router.merge(ssf.router(super::routes::pool(settings, primary, pools))?);
+        }
+        let admin = self.admin.map(|access| access.page(settings, primary)).transpose()?;
+        pools.extend(admin.as_ref().map(|admin| admin.pool().clone()));
+        Ok(move |subsystem: &Subsystem| match admin {
+            Some(admin) => router
+                .nest("/admin", web::admin::router(admin.with_subsystem(subsystem.clone())))
+                .route("/admin/", get(async || Redirect::to("../admin"))),
+            None => router,
+        })
+    }
+}
