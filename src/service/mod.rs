@@ -31,6 +31,7 @@ pub(crate) mod settings;
 
 pub use self::builder::Builder;
 pub use self::failure::Failure;
+pub use self::http::health::HealthAnswer;
 pub use self::running::Postrider;
 pub use self::settings::Settings;
 pub use self::settings::given_keys::Key;

@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::database::Database;
 use super::failure::{Exit, Failure};
 use super::generation::Generation;
+use super::http::health::HealthAnswer;
 use super::http::server::Server;
 use super::http::switch::Switch;
 use super::plan::{HostParts, Plan};
@@ -114,6 +115,12 @@ impl Postrider {
     /// `/health/live`, `/health/ready` and `/health/actors`. They need no login, and name no receiver and no person.
     pub fn health_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.0.switch.only(&["/health/live", "/health/ready", "/health/actors"])
+    }
+
+    /// The answer to `/health/{name}?{query}`, for a route of your own in actix, Rocket or another framework. `name` is `live`,
+    /// `ready` or `actors`. It does not wait, and needs no runtime.
+    pub fn health_answer(&self, name: &str, query: &str) -> HealthAnswer {
+        self.current().readiness.answer(name, query)
     }
 
     /// `/metrics`, without a login. It needs [`Builder::install_metrics`](super::Builder::install_metrics).

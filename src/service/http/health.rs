@@ -14,6 +14,24 @@ use crate::queue::Connections;
 /// stuck, and only a restart of the process helps.
 const SUPERVISOR_STUCK: Duration = Duration::from_secs(30);
 
+/// The answer of a health route, for a host that serves it with another framework than axum.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HealthAnswer {
+    /// The HTTP status: 200, 503, or 404 for an unknown name.
+    pub status: u16,
+    /// The value of the header `Content-Type`.
+    pub content_type: &'static str,
+    /// Plain text, or JSON for `actors`.
+    pub body: String,
+}
+
+impl HealthAnswer {
+    const fn text(status: u16, body: String) -> Self {
+        Self { status, content_type: "text/plain; charset=utf-8", body }
+    }
+}
+
 /// Tells whether this process is ready to deliver. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Readiness {
@@ -32,16 +50,42 @@ impl Readiness {
         self.draining.store(true, Ordering::Relaxed);
     }
 
-    /// The reason why only a restart helps. An outage of the database is none, because a restart would lose the outcomes
-    /// that wait for it. Always `None` during a shutdown.
-    pub(crate) fn dead(&self) -> Option<String> {
+    /// The answer to `/health/{name}?{query}`.
+    pub(crate) fn answer(&self, name: &str, query: &str) -> HealthAnswer {
+        match name {
+            "live" => match self.dead() {
+                None => HealthAnswer::text(200, "alive\n".to_owned()),
+                Some(why) => HealthAnswer::text(503, format!("{why}\n")),
+            },
+            "ready" => self.ready(query.split('&').any(|word| word == "verbose")),
+            "actors" => {
+                let body = serde_json::to_string(&self.report()).unwrap_or_default();
+                HealthAnswer { status: 200, content_type: "application/json", body }
+            }
+            _ => HealthAnswer::text(404, "no such health route; use live, ready or actors\n".to_owned()),
+        }
+    }
+
+    /// Why the process must be restarted, if it must. A database outage does not count, because a restart would lose the
+    /// outcomes that wait for the database. Always `None` during a shutdown.
+    fn dead(&self) -> Option<String> {
         let draining = self.draining.load(Ordering::Relaxed);
         if draining { None } else { death(&self.subsystem.health().tree, &self.subsystem.database_faults()) }
     }
 
-    /// All conditions of readiness.
-    pub(crate) fn checks(&self) -> Vec<Check> {
-        self.checks_of(&self.subsystem.health().tree, &self.subsystem.database_faults())
+    /// The reasons why this process is not ready, one a line. If `verbose`, all conditions.
+    fn ready(&self, verbose: bool) -> HealthAnswer {
+        let checks = self.checks_of(&self.subsystem.health().tree, &self.subsystem.database_faults());
+        let line = |check: &Check| match &check.wrong {
+            Some(wrong) if verbose => Some(format!("[-] {wrong}\n")),
+            Some(wrong) => Some(format!("{wrong}\n")),
+            None => verbose.then(|| format!("[+] {}\n", check.well)),
+        };
+        let text: String = checks.iter().filter_map(line).collect();
+        match checks.iter().all(|check| check.wrong.is_none()) {
+            true => HealthAnswer::text(200, text + "ready\n"),
+            false => HealthAnswer::text(503, text),
+        }
     }
 
     fn checks_of(&self, tree: &TreeHealth, faults: &[Fault]) -> Vec<Check> {
@@ -57,7 +101,7 @@ impl Readiness {
         checks
     }
 
-    pub(crate) fn report(&self) -> Report {
+    fn report(&self) -> Report {
         let health = self.subsystem.health();
         let faults = self.subsystem.database_faults();
         let checks = self.checks_of(&health.tree, &faults).into_iter();
@@ -102,11 +146,11 @@ fn death(tree: &TreeHealth, faults: &[Fault]) -> Option<String> {
 }
 
 /// A condition of readiness.
-pub(crate) struct Check {
+struct Check {
     /// The condition, in words that are true if it is met.
-    pub(crate) well: String,
+    well: String,
     /// The problem, or `None` if the condition is met.
-    pub(crate) wrong: Option<String>,
+    wrong: Option<String>,
 }
 
 impl Check {
@@ -117,7 +161,7 @@ impl Check {
 
 /// The body of /health/actors.
 #[derive(Debug, Serialize)]
-pub(crate) struct Report {
+struct Report {
     version: &'static str,
     uptime_seconds: u64,
     ready: bool,

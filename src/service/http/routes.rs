@@ -1,6 +1,6 @@
 //! The routes for health and for the key set, and the pools of the receivers' routes.
 
-use axum::extract::{RawQuery, State};
+use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
@@ -8,7 +8,7 @@ use axum::routing::get;
 use axum::Router;
 use sqlx::PgPool;
 
-use super::health::{Check, Readiness};
+use super::health::{HealthAnswer, Readiness};
 use crate::keys::signing::SigningKeys;
 use crate::primary::Primary;
 use crate::queue;
@@ -34,42 +34,11 @@ pub(crate) fn key_set(keys: Option<&SigningKeys>) -> Router {
 }
 
 pub(crate) fn health(readiness: Readiness) -> Router {
-    Router::new()
-        .route("/health/live", get(live))
-        .route("/health/ready", get(ready))
-        .route("/health/actors", get(actors))
-        .with_state(readiness)
+    Router::new().route("/health/{name}", get(answer)).with_state(readiness)
 }
 
-async fn live(State(readiness): State<Readiness>) -> Response {
-    match readiness.dead() {
-        None => say(StatusCode::OK, "alive\n".to_owned()),
-        Some(why) => say(StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
-    }
-}
-
-/// The reasons why this process is not ready, one a line. With `?verbose`, all conditions.
-async fn ready(State(readiness): State<Readiness>, RawQuery(query): RawQuery) -> Response {
-    let checks = readiness.checks();
-    let is_ready = checks.iter().all(|check| check.wrong.is_none());
-    let status = if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let verbose = query.is_some_and(|query| query.split('&').any(|word| word == "verbose"));
-    let line = |check: &Check| match &check.wrong {
-        Some(wrong) if verbose => Some(format!("[-] {wrong}\n")),
-        Some(wrong) => Some(format!("{wrong}\n")),
-        None => verbose.then(|| format!("[+] {}\n", check.well)),
-    };
-    let mut text: String = checks.iter().filter_map(line).collect();
-    if is_ready {
-        text.push_str("ready\n");
-    }
-    say(status, text)
-}
-
-async fn actors(State(readiness): State<Readiness>) -> Response {
-    ([(CACHE_CONTROL, "no-store")], Json(readiness.report())).into_response()
-}
-
-fn say(status: StatusCode, text: String) -> Response {
-    (status, [(CACHE_CONTROL, "no-store")], text).into_response()
+async fn answer(State(readiness): State<Readiness>, Path(name): Path<String>, RawQuery(query): RawQuery) -> Response {
+    let HealthAnswer { status, content_type, body } = readiness.answer(&name, &query.unwrap_or_default());
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    (status, [(CONTENT_TYPE, content_type), (CACHE_CONTROL, "no-store")], body).into_response()
 }
