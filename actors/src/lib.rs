@@ -66,6 +66,7 @@ mod sender;
 mod stats;
 mod store;
 mod supervisor;
+mod task;
 mod trace;
 mod unwinding;
 
@@ -87,4 +88,11 @@ pub use ports::{
 };
 pub use reason::{ErrorKind, Reason, ReplyCode, UnknownReason};
 pub use running::RunningAttempt;
+pub use task::TaskHealth;
 pub use trace::{MalformedTraceParent, TraceParent};
+
+/// The items that the crate `postrider` needs beyond the public ones. **No release promises them.**
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::task::{SupervisedTask, Work};
+}

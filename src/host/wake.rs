@@ -82,7 +82,7 @@ impl Waker {
 
     /// Notifies other processes of commits and of deliveries that have come back, until `end`. The last notification
     /// matters most, because this process sends nothing more.
-    pub(crate) async fn notify_others(self, queue: Arc<PgQueue>, end: CancellationToken) {
+    pub(crate) async fn notify_others(&self, queue: &PgQueue, end: &CancellationToken) {
         let notifying = async {
             while !end.is_cancelled() {
                 tokio::select! {
@@ -90,10 +90,10 @@ impl Waker {
                     () = self.0.something.notified() => {}
                     () = queue.returned().news() => {}
                 }
-                self.notify(&queue).await;
+                self.notify(queue).await;
                 end.run_until_cancelled(sleep(BETWEEN_NOTIFICATIONS)).await;
             }
-            self.notify(&queue).await;
+            self.notify(queue).await;
         };
         tokio::select! {
             () = notifying => {}
@@ -118,18 +118,15 @@ impl Waker {
     /// Receives the notifications of other processes until `end`, and checks every `check_interval` that they still
     /// arrive.
     pub(crate) async fn listen(
-        self,
-        queue: Arc<PgQueue>,
-        server: Server,
-        channels: Vec<ChannelName>,
+        &self,
+        queue: &PgQueue,
+        server: &Server,
+        channels: &[ChannelName],
         check_interval: Duration,
-        end: CancellationToken,
+        end: &CancellationToken,
     ) {
-        tokio::select! {
-            () = end.cancelled() => {}
-            never = self.listen_for_ever(&queue, &server, &channels, check_interval) => match never {},
-        }
-        self.0.listening.store(false, Ordering::Relaxed);
+        let _also_after_a_panic = StopsListening(self);
+        end.run_until_cancelled(self.listen_for_ever(queue, server, channels, check_interval)).await;
     }
 
     async fn listen_for_ever(
@@ -228,6 +225,14 @@ impl Waker {
             }
             engine.hint(channel);
         }
+    }
+}
+
+struct StopsListening<'a>(&'a Waker);
+
+impl Drop for StopsListening<'_> {
+    fn drop(&mut self) {
+        self.0.0.listening.store(false, Ordering::Relaxed);
     }
 }
 

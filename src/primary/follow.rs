@@ -91,20 +91,29 @@ impl Server {
         let _ = choice.wait_for(|choice| choice.moved_at != before).await;
     }
 
-    /// Passes each change of the host's options on to `pools`, until it is aborted. Open connections stay, as the host's do.
-    pub(super) async fn follow_origin(self, pools: Pools) {
+    /// Keeps `pools` on the primary, until it is dropped.
+    pub(super) async fn follow(&self, pools: &Pools) {
+        match self.origin {
+            Some(_) => self.follow_origin(pools).await,
+            None => self.follow_failovers(pools).await,
+        }
+    }
+
+    /// Passes each change of the host's options on to `pools`. Open connections stay, as the host's do.
+    async fn follow_origin(&self, pools: &Pools) {
         let mut passed_on = None;
         while let Some(current) = self.origin.as_ref().map(|pool| pool.connect_options()) {
             if passed_on.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &current)) {
-                pools.renew(&self);
+                pools.renew(self);
                 passed_on = Some(current);
             }
             sleep(BETWEEN_COMPARISONS).await;
         }
     }
 
-    /// Runs until it is aborted.
-    pub(super) async fn follow(self, pools: Pools) {
+    async fn follow_failovers(&self, pools: &Pools) {
+        // A run that died may have left the answers of its search, which would keep the server from being used.
+        self.choice.send_modify(|choice| choice.search = None);
         loop {
             // A short command ends before this pause does, and so needs no connection for checks.
             sleep(BETWEEN_CHECKS).await;

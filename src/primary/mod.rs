@@ -20,9 +20,12 @@ mod provider;
 mod search;
 
 use std::fmt;
+use std::future::pending;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use postrider_actors::RestartIntensity;
+use postrider_actors::internal::SupervisedTask;
 use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use tokio_util::task::AbortOnDropHandle;
@@ -52,7 +55,20 @@ pub struct Primary {
 struct Following {
     pools: Pools,
     /// For [`Primary::of_pool`] it starts with the first pool, because a builder may be made outside a runtime.
-    task: OnceLock<AbortOnDropHandle<()>>,
+    task: OnceLock<(SupervisedTask, AbortOnDropHandle<()>)>,
+}
+
+impl Following {
+    fn start(&self, server: &Server) {
+        self.task.get_or_init(|| {
+            let task = SupervisedTask::new("primary", RestartIntensity::default());
+            let (supervised, server, pools) = (task.clone(), server.clone(), self.pools.clone());
+            let following = tokio::spawn(async move {
+                supervised.keep_running(Box::pin(pending()), &|| Box::pin(server.follow(&pools))).await;
+            });
+            (task, AbortOnDropHandle::new(following))
+        });
+    }
 }
 
 impl Primary {
@@ -68,9 +84,9 @@ impl Primary {
         let mut none = NoPrimary::among(&url);
         let searching = search::search(&url, None, |so_far| none = so_far.clone());
         let Ok(place) = tokio::time::timeout(timeout, searching).await else { return Err(none) };
-        let (server, pools) = (Server::new(url, place), Pools::default());
-        let task = AbortOnDropHandle::new(tokio::spawn(server.clone().follow(pools.clone())));
-        Ok(Self { server, following: Some(Arc::new(Following { pools, task: task.into() })), keeper: Arc::default() })
+        let (server, following) = (Server::new(url, place), Arc::<Following>::default());
+        following.start(&server);
+        Ok(Self { server, following: Some(following), keeper: Arc::default() })
     }
 
     /// The server of a host's pool, with the options that the pool has at each moment, such as a new password. It takes no
@@ -110,10 +126,14 @@ impl Primary {
         let pool = self.server.tested(options, release_timeout).connect_lazy_with(adapt(self.options()));
         if let Some(following) = &self.following {
             following.pools.add(&pool, adapt, &self.server, &self.keeper);
-            let follow = || tokio::spawn(self.server.clone().follow_origin(following.pools.clone()));
-            following.task.get_or_init(|| AbortOnDropHandle::new(follow()));
+            following.start(&self.server);
         }
         pool
+    }
+
+    /// The task that follows the primary, or the options of a host's pool.
+    pub(crate) fn task(&self) -> Option<SupervisedTask> {
+        Some(self.following.as_ref()?.task.get()?.0.clone())
     }
 
     pub(crate) fn server(&self) -> &Server {

@@ -36,8 +36,9 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use postrider_actors::internal::SupervisedTask;
 use postrider_actors::{
-    AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DatabaseFault, DeliveryId, Ended, ErrorKind,
+    RestartIntensity, AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DatabaseFault, DeliveryId, Ended, ErrorKind,
     FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, Retention, Search, Settled,
     Successor,
 };
@@ -185,6 +186,7 @@ pub struct PgQueue {
     suspects: Arc<Suspects>,
     attention: Arc<Attention>,
     locked: Arc<LockedOutcomes>,
+    locked_writer: SupervisedTask,
     membership: Arc<Membership>,
     standby: Standby,
     unreturned: Arc<Unreturned<(DeliveryId, ClaimToken)>>,
@@ -216,6 +218,7 @@ impl PgQueue {
             suspects: Arc::default(),
             attention: Arc::default(),
             locked: Arc::default(),
+            locked_writer: SupervisedTask::new("locked outcomes", RestartIntensity::default()),
             membership: Arc::default(),
             observers: ObserverQueues::default(),
             unregistered: Arc::default(),
@@ -265,6 +268,11 @@ impl PgQueue {
     /// The name of this process in the history of attempts. Each start makes a new one.
     pub fn replica(&self) -> &str {
         &self.replica
+    }
+
+    /// The tasks that the queue starts when it needs them.
+    pub(crate) fn tasks(&self) -> Vec<SupervisedTask> {
+        vec![self.standby.task.clone(), self.locked_writer.clone()]
     }
 
     /// Pending deliveries of channels that are not registered here, as of the last count.

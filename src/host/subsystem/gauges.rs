@@ -42,7 +42,7 @@ impl GaugePublisher {
         Self { engine, queue, kinds, in_use: connections("in_use"), idle: connections("idle") }
     }
 
-    pub(crate) async fn publish_gauges(mut self, end: CancellationToken) {
+    pub(crate) async fn publish_gauges(&mut self, end: CancellationToken) {
         let mut pace = tokio::time::interval(INTERVAL);
         loop {
             tokio::select! {

@@ -6,25 +6,25 @@ mod codes;
 mod gauges;
 pub(super) mod pauses;
 mod slots;
+mod tasks;
 
-use std::collections::HashMap;
 use std::time::Duration;
 
+use postrider_actors::internal::SupervisedTask;
 use postrider_actors::{
-    ChannelName, ChildId, ConfigError, DatabaseFault, Engine, EngineChannel, EngineConfig, PendingCount, QueueError,
+    ActorState, TaskHealth, ChildId, ConfigError, DatabaseFault, Engine, EngineChannel, EngineConfig, PendingCount, QueueError,
     ShutdownReport, StartError, TreeHealth,
 };
 use ractor::ActorCell;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{Connection, PgConnection, PgPool};
 use std::sync::Arc;
-use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::builder::{BuildError, SubsystemBuilder};
 use self::codes::KeepingCodes;
-use self::gauges::GaugePublisher;
 use self::pauses::{Pauses, Pausing};
+use self::tasks::Tasks;
 use crate::host::channel::Channels;
 use crate::host::recorder::Recorder;
 use crate::host::wake::Waker;
@@ -139,8 +139,8 @@ impl SubsystemConfig {
     }
 }
 
-/// A running subsystem. End it with [`Subsystem::shut_down`]. If it is only dropped, the actors run until the process
-/// ends.
+/// A running subsystem. End it with [`Subsystem::shut_down`]. If it is only dropped, the actors run until their runtime
+/// ends. Its connections close when the actors end, in whichever way.
 #[derive(Debug, Clone)]
 pub struct Subsystem {
     pub(super) engine: Engine,
@@ -149,8 +149,9 @@ pub struct Subsystem {
     waker: Waker,
     pub(super) pool: PgPool,
     queue: Arc<PgQueue>,
-    tasks: TaskTracker,
-    end: CancellationToken,
+    pub(super) tasks: Arc<[SupervisedTask]>,
+    /// Waits until the tasks have ended and the connections are closed.
+    closing: TaskTracker,
 }
 
 impl Subsystem {
@@ -219,8 +220,7 @@ impl Subsystem {
         config.prove(&channels)?;
         let channels =
             slots::decide(&channels, config.engine.slots_per_sender, crate::outbound::open_files::most_slots());
-        let names: Vec<ChannelName> = channels.policies().into_iter().map(|policy| policy.name).collect();
-        let pool = pool(&primary, names.len(), &config, keep_events.is_some()).await?;
+        let pool = pool(&primary, channels.len(), &config, keep_events.is_some()).await?;
         crate::telemetry::metrics::describe(&channels.policies());
 
         let queue = PgQueue::new(pool.clone()).following(primary.clone()).keeping_events(keep_events);
@@ -257,41 +257,20 @@ impl Subsystem {
         }
         let failures = Arc::clone(&observer_queues.failures);
         let queue = Arc::new(queue.observed_by(observer_queues));
+        let intensity = config.engine.restart_intensity;
         let engine = Engine::start_timed(Arc::clone(&queue), engine_channels, config.engine, parent).await?;
 
         tracing::info!(replica = queue.replica(), "delivering");
 
-        let (waker, tasks, end) = (Waker::silent(), TaskTracker::new(), CancellationToken::new());
-        tasks.spawn(GaugePublisher::new(engine.clone(), Arc::clone(&queue)).publish_gauges(end.clone()));
-        let (registered, actors, until) = (Arc::clone(&queue), engine.clone(), end.clone());
-        tasks.spawn(async move {
-            registered.stay_registered(|| faults_by_channel(&actors), || actors.health(), until).await;
-        });
-        let (watching, until) = (Arc::clone(&queue), end.clone());
-        tasks.spawn(async move { watching.log_failures_early(until).await });
-        let until = end.clone();
-        tasks.spawn(async move { failures.write(until).await });
+        let (waker, mut tasks) = (Waker::silent(), Tasks::start(&engine, &queue, intensity, failures));
         if config.wake_ups {
             waker.attach(engine.clone());
-            tasks.spawn(waker.clone().notify_others(Arc::clone(&queue), end.clone()));
-            let server = primary.server().clone();
-            tasks.spawn(waker.clone().listen(
-                Arc::clone(&queue),
-                server,
-                names,
-                config.listening_check_interval,
-                end.clone(),
-            ));
+            tasks.wake(&waker, primary.server(), config.listening_check_interval);
         }
-        observer_tasks.into_iter().for_each(|task| drop(tasks.spawn(task.listen(end.clone()))));
-        // When the tree ends, in order or not, the tasks that serve it must end too.
-        let (watched, cancel) = (engine.clone(), end.clone());
-        tasks.spawn(async move {
-            watched.ended().await;
-            cancel.cancel();
-        });
-        tasks.close();
-        Ok(Self { engine, pauses, channels, waker, pool, queue, tasks, end })
+        observer_tasks.into_iter().for_each(|observer| tasks.observe(observer));
+        let (tasks, closing) = tasks.end_with_actors();
+        let tasks = tasks.into_iter().chain(primary.task()).collect();
+        Ok(Self { engine, pauses, channels, waker, pool, queue, tasks, closing })
     }
 
     /// A recorder for the host's transactions. It wakes the claimers once the host reports a commit.
@@ -319,6 +298,15 @@ impl Subsystem {
         }
     }
 
+    /// The current health of the tasks that work beside the actors, such as the heartbeat. They are restarted as actors are.
+    pub fn tasks(&self) -> Vec<TaskHealth> {
+        let mut tasks: Vec<TaskHealth> = self.tasks.iter().map(SupervisedTask::health).collect();
+        if self.engine.has_ended() {
+            tasks.iter_mut().for_each(|task| task.state = ActorState::Stopped);
+        }
+        tasks
+    }
+
     /// The database fault of each actor in state `DatabaseUnreachable`, claimers first.
     pub fn database_faults(&self) -> Vec<(ChildId, DatabaseFault)> {
         self.engine.database_faults()
@@ -339,9 +327,7 @@ impl Subsystem {
     /// back, ends every actor and closes the pool. Takes a bounded time and may be called more than once.
     pub async fn shut_down(&self) -> ShutdownReport {
         let report = self.engine.shut_down().await;
-        self.end.cancel();
-        self.tasks.wait().await;
-        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.queue.close()).await;
+        self.closing.wait().await;
         report
     }
 
@@ -368,11 +354,6 @@ pub struct Health {
 
 fn kept_by(channels: usize) -> u32 {
     u32::try_from(channels).unwrap_or(u32::MAX).saturating_mul(PgQueue::KEPT_BY_A_CHANNEL)
-}
-
-fn faults_by_channel(engine: &Engine) -> HashMap<String, String> {
-    let faults = engine.database_faults().into_iter();
-    faults.filter_map(|(child, fault)| Some((child.channel()?.to_string(), fault.to_string()))).collect()
 }
 
 async fn in_time(call: impl Future<Output = Result<(), QueueError>>) -> Result<(), QueueError> {

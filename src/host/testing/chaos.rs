@@ -3,7 +3,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use postrider_actors::{ActorHealth, ActorState, ChildId, DeliveryId, Status};
+use postrider_actors::internal::SupervisedTask;
+use postrider_actors::{ActorHealth, ActorState, ChildId, DeliveryId, Status, TaskHealth};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -77,37 +78,46 @@ impl Chaos {
     /// Kills an actor as a crash would. Returns when it runs again, or when it is down because it is past the restart limit.
     ///
     /// `name` is as in `/health/actors`: `supervisor`, `cleanup`, `gauge`, `email/claimer` or `email/sender 0`. Besides,
-    /// `email/sender` means both senders of the channel, and `email` all of its three actors.
+    /// `email/sender` means both senders of the channel, and `email` all of its three actors. The name of a task,
+    /// such as `heartbeat`, works too.
     ///
     /// # Errors
     /// No actor has this name, or the actors have ended for good.
     pub async fn kill(&self, name: &str) -> Result<(), ChaosError> {
         if self.actors(name).is_empty() {
+            if let Some(task) = self.subsystem.tasks.iter().find(|task| task.health().name == name) {
+                return self.kill_task(name, task).await;
+            }
             return Err(unknown("actor", name, self.subsystem.engine.health().actors.iter().map(|actor| &actor.child)));
         }
         // A kill would miss an actor that waits for its restart.
-        let before = self.until(name, |_, now| !matches!(now.state, ActorState::Restarting | ActorState::Down)).await?;
+        let is_up = |actor: &ActorHealth| !matches!(actor.state, ActorState::Restarting | ActorState::Down);
+        let before = self.until(name, || Some(self.actors(name)).filter(|actors| actors.iter().all(is_up))).await?;
         before.iter().for_each(|actor| self.subsystem.engine.crash(&actor.child));
-        self.until(name, |nth, now| now.restarts > before[nth].restarts && now.state != ActorState::Restarting).await?;
-        Ok(())
+        let is_back = |(now, before): (&ActorHealth, &ActorHealth)| {
+            now.restarts > before.restarts && now.state != ActorState::Restarting
+        };
+        self.until(name, || self.actors(name).iter().zip(&before).all(is_back).then_some(())).await
+    }
+
+    /// Some tasks run only while they have work, so this waits for a run.
+    async fn kill_task(&self, name: &str, task: &SupervisedTask) -> Result<(), ChaosError> {
+        let before = self.until(name, || Some(task.health().restarts).filter(|_| task.crash())).await?;
+        let is_back = |now: TaskHealth| now.restarts > before && now.state != ActorState::Restarting;
+        self.until(name, || is_back(task.health()).then_some(())).await
     }
 
     fn actors(&self, name: &str) -> Vec<ActorHealth> {
         self.subsystem.engine.health().actors.into_iter().filter(|actor| has_name(&actor.child, name)).collect()
     }
 
-    /// Waits until `holds` is true of each actor of that name, and returns them.
-    async fn until(
-        &self,
-        name: &str,
-        holds: impl Fn(usize, &ActorHealth) -> bool,
-    ) -> Result<Vec<ActorHealth>, ChaosError> {
+    /// Waits until `found` returns a value.
+    async fn until<T>(&self, name: &str, found: impl Fn() -> Option<T>) -> Result<T, ChaosError> {
         let began = Instant::now();
         while began.elapsed() <= self.deadline {
             self.check_running()?;
-            let actors = self.actors(name);
-            if actors.iter().enumerate().all(|(nth, actor)| holds(nth, actor)) {
-                return Ok(actors);
+            if let Some(found) = found() {
+                return Ok(found);
             }
             sleep(POLL).await;
         }

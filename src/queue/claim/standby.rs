@@ -13,7 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
-use postrider_actors::QueueError;
+use postrider_actors::internal::SupervisedTask;
+use postrider_actors::{QueueError, RestartIntensity};
 use sqlx::PgPool;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -45,6 +46,7 @@ pub(in crate::queue) enum Unconfirmed {
 #[derive(Debug, Clone)]
 pub(in crate::queue) struct Standby {
     pool: PgPool,
+    pub(in crate::queue) task: SupervisedTask,
     shared: Arc<Shared>,
 }
 
@@ -74,7 +76,8 @@ struct State {
 
 impl Standby {
     pub(in crate::queue) fn new(pool: PgPool) -> Self {
-        Self { pool, shared: Arc::new(Shared { state: Mutex::default(), last: watch::Sender::default() }) }
+        let task = SupervisedTask::new("standby", RestartIntensity::default());
+        Self { pool, task, shared: Arc::new(Shared { state: Mutex::default(), last: watch::Sender::default() }) }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -104,7 +107,10 @@ impl Standby {
             let mut state = self.state();
             state.requests += 1;
             if !std::mem::replace(&mut state.is_committing, true) {
-                tokio::spawn(self.clone().commit());
+                let standby = self.clone();
+                tokio::spawn(async move {
+                    standby.task.keep_running(Box::pin(standby.pool.close_event()), &|| Box::pin(standby.commit())).await;
+                });
             }
             state.requests
         };
@@ -117,7 +123,7 @@ impl Standby {
     }
 
     /// Commits until every request is covered. A request that arrives during a commit needs the next one.
-    async fn commit(self) {
+    async fn commit(&self) {
         loop {
             let covers = self.state().requests;
             let server = match timeout(COMMIT_TIMEOUT, self.commit_once()).await {

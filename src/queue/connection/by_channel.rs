@@ -13,7 +13,7 @@ use sqlx::{Connection, PgConnection};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::primary::{Primary, Server, answers};
+use crate::primary::{CloseIdle, Primary, Server, answers};
 use crate::queue::connection::acquire::FullSince;
 use crate::queue::connection::backend::Backend;
 use crate::queue::connection::guard::{BorrowedConnection, ConnectionGuard};
@@ -213,7 +213,17 @@ impl PgQueue {
         for connected in kept.into_values() {
             let _ = connected.connection.close().await; // the server notices
         }
+        // The pool would close these only after all others have come back, and a silent one never does.
+        while let Some(idle) = self.pool.try_acquire() {
+            let _ = idle.close().await;
+        }
         self.pool.close().await;
+    }
+
+    /// Closes the connections that no call uses, without a wait and without a runtime.
+    pub(crate) fn drop_idle_connections(&self) {
+        self.kept.idle().clear();
+        drop(CloseIdle(vec![self.pool.clone()]));
     }
 
     /// Lends the connection that `channel` keeps for this use. Opens one if there is none.

@@ -90,11 +90,15 @@ impl PgQueue {
         let mut state = self.locked.state();
         state.outcomes.push(LockedOutcome { channel: channel.clone(), ended: ended.clone() });
         if !std::mem::replace(&mut state.is_written, true) {
-            tokio::spawn(self.clone().write_locked());
+            let queue = self.clone();
+            tokio::spawn(async move {
+                let end = Box::pin(queue.pool.close_event());
+                queue.locked_writer.keep_running(end, &|| Box::pin(queue.write_locked())).await;
+            });
         }
     }
 
-    async fn write_locked(self) {
+    async fn write_locked(&self) {
         while let Some(groups) = self.locked.groups() {
             match self.write_groups(groups).await {
                 // None is left. The next one starts a task of its own, perhaps already.

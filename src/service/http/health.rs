@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use postrider_actors::{ActorHealth, ActorState, ChannelHealth, ChildId, DatabaseFault, PendingCount, TreeHealth};
+use postrider_actors::{ActorHealth, ActorState, ChannelHealth, ChildId, DatabaseFault, PendingCount, TaskHealth, TreeHealth};
 use serde::Serialize;
 
 use crate::host::subsystem::Subsystem;
@@ -114,6 +114,7 @@ impl Readiness {
             reasons,
             connections: ConnectionsReport { in_use, idle, most },
             actors: health.tree.actors.iter().map(|actor| ActorReport::new(actor, &faults)).collect(),
+            tasks: self.subsystem.tasks().into_iter().map(TaskReport::from).collect(),
             channels: health.tree.channels.iter().map(ChannelReport::from).collect(),
             channels_not_registered: health.not_registered.iter().map(ElsewhereReport::from).collect(),
             hears_other_processes: health.hears_other_processes,
@@ -168,6 +169,7 @@ struct Report {
     reasons: Vec<String>,
     connections: ConnectionsReport,
     actors: Vec<ActorReport>,
+    tasks: Vec<TaskReport>,
     channels: Vec<ChannelReport>,
     channels_not_registered: Vec<ElsewhereReport>,
     hears_other_processes: bool,
@@ -214,6 +216,27 @@ impl ActorReport {
             since_progress_seconds: actor.since_progress.as_secs_f64(),
             cause: fault.map(ToString::to_string),
             sqlstate: fault.and_then(DatabaseFault::sqlstate).map(str::to_owned),
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct TaskReport {
+    name: String,
+    state: &'static str,
+    restarts: u64,
+    last_restart: Option<&'static str>,
+    since_restart_seconds: Option<f64>,
+}
+
+impl From<TaskHealth> for TaskReport {
+    fn from(task: TaskHealth) -> Self {
+        Self {
+            name: task.name,
+            state: task.state.as_str(),
+            restarts: task.restarts,
+            last_restart: task.last_restart.map(|reason| reason.as_str()),
+            since_restart_seconds: task.since_restart.map(|since| since.as_secs_f64()),
         }
     }
 }

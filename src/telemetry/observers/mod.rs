@@ -13,7 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use postrider_actors::{ChannelName, DeliveryId, Reason, Status};
 
-pub(crate) use self::observer_queue::ObserverQueues;
+pub(crate) use self::observer_queue::{ObserverQueues, ObserverTask};
 
 /// The number of transitions that can wait for one observer. Further ones are dropped and counted.
 pub const WAITING: usize = 1024;

@@ -98,9 +98,13 @@ pub(crate) struct ObserverTask {
 }
 
 impl ObserverTask {
+    pub(crate) fn name(&self) -> &'static str {
+        self.observer.name()
+    }
+
     /// Calls the observer with one transition after another until `end`. The observer then has two more seconds for the
     /// waiting ones; the rest counts as missed.
-    pub(crate) async fn listen(mut self, end: CancellationToken) {
+    pub(crate) async fn listen(&mut self, end: CancellationToken) {
         let cut_off = async {
             end.cancelled().await;
             sleep(AT_THE_END).await;

@@ -1,0 +1,116 @@
+//! Runs the tasks that work beside the actors, and closes the connections when the actors have ended.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use postrider_actors::internal::{SupervisedTask, Work};
+use postrider_actors::{Engine, RestartIntensity};
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::CLOSE_TIMEOUT;
+use super::gauges::GaugePublisher;
+use crate::host::wake::Waker;
+use crate::primary::Server;
+use crate::queue::PgQueue;
+use crate::telemetry::failures::FailureLog;
+use crate::telemetry::observers::ObserverTask;
+
+/// The values that every task can use.
+struct Shared {
+    engine: Engine,
+    queue: Arc<PgQueue>,
+    /// Cancelled when the actors have ended. Each task then ends within a few seconds.
+    end: CancellationToken,
+}
+
+/// The tasks of one subsystem, while it starts.
+pub(super) struct Tasks {
+    shared: Arc<Shared>,
+    intensity: RestartIntensity,
+    running: TaskTracker,
+    all: Vec<SupervisedTask>,
+}
+
+impl Tasks {
+    /// Starts the tasks that every subsystem has.
+    pub(super) fn start(
+        engine: &Engine,
+        queue: &Arc<PgQueue>,
+        intensity: RestartIntensity,
+        failures: Arc<FailureLog>,
+    ) -> Self {
+        let shared = Shared { engine: engine.clone(), queue: Arc::clone(queue), end: CancellationToken::new() };
+        let mut tasks = Self { shared: Arc::new(shared), intensity, running: TaskTracker::new(), all: queue.tasks() };
+        tasks.spawn("heartbeat", (), |(), Shared { engine, queue, end }| {
+            Box::pin(queue.stay_registered(|| faults_by_channel(engine), || engine.health(), end.clone()))
+        });
+        let gauges = Mutex::new(GaugePublisher::new(engine.clone(), Arc::clone(queue)));
+        tasks.spawn("metrics", gauges, |gauges, Shared { end, .. }| {
+            Box::pin(async { gauges.lock().await.publish_gauges(end.clone()).await })
+        });
+        tasks.spawn("failure log", failures, |failures, Shared { end, .. }| Box::pin(failures.write(end.clone())));
+        tasks.spawn("receiver log", (), |(), Shared { queue, end, .. }| Box::pin(queue.log_failures_early(end.clone())));
+        tasks
+    }
+
+    /// Starts the exchange of wake-ups with other processes.
+    pub(super) fn wake(&mut self, waker: &Waker, server: &Server, check_interval: Duration) {
+        self.spawn("notifier", waker.clone(), |waker, Shared { queue, end, .. }| {
+            Box::pin(waker.notify_others(queue, end))
+        });
+        let channels: Vec<_> = self.shared.engine.health().channels.into_iter().map(|one| one.channel).collect();
+        let own = (waker.clone(), server.clone(), channels, check_interval);
+        self.spawn("listener", own, |(waker, server, channels, check_interval), Shared { queue, end, .. }| {
+            Box::pin(waker.listen(queue, server, channels, *check_interval, end))
+        });
+    }
+
+    pub(super) fn observe(&mut self, observer: ObserverTask) {
+        self.spawn(&format!("observer {}", observer.name()), Mutex::new(observer), |observer, Shared { end, .. }| {
+            Box::pin(async { observer.lock().await.listen(end.clone()).await })
+        });
+    }
+
+    /// `own` is the state that the task keeps over its restarts.
+    fn spawn<T: Send + Sync + 'static>(&mut self, name: &str, own: T, work: for<'a> fn(&'a T, &'a Shared) -> Work<'a>) {
+        let (task, shared) = (SupervisedTask::new(name, self.intensity), Arc::clone(&self.shared));
+        self.all.push(task.clone());
+        let supervised: Work<'_> =
+            Box::pin(async move { task.keep_running(Box::pin(shared.end.cancelled()), &|| work(&own, &shared)).await });
+        self.running.spawn(supervised);
+    }
+
+    /// Ends the tasks and closes the connections after the actors, however those end. Returns the tasks, and a tracker that
+    /// waits for the closing.
+    pub(super) fn end_with_actors(self) -> (Vec<SupervisedTask>, TaskTracker) {
+        let (ending, closing) = (Ending(self.shared), TaskTracker::new());
+        self.running.close();
+        closing.spawn(async move {
+            let Ending(shared) = &ending;
+            shared.engine.ended().await;
+            shared.end.cancel();
+            self.running.wait().await;
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, shared.queue.close()).await;
+            drop(ending);
+        });
+        closing.close();
+        (self.all, closing)
+    }
+}
+
+/// A runtime that ends drops its tasks, while the host's handle may keep the queue alive. So the last step is a drop.
+struct Ending(Arc<Shared>);
+
+impl Drop for Ending {
+    fn drop(&mut self) {
+        self.0.queue.drop_idle_connections();
+    }
+}
+
+fn faults_by_channel(engine: &Engine) -> HashMap<String, String> {
+    let faults = engine.database_faults().into_iter();
+    faults.filter_map(|(child, fault)| Some((child.channel()?.to_string(), fault.to_string()))).collect()
+}
