@@ -211,6 +211,15 @@ impl Engine {
     }
 }
 
+/// Takes a tree away from its parent, which then does not hear of its end.
+pub fn unlink(engine: &Engine) {
+    if let Some(supervisor) = engine.current.supervisor()
+        && let Some(parent) = supervisor.try_get_supervisor()
+    {
+        supervisor.unlink(parent);
+    }
+}
+
 impl std::fmt::Debug for Engine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Engine").field("ended", &self.has_ended()).finish_non_exhaustive()

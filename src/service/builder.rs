@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use axum::Router;
+use ractor::ActorCell;
 use sqlx::PgPool;
 use tokio::net::TcpListener;
 
@@ -76,6 +77,15 @@ impl Builder {
     /// Adds an observer, which is told the outcome of each attempt.
     pub fn observer(mut self, observer: impl Observer + 'static) -> Self {
         self.parts.observers.push(Arc::new(observer));
+        self
+    }
+
+    /// Links the actors to `parent`, a ractor actor of yours. They end when it ends. If their supervisor dies, Postrider does not
+    /// restart it: `parent` gets the event, and [`Postrider::reload`] starts new actors behind the same handles and routes.
+    ///
+    /// `parent` also gets an event after [`Postrider::shut_down`], but none for the actors that a reload has replaced.
+    pub fn supervised_by(mut self, parent: ActorCell) -> Self {
+        self.parts.parent = Some(parent);
         self
     }
 

@@ -26,7 +26,8 @@ use crate::send::{Message, Refusal, SendError, Statement};
 
 /// Postrider, running in this process. Cheap to clone, so keep one in your application's state.
 ///
-/// End it with [`shut_down`](Self::shut_down). If it is only dropped, it runs until the process ends.
+/// End it with [`shut_down`](Self::shut_down). If it is only dropped, it runs until its runtime ends. The actors'
+/// connections close when the actors end, in whichever way.
 #[derive(Clone)]
 pub struct Postrider(Arc<Shared>);
 
@@ -195,6 +196,7 @@ impl Postrider {
             }
             is_running
         });
+        other.subsystem.unlink();
         retired.spawn(async move { other.subsystem.shut_down().await });
         if !is_replaced {
             return Err(too_late());

@@ -210,7 +210,7 @@ impl Subsystem {
         Self::start(primary.clone(), channels, config, None, keep_events).await
     }
 
-    async fn start(
+    pub(crate) async fn start(
         primary: Primary,
         channels: Channels,
         config: SubsystemConfig,
@@ -329,6 +329,12 @@ impl Subsystem {
         let report = self.engine.shut_down().await;
         self.closing.wait().await;
         report
+    }
+
+    /// Lets the actors end without a word to their parent, because others have replaced them.
+    #[cfg(feature = "embed")]
+    pub(crate) fn unlink(&self) {
+        postrider_actors::internal::unlink(&self.engine);
     }
 
     /// Ends one actor as a crash would, for tests of supervision and for chaos runs. Killing the supervisor ends the

@@ -39,6 +39,7 @@ pub(super) struct HostParts {
     pub(super) directory: Option<Arc<dyn Directory>>,
     pub(super) channels: Vec<Arc<dyn Channel>>,
     pub(super) observers: Vec<Arc<dyn Observer>>,
+    pub(super) parent: Option<ractor::ActorCell>,
     pub(super) installs_metrics: bool,
     pub(super) local_operator: Option<Operator>,
     pub(super) pages: axum::Router,
