@@ -34,7 +34,11 @@ pub(super) fn start(filter: &str, format: LogFormat) -> Result<(), Failure> {
     if let Some(word) = mistyped(filter) {
         return Err(refused(&Mistyped(word.to_owned())));
     }
-    let parts: Vec<&str> = filter.split(',').map(str::trim).collect();
+    let mut parts: Vec<&str> = filter.split(',').map(str::trim).collect();
+    // sqlx shows statements at DEBUG, so operators ask for that. The library logs its own at TRACE, to spare hosts.
+    if parts.iter().any(|part| ["sqlx=debug", "sqlx::query=debug"].contains(&part.to_ascii_lowercase().as_str())) {
+        parts.push("sqlx::query=trace");
+    }
     let filter = EnvFilter::try_new(format!("{CAPS},{}", parts.join(","))).map_err(|error| refused(&error))?;
     let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
     let dumb = env::var_os("TERM").is_some_and(|term| term == "dumb");

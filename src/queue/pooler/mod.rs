@@ -21,6 +21,7 @@ pub(crate) mod statement;
 
 use std::time::Duration;
 
+use log::LevelFilter;
 use sqlx::postgres::{PgConnectOptions, PgRow};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection, Row};
 use tokio::time::timeout;
@@ -140,8 +141,10 @@ impl Lasting {
 
 /// Leaves out `extra_float_digits`, which sqlx sets by default. Poolers refuse it, and PostgreSQL 12 and newer return
 /// exact floats without it.
+///
+/// Statements are logged at TRACE, whatever a host's pool does with its own. Idle actors would write 2 GB of SQL a day.
 pub(crate) fn startup(options: PgConnectOptions) -> PgConnectOptions {
-    options.application_name("postrider").extra_float_digits(None)
+    options.application_name("postrider").extra_float_digits(None).log_statements(LevelFilter::Trace)
 }
 
 /// The identity of a session, as its connection sees it.
