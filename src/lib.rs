@@ -62,7 +62,6 @@ pub mod identity;
 #[doc(hidden)]
 pub mod internal;
 pub mod keys;
-#[cfg(feature = "cli")]
 pub mod local;
 pub mod model;
 pub mod outbound;

@@ -56,7 +56,15 @@ impl SupervisedTask {
     /// Creates the place. Nothing runs before [`keep_running`](Self::keep_running).
     pub fn new(name: impl Into<String>, intensity: RestartIntensity) -> Self {
         let (name, window, state) = (name.into(), RestartWindow::default(), ActorState::Running);
-        Self(Arc::new(Mutex::new(Place { name, intensity, window, state, restarts: 0, last_restart: None, kill: None })))
+        Self(Arc::new(Mutex::new(Place {
+            name,
+            intensity,
+            window,
+            state,
+            restarts: 0,
+            last_restart: None,
+            kill: None,
+        })))
     }
 
     fn place(&self) -> MutexGuard<'_, Place> {
@@ -183,7 +191,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_task_whose_supervision_is_dropped_is_shown_as_stopped() {
         let task = SupervisedTask::new("a", RestartIntensity::default());
-        timeout(Duration::from_secs(1), task.keep_running(Box::pin(pending()), &|| Box::pin(pending()))).await.unwrap_err();
+        timeout(Duration::from_secs(1), task.keep_running(Box::pin(pending()), &|| Box::pin(pending())))
+            .await
+            .unwrap_err();
         assert_eq!(task.health().state, ActorState::Stopped);
     }
 }

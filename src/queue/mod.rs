@@ -38,9 +38,9 @@ use std::time::Duration;
 
 use postrider_actors::internal::SupervisedTask;
 use postrider_actors::{
-    RestartIntensity, AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DatabaseFault, DeliveryId, Ended, ErrorKind,
-    FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, Retention, Search, Settled,
-    Successor,
+    AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DatabaseFault, DeliveryId, Ended, ErrorKind,
+    FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, RestartIntensity, Retention, Search,
+    Settled, Successor,
 };
 use sqlx::{PgConnection, PgPool};
 use uuid::Uuid;

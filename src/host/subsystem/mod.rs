@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use postrider_actors::internal::SupervisedTask;
 use postrider_actors::{
-    ActorState, TaskHealth, ChildId, ConfigError, DatabaseFault, Engine, EngineChannel, EngineConfig, PendingCount, QueueError,
-    ShutdownReport, StartError, TreeHealth,
+    ActorState, ChildId, ConfigError, DatabaseFault, Engine, EngineChannel, EngineConfig, PendingCount, QueueError,
+    ShutdownReport, StartError, TaskHealth, TreeHealth,
 };
 use ractor::ActorCell;
 use sqlx::postgres::PgConnectOptions;

@@ -52,7 +52,8 @@ impl Tasks {
             Box::pin(async { gauges.lock().await.publish_gauges(end.clone()).await })
         });
         tasks.spawn("failure log", failures, |failures, Shared { end, .. }| Box::pin(failures.write(end.clone())));
-        tasks.spawn("receiver log", (), |(), Shared { queue, end, .. }| Box::pin(queue.log_failures_early(end.clone())));
+        tasks
+            .spawn("receiver log", (), |(), Shared { queue, end, .. }| Box::pin(queue.log_failures_early(end.clone())));
         tasks
     }
 

@@ -1,8 +1,10 @@
-//! A message that the mailbox accepted, with access to its header fields and plain text.
+//! A message that the mailbox accepted, with access to its header fields, text, HTML and links.
 
 use std::borrow::Cow;
 
-use encodify::qp;
+use linkify::{LinkFinder, LinkKind};
+use mail_parser::decoders::html::html_to_text;
+use mail_parser::{Message, MessageParser, PartType};
 
 /// A message that the mailbox accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,16 +42,56 @@ impl Received {
         fields.find(|(field, _)| field.eq_ignore_ascii_case(name)).map(|(_, value)| value.to_owned())
     }
 
-    /// The decoded first part, which is the plain text (RFC 2045 6.7). `None` if it is not quoted-printable.
-    pub fn plain_text(&self) -> Option<String> {
-        let message = self.ascii();
-        let part = message.split("\r\n\r\n").nth(1)?;
-        if !part.to_ascii_lowercase().contains("content-transfer-encoding: quoted-printable") {
-            return None;
-        }
-        let after_its_header = message.splitn(3, "\r\n\r\n").nth(2)?;
-        let encoded = after_its_header.split("\r\n--").next()?;
-        let decoded = qp::BODY.decode(encoded).ok()?;
-        Some(String::from_utf8_lossy(&decoded).replace("\r\n", "\n"))
+    fn parsed(&self) -> Option<Message<'_>> {
+        MessageParser::default().parse(&self.bytes)
     }
+
+    /// The decoded subject.
+    pub fn subject(&self) -> Option<String> {
+        self.parsed()?.subject().map(str::to_owned)
+    }
+
+    /// The decoded plain text, with `\n` as line break. `None` if the mail has only HTML.
+    pub fn plain_text(&self) -> Option<String> {
+        self.parsed()?.text_bodies().find_map(|part| match &part.body {
+            PartType::Text(text) => Some(text.replace("\r\n", "\n")),
+            _ => None,
+        })
+    }
+
+    /// The decoded HTML, with `\n` as line break. `None` if the mail has only plain text.
+    pub fn html(&self) -> Option<String> {
+        self.parsed()?.html_bodies().find_map(|part| match &part.body {
+            PartType::Html(html) => Some(html.replace("\r\n", "\n")),
+            _ => None,
+        })
+    }
+
+    /// The URLs in the plain text, and then those that the HTML links to. Each is listed once, as a browser would request it.
+    pub fn links(&self) -> Vec<String> {
+        let (text, html) = (self.plain_text().unwrap_or_default(), self.html().unwrap_or_default());
+        let in_text = LinkFinder::new().kinds(&[LinkKind::Url]).links(&text).map(|link| link.as_str().to_owned());
+        let mut links = Vec::new();
+        for link in in_text.chain(anchors(&html)) {
+            if !links.contains(&link) {
+                links.push(link);
+            }
+        }
+        links
+    }
+}
+
+/// The `href` of each `<a>`, without the escapes of HTML.
+fn anchors(html: &str) -> impl Iterator<Item = String> {
+    html.split('<').filter_map(|tag| {
+        let tag = tag.strip_prefix(['a', 'A']).filter(|rest| rest.starts_with(char::is_whitespace))?;
+        let is_attribute = |(at, _): &(usize, &str)| tag[..*at].ends_with(char::is_whitespace);
+        let at = tag.to_ascii_lowercase().match_indices("href").find(is_attribute)?.0;
+        let value = tag[at + "href".len()..].trim_start().strip_prefix('=')?.trim_start();
+        let url = match value.chars().next()? {
+            quote @ ('"' | '\'') => value[1..].split(quote).next()?,
+            _ => value.split(|c: char| c.is_whitespace() || c == '>').next()?,
+        };
+        Some(html_to_text(url.trim()))
+    })
 }

@@ -109,7 +109,10 @@ impl Standby {
             if !std::mem::replace(&mut state.is_committing, true) {
                 let standby = self.clone();
                 tokio::spawn(async move {
-                    standby.task.keep_running(Box::pin(standby.pool.close_event()), &|| Box::pin(standby.commit())).await;
+                    standby
+                        .task
+                        .keep_running(Box::pin(standby.pool.close_event()), &|| Box::pin(standby.commit()))
+                        .await;
                 });
             }
             state.requests

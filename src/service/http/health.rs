@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use postrider_actors::{ActorHealth, ActorState, ChannelHealth, ChildId, DatabaseFault, PendingCount, TaskHealth, TreeHealth};
+use postrider_actors::{
+    ActorHealth, ActorState, ChannelHealth, ChildId, DatabaseFault, PendingCount, TaskHealth, TreeHealth,
+};
 use serde::Serialize;
 
 use crate::host::subsystem::Subsystem;

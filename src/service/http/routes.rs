@@ -1,11 +1,11 @@
 //! The routes for health and for the key set, and the pools of the receivers' routes.
 
+use axum::Router;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use axum::Router;
 use sqlx::PgPool;
 
 use super::health::{HealthAnswer, Readiness};

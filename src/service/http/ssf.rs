@@ -7,14 +7,14 @@ use axum::Router;
 
 use crate::channels::ssf::management::{IssuerTokens, Management, ManagementError, router};
 use crate::channels::ssf::{self, Poll, StreamKey};
+use crate::identity::ReferenceDirectory;
+use crate::keys::secrets::Secrets;
 use crate::keys::signing::SigningKeys;
 use crate::outbound::{AddressPolicy, Destination};
 use crate::service::failure::{Exit, Failure};
-use crate::service::settings::Settings;
 use crate::service::plan::client_with;
 use crate::service::plan::ssf::NEW_KEY;
-use crate::identity::ReferenceDirectory;
-use crate::keys::secrets::Secrets;
+use crate::service::settings::Settings;
 
 const FLAG: &str = "--ssf-management (POSTRIDER_SSF_MANAGEMENT)";
 /// The operator names the issuer, so it may be in a private network that stays closed to receivers.

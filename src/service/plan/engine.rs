@@ -33,6 +33,7 @@ impl Settings {
     }
 
     /// The rate of a webhook endpoint that has none of its own.
+    #[cfg(feature = "service")]
     pub(crate) fn endpoint_per_second(&self) -> Option<NonZeroU32> {
         for_one(&ChannelPolicy::named(names::WEBHOOK), &self.owner_per_second).or(for_all(&self.owner_per_second))
     }

@@ -11,7 +11,8 @@ use crate::keys::signing::SigningKeys;
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::{Settings, given_keys};
 
-pub(crate) const NEW_KEY: &str = "create one with `postrider keys generate-secret FILE`, and give every replica the same";
+pub(crate) const NEW_KEY: &str =
+    "create one with `postrider keys generate-secret FILE`, and give every replica the same";
 
 impl Settings {
     /// `None` without `--ssf-key`. A replica that only sends needs the key too.
@@ -23,7 +24,11 @@ impl Settings {
     }
 }
 
-pub(super) fn channels(settings: &Settings, issuer: &str, keys: &SigningKeys) -> Result<[Arc<dyn Channel>; 2], Failure> {
+pub(super) fn channels(
+    settings: &Settings,
+    issuer: &str,
+    keys: &SigningKeys,
+) -> Result<[Arc<dyn Channel>; 2], Failure> {
     let (directory, secrets) = (Arc::new(ReferenceDirectory), Arc::new(settings.local_secrets()));
     let push = SsfPush::new(directory.clone(), client(settings)?, issuer.to_owned(), keys.clone(), secrets)
         .with_limits(settings.limits());
