@@ -1,5 +1,6 @@
 //! The values that all other modules share: events, deliveries, and the policy and limits of a channel.
 
+pub(crate) mod boxed;
 pub mod delivery;
 pub mod event;
 pub(crate) mod functions;

@@ -25,6 +25,7 @@ use super::idle_connections::IdleConnections;
 use super::reply::Reply;
 use super::resolver::resolve;
 use super::tls::{self, TlsSetupError};
+use crate::model::boxed::Boxed;
 
 /// The client's settings. The defaults suit production.
 #[derive(Debug, Clone)]
@@ -178,7 +179,8 @@ impl HttpsClient {
     ) -> Result<Reply, Reason> {
         let start = Instant::now();
         let deadline = start + self.total_timeout;
-        let attempt = self.attempt(start, deadline, destination, request(method, destination, headers, body)?);
+        let request = request(method, destination, headers, body)?;
+        let attempt: Boxed<'_, _> = Box::pin(self.attempt(start, deadline, destination, request));
         let answer = timeout_at(deadline, attempt).await.unwrap_or(Err(Reason::Timeout));
         super::note_code(answer.as_ref().ok().map(|reply| reply.status));
         answer

@@ -159,6 +159,7 @@ pub(crate) use self::replicas::{CANNOT_SEND, SEND_OFF};
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::{interval, interval_text};
 use self::watch::ProblemWatch;
+use crate::model::boxed::Boxed;
 pub use crate::model::hold::HoldKind;
 use crate::model::limits::Limits;
 use crate::model::service::Service;
@@ -287,14 +288,13 @@ impl PgQueue {
         held.end(answer)
     }
 
-    async fn connection(&self, during: &'static str) -> Result<ConnectionGuard, QueueError> {
-        let connected = async {
-            let mut connection = acquire(&self.pool, &self.kept).await?;
-            let backend = Backend::of(&mut connection).await?;
-            Ok((connection, backend))
-        };
-        let (connection, backend) = connected.await.map_err(|error| queue_error(during, error))?;
-        Ok(ConnectionGuard::new(BorrowedConnection::Pooled(connection), backend, during, self.pool.clone()))
+    fn connection(&self, during: &'static str) -> Boxed<'_, Result<ConnectionGuard, QueueError>> {
+        Box::pin(async move {
+            let failed = |error| queue_error(during, error);
+            let mut connection = acquire(&self.pool, &self.kept).await.map_err(failed)?;
+            let backend = Backend::of(&mut connection).await.map_err(failed)?;
+            Ok(ConnectionGuard::new(BorrowedConnection::Pooled(connection), backend, during, self.pool.clone()))
+        })
     }
 
     fn note_claimed(&self, channel: &ChannelName, deliveries: usize) {

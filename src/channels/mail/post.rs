@@ -12,6 +12,7 @@ use crate::channels::mail::mailer::{no_relay, unmade};
 use crate::channels::mail::smtp::{NO_RELAY, Pace, Patience, Priority, Wait};
 use crate::channels::mail::unsent::NoMessage;
 use crate::channels::mail::{Letter, Mailer, Message};
+use crate::model::boxed::Boxed;
 use crate::model::names;
 use crate::queue::{Effect, Reads, UNTIL_READABLE, was_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
@@ -153,7 +154,8 @@ async fn send(attempt: &Attempt<'_>, message: Result<Message, NoMessage>) -> Out
             if let Some(running) = attempt.running.filter(|_| message.bytes().len() > LARGE) {
                 running.keep_slot();
             }
-            mailer.send_with(&message, attempt).await
+            let sending: Boxed<'_, Outcome> = Box::pin(mailer.send_with(&message, attempt));
+            sending.await
         }
         Err(NoMessage::Impossible(reason)) => unmade(reason),
         Err(NoMessage::Unreadable) => left_for_newer(),

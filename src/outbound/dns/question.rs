@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig};
+use hickory_resolver::lookup::Lookup;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::{Name, RecordType};
+
+use crate::model::boxed::Boxed;
 
 /// Longer than any look-up waits, because the caller limits the time.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,7 +51,18 @@ pub(super) struct Found {
 pub(super) struct Server {
     pub(super) address: SocketAddr,
     /// `None` if no resolver can be made for this address.
-    resolver: Option<TokioResolver>,
+    resolver: Option<Box<dyn Resolver>>,
+}
+
+/// Hides the resolver's deep type, which every channel holds: see [`boxed`](crate::model::boxed).
+trait Resolver: Send + Sync {
+    fn look_up(&self, name: Name, kind: RecordType) -> Boxed<'_, Result<Lookup, NetError>>;
+}
+
+impl Resolver for TokioResolver {
+    fn look_up(&self, name: Name, kind: RecordType) -> Boxed<'_, Result<Lookup, NetError>> {
+        Box::pin(self.lookup(name, kind))
+    }
 }
 
 impl Server {
@@ -65,13 +79,13 @@ impl Server {
         options.timeout = TIMEOUT;
         options.attempts = 0;
         options.use_hosts_file = ResolveHosts::Never;
-        Self { address, resolver: builder.build().ok() }
+        Self { address, resolver: builder.build().ok().map(|resolver| Box::new(resolver) as _) }
     }
 
     /// The addresses of `name` in the family of `kind`. None if the name does not exist or has no such address.
     pub(super) async fn ask(&self, name: &Name, kind: RecordType) -> Result<Found, Fault> {
         let resolver = self.resolver.as_ref().ok_or(Fault::Failed)?;
-        match resolver.lookup(name.clone(), kind).await {
+        match resolver.look_up(name.clone(), kind).await {
             Ok(found) => Ok(Found {
                 addresses: found.answers().iter().filter_map(|record| record.data.ip_addr()).collect(),
                 may_be_kept: found.answers().iter().all(|record| record.ttl > 0),

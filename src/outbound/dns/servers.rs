@@ -1,7 +1,6 @@
 //! Asks several name servers in turn until one answers.
 
 use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::busy_names::BusyNames;
 use super::question::{Fault, Found, Server};
+use crate::model::boxed::Boxed;
 
 /// The limit for one question, over all servers. It leaves some of the 5 s that a connect has.
 const TOTAL_TIMEOUT: Duration = Duration::from_millis(4500);
@@ -34,7 +34,7 @@ pub(crate) struct Servers {
     busy: BusyNames,
 }
 
-type Asked<'a> = Pin<Box<dyn Future<Output = (usize, Result<Found, Fault>)> + Send + 'a>>;
+type Asked<'a> = Boxed<'a, (usize, Result<Found, Fault>)>;
 
 impl Servers {
     pub(super) fn new(addresses: Vec<SocketAddr>) -> Self {
@@ -109,7 +109,7 @@ impl Servers {
 }
 
 /// Polls all futures and removes the first that ends.
-async fn first_to_end<T>(running: &mut Vec<Pin<Box<dyn Future<Output = T> + Send + '_>>>) -> T {
+async fn first_to_end<T>(running: &mut Vec<Boxed<'_, T>>) -> T {
     std::future::poll_fn(|context| {
         for index in 0..running.len() {
             if let Poll::Ready(ended) = running[index].as_mut().poll(context) {

@@ -44,8 +44,7 @@ impl Reads {
     /// No connection was free in time.
     pub async fn connection(&self) -> Result<Reading, QueueError> {
         let permit = self.permit().await?;
-        // Boxed, because its state is large, and every attempt would carry it, whether it reads or not.
-        Ok(Reading { held: Box::pin(self.queue.connection(DURING)).await?, _permit: permit })
+        Ok(Reading { held: self.queue.connection(DURING).await?, _permit: permit })
     }
 
     pub(in crate::queue) async fn permit(&self) -> Result<OwnedSemaphorePermit, QueueError> {

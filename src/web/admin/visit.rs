@@ -17,6 +17,7 @@ use super::fields::Fields;
 use super::mask::masked;
 use super::problem::Problem;
 use super::{Admin, Role, Visitor};
+use crate::model::boxed::Boxed;
 use crate::queue::{HeldChannel, Operator, channels_with_rows, held_channels};
 
 /// The cookie with the token that every form must repeat.
@@ -102,13 +103,15 @@ pub(super) fn is_from_here(headers: &HeaderMap) -> bool {
 }
 
 impl Visit {
-    pub(super) async fn connection(&self) -> Result<PoolConnection<Postgres>, Problem> {
-        let mut connection = self.admin.0.pool.acquire().await?;
-        if self.held_channels.get().is_none() {
-            let held = held_channels(&mut connection).await?;
-            self.held_channels.get_or_init(|| held);
-        }
-        Ok(connection)
+    pub(super) fn connection(&self) -> Boxed<'_, Result<PoolConnection<Postgres>, Problem>> {
+        Box::pin(async {
+            let mut connection = self.admin.0.pool.acquire().await?;
+            if self.held_channels.get().is_none() {
+                let held = held_channels(&mut connection).await?;
+                self.held_channels.get_or_init(|| held);
+            }
+            Ok(connection)
+        })
     }
 
     /// Returns whether the visitor may change things.

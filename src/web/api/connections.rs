@@ -9,6 +9,7 @@ use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::limits::{CONNECTIONS, STATEMENT_TIMEOUT};
+use crate::model::boxed::Boxed;
 use crate::primary::Primary;
 use crate::queue;
 use crate::receivers::third_party::{self, OneAtATime};
@@ -47,7 +48,8 @@ impl Connections {
         customer: Option<&str>,
     ) -> Result<Borrowed<PoolConnection<Postgres>>, sqlx::Error> {
         let _share = self.share(customer).await?;
-        Ok(Borrowed { connection: self.pool.acquire().await?, _share })
+        let connecting: Boxed<'_, _> = Box::pin(self.pool.acquire());
+        Ok(Borrowed { connection: connecting.await?, _share })
     }
 
     pub(super) async fn begin(
@@ -57,7 +59,8 @@ impl Connections {
     ) -> Result<Borrowed<Transaction<'static, Postgres>>, sqlx::Error> {
         let _share = self.share(customer).await?;
         let begin = if gives_way { third_party::BEGIN } else { BEGIN };
-        Ok(Borrowed { connection: self.pool.begin_with(begin).await?, _share })
+        let beginning: Boxed<'_, _> = Box::pin(self.pool.begin_with(begin));
+        Ok(Borrowed { connection: beginning.await?, _share })
     }
 
     async fn share(&self, customer: Option<&str>) -> Result<Share, sqlx::Error> {
