@@ -82,15 +82,21 @@ test-long: prerequisites
 test-peers: prerequisites peers patroni
 	@scripts/with-postgres.sh $(RUN_TESTS) -- $(PEER_TESTS)
 
-# Runs the lines of docs/rust-drivers.md with each driver, and prints the table of drivers and rules. It builds the library once
-# more, with a host's features.
+# Runs the lines of docs/rust-drivers.md with the newest and the oldest release of each driver, and prints the table of drivers
+# and rules. It also runs the manual's lines for lettre, actix and Rocket. It builds the library once more, with a host's features.
 .PHONY: test-drivers build-drivers
 DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml
 test-drivers: build-drivers
-	@scripts/with-postgres.sh $(OTHER_BUILDS)/debug/postrider-drivers
+	@scripts/with-postgres.sh $(OTHER_BUILDS)/postrider-drivers-newest
+	@scripts/with-postgres.sh $(OTHER_BUILDS)/postrider-drivers-oldest
 build-drivers: prerequisites
 	@scripts/install-libpq.sh
 	$(CARGO) build $(DRIVERS) --target-dir $(OTHER_BUILDS)
+	@cp $(OTHER_BUILDS)/debug/postrider-drivers $(OTHER_BUILDS)/postrider-drivers-newest
+	@# The copy lies as deep as the original, so that its relative paths hold.
+	scripts/oldest.py tests/drivers target/oldest-drivers sqlx08 tokio-postgres diesel diesel-async sea-orm
+	$(CARGO) build --locked --manifest-path target/oldest-drivers/Cargo.toml --target-dir $(OTHER_BUILDS)
+	@cp $(OTHER_BUILDS)/debug/postrider-drivers $(OTHER_BUILDS)/postrider-drivers-oldest
 
 # Runs the suites that use a database on another release of PostgreSQL: make test-postgres VERSION=14
 test-postgres-18: VERSION = 18
@@ -277,12 +283,17 @@ build-benches: prerequisites
 
 other-builds: build-drivers lint-features
 
+# Compiles what a host gets with each feature, against the oldest dependencies that Cargo.toml allows. The other targets use
+# those of Cargo.lock.
+ON_OLDEST = $(CARGO) clippy --locked --manifest-path target/oldest/Cargo.toml -p postrider --no-default-features
 lint-features: export CARGO_TARGET_DIR = $(CURDIR)/$(OTHER_BUILDS)
 lint-features: prerequisites
-	@# What a host compiles that embeds the library alone, with the pages, and as a service.
-	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features -- -D warnings
-	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features http -- -D warnings
-	$(CARGO) clippy $(CARGO_FLAGS) -p postrider --lib --no-default-features --features service -- -D warnings
+	scripts/oldest.py . target/oldest
+	$(ON_OLDEST) -- -D warnings
+	$(ON_OLDEST) --features embed -- -D warnings
+	$(ON_OLDEST) --features http,ractor-cluster -- -D warnings
+	$(ON_OLDEST) --features service,ractor-async-trait -- -D warnings
+	$(ON_OLDEST) --features cli,ractor-async-trait,ractor-cluster,ractor/monitors,ractor/output-port-v2 -- -D warnings
 	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
 	RUSTC_WRAPPER="$(CURDIR)/scripts/rustc-fuzzing.sh" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
 

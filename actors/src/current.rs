@@ -39,10 +39,6 @@ impl Current {
         self.lock().supervisor.as_ref().is_some_and(|inbox| inbox.send(message))
     }
 
-    pub(crate) fn supervisor(&self) -> Option<ActorCell> {
-        self.lock().supervisor.as_ref().map(|inbox| inbox.actor().get_cell())
-    }
-
     pub(crate) fn note_kill(&self) {
         self.lock().is_killed = true;
     }

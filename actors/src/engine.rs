@@ -181,6 +181,11 @@ impl Engine {
         if self.has_ended() { Vec::new() } else { self.board.database_faults() }
     }
 
+    /// The actor that is linked to the parent, which the parent's events name. `None` without a parent.
+    pub fn linked_actor(&self) -> Option<ActorCell> {
+        self.root.linked.clone()
+    }
+
     /// True once the tree has ended for good: see [`Engine::ended`].
     pub fn has_ended(&self) -> bool {
         self.root.has_ended()
@@ -208,15 +213,6 @@ impl Engine {
     /// for its restart.
     pub fn crash(&self, child: &ChildId) {
         self.current.send(SupervisorMsg::Kill(child.clone()));
-    }
-}
-
-/// Takes a tree away from its parent, which then does not hear of its end.
-pub fn unlink(engine: &Engine) {
-    if let Some(supervisor) = engine.current.supervisor()
-        && let Some(parent) = supervisor.try_get_supervisor()
-    {
-        supervisor.unlink(parent);
     }
 }
 

@@ -94,6 +94,5 @@ pub use trace::{MalformedTraceParent, TraceParent};
 /// The items that the crate `postrider` needs beyond the public ones. **No release promises them.**
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::engine::unlink;
     pub use crate::task::{SupervisedTask, Work};
 }

@@ -35,6 +35,8 @@ pub(crate) struct Root {
     request: watch::Sender<Request>,
     /// Closed when the tree has ended for good.
     report: watch::Receiver<ShutdownReport>,
+    /// Under a parent, the first supervisor is the only one.
+    pub(crate) linked: Option<ActorCell>,
 }
 
 impl Root {
@@ -42,13 +44,14 @@ impl Root {
         let (request, (ended, report)) = (watch::Sender::new(Request::Run), watch::channel(NOTHING_ABORTED));
         let guard = Guard { tree, parent, request: request.clone() };
         let first = guard.spawn().await?;
+        let linked = guard.parent.as_ref().map(|_| first.clone());
         tokio::spawn(async move {
             let report = guard.keep_running(first).await;
             guard.tree.channels.iter().for_each(|channel| channel.calls.abort());
             drop(guard);
             ended.send_replace(report);
         });
-        Ok(Self { request, report })
+        Ok(Self { request, report, linked })
     }
 
     fn ask(&self, request: Request) {

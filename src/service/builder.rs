@@ -83,7 +83,7 @@ impl Builder {
     /// Links the actors to `parent`, a ractor actor of yours. They end when it ends. If their supervisor dies, Postrider does not
     /// restart it: `parent` gets the event, and [`Postrider::reload`] starts new actors behind the same handles and routes.
     ///
-    /// `parent` also gets an event after [`Postrider::shut_down`], but none for the actors that a reload has replaced.
+    /// `parent` gets no event for actors that a reload or [`Postrider::shut_down`] ends.
     pub fn supervised_by(mut self, parent: ActorCell) -> Self {
         self.parts.parent = Some(parent);
         self

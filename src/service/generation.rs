@@ -4,6 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use axum::Router;
+use postrider_actors::ShutdownReport;
 
 use super::checks::settings::watch_relays;
 use super::database::{Database, pooler_failure, schema_failure};
@@ -69,6 +70,16 @@ impl Generation {
             beside(&subsystem, metrics::keep_up());
         }
         Ok(Self { subsystem, outbox, readiness, router, description })
+    }
+
+    /// A parent hears nothing of this planned end. It would take the event for a death.
+    pub(super) async fn shut_down(&self) -> ShutdownReport {
+        if let Some(linked) = self.subsystem.linked_actor()
+            && let Some(parent) = linked.try_get_supervisor()
+        {
+            linked.unlink(parent);
+        }
+        self.subsystem.shut_down().await
     }
 }
 

@@ -196,8 +196,7 @@ impl Postrider {
             }
             is_running
         });
-        other.subsystem.unlink();
-        retired.spawn(async move { other.subsystem.shut_down().await });
+        retired.spawn(async move { other.shut_down().await });
         if !is_replaced {
             return Err(too_late());
         }
@@ -212,7 +211,7 @@ impl Postrider {
         self.0.ending.cancel();
         let last = self.current();
         last.readiness.drain();
-        let report = last.subsystem.shut_down().await;
+        let report = last.shut_down().await;
         self.0.retired.wait().await;
         if let Some(server) = &self.0.server {
             server.stop().await;

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use postrider::host::testing::Chaos;
 use postrider::local::mailbox::Mailbox;
 use postrider::primary::Primary;
 use postrider::queue::{self, PgQueue};
-use postrider::{Subsystem, SubsystemConfig};
+use postrider::{Postrider, Settings, Subsystem, SubsystemConfig};
 use postrider_actors::{Lease, Queue, QueueError, Search};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{PgConnection, PgPool};
@@ -116,6 +117,40 @@ async fn actors_pages_commands_and_the_hosts_pool_leave_a_fenced_server() {
     let log = serve.terminate().await;
     assert_eq!(log.matches("following the new primary").count(), 2, "{log}");
     assert!(!log.contains(" ERROR "), "{log}");
+}
+
+struct Parent;
+
+impl ractor::Actor for Parent {
+    type Msg = ();
+    type State = ();
+    type Arguments = ();
+
+    async fn pre_start(&self, _: ractor::ActorRef<()>, (): ()) -> Result<(), ractor::ActorProcessingErr> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_linked_postrider_follows_a_failover_also_after_its_follower_has_died() {
+    let (mut old, new) = tokio::join!(Server::start(), Server::start());
+    let (first, second) = (old.options().get_port(), new.options().get_port());
+    let hosts = format!("127.0.0.1:{first},127.0.0.1:{second}");
+    let (mut settings, mailbox) = (Settings::default(), Mailbox::start(None).await.unwrap());
+    settings.database_url =
+        Some(format!("postgresql://postgres@{hosts}/{DATABASE}?sslmode=disable&target_session_attrs=read-write"));
+    settings.database_timeout = PATIENCE;
+    settings.smtp_urls = vec![format!("smtp+plain://{}", mailbox.address())];
+    settings.mail_from = Some("post@id.example".into());
+    settings.name_server = Some("127.0.0.1:9".parse().unwrap());
+    let (parent, _) = ractor::Actor::spawn(None, Parent, ()).await.unwrap();
+    let post = Postrider::builder(settings).supervised_by(parent.get_cell()).start().await.unwrap();
+    Chaos::new(post.subsystem()).kill("primary").await.unwrap();
+
+    old.run(&["alter system set default_transaction_read_only = on", "select pg_reload_conf()"]).await;
+    mail_arrives(&PgPool::connect_lazy_with(new.options()), &mailbox, "new@rcpt.example").await;
+    assert_eq!(parent.get_children(), [post.subsystem().linked_actor().unwrap()]);
+    post.shut_down().await;
 }
 
 #[tokio::test]

@@ -1,9 +1,7 @@
-//! Copies each driver's lines from the manual, so that the tests run what a reader copies.
+//! Copies the lines for each driver and framework from the manual, so that the tests run what a reader copies.
 
 use std::path::Path;
 use std::{env, fs};
-
-const PAGE: &str = "../../docs/rust-drivers.md";
 
 fn blocks(text: &str) -> impl Iterator<Item = &str> {
     text.split("```").filter_map(|block| block.strip_prefix("rust\n"))
@@ -13,9 +11,19 @@ fn write(name: &str, code: &str) {
     fs::write(Path::new(&env::var("OUT_DIR").unwrap()).join(format!("{name}.rs")), code).unwrap();
 }
 
+fn read(page: &str) -> String {
+    println!("cargo::rerun-if-changed=../../docs/{page}");
+    fs::read_to_string(format!("../../docs/{page}")).unwrap()
+}
+
 fn main() {
-    println!("cargo::rerun-if-changed={PAGE}");
-    let page = fs::read_to_string(PAGE).unwrap();
+    let (embedding, lettre) = (read("embedding.md"), read("lettre.md"));
+    for framework in ["actix_web", "rocket"] {
+        write(framework, blocks(&embedding).find(|block| block.starts_with(&format!("#[{framework}::"))).unwrap());
+    }
+    write("lettre", &["{\n", &String::from_iter(blocks(&lettre)), "}"].concat());
+
+    let page = read("rust-drivers.md");
     let (examples, drivers) = page.split_once("\n## The lines for your driver").expect("the heading");
     write("examples", &["{{\n", &Vec::from_iter(blocks(examples)).join("}\n{\n"), "}}"].concat());
     let names = blocks(drivers).next().unwrap();

@@ -331,10 +331,9 @@ impl Subsystem {
         report
     }
 
-    /// Lets the actors end without a word to their parent, because others have replaced them.
-    #[cfg(feature = "embed")]
-    pub(crate) fn unlink(&self) {
-        postrider_actors::internal::unlink(&self.engine);
+    /// The actor that is linked to your own, and that its supervision events name. `None` if the actors have no parent.
+    pub fn linked_actor(&self) -> Option<ActorCell> {
+        self.engine.linked_actor()
     }
 
     /// Ends one actor as a crash would, for tests of supervision and for chaos runs. Killing the supervisor ends the

@@ -1,18 +1,24 @@
 //! `src/service`: Postrider inside the test's own process. `program/serve` has its health, failover and shutdown.
 
+mod guest;
+mod linked;
 mod routes;
 mod sending;
 mod starting;
+mod tasks;
+mod testing;
 
 use postrider::keys::link_key::LinkKey;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
+use postrider::local::mailbox::Mailbox;
 use postrider::service::Builder;
 use postrider::{Key, Postrider, Settings};
 use postrider_actors::laws::channel;
 
 use crate::queue::harness::Wishing;
-use support::TestDatabase;
 use support::outbound::{Dns, Found};
+use support::program::PATIENCE;
+use support::{TestDatabase, eventually};
 
 /// Settings that switch no channel on, and their name server.
 async fn no_channel() -> (Settings, Dns) {
@@ -35,4 +41,24 @@ fn secret() -> String {
 
 fn with_own_channel(settings: &Settings, database: &TestDatabase) -> Builder {
     Postrider::builder(settings.clone()).database_of(database.pool()).channel(Wishing(channel().name))
+}
+
+/// Settings for mail alone, with their relay and their name server.
+async fn with_relay(database: &TestDatabase) -> (Settings, Mailbox, Dns) {
+    let ((mut settings, dns), relay) = (no_channel().await, Mailbox::start(None).await.unwrap());
+    settings.database_url = Some(database.url());
+    settings.smtp_urls = vec![format!("smtp+plain://{}", relay.address())];
+    settings.mail_from = Some("no-reply@idp.example".into());
+    (settings, relay, dns)
+}
+
+async fn connections_close(database: &TestDatabase) {
+    let none = "select not exists (select from pg_stat_activity
+                                    where datname = current_database() and application_name = 'postrider'
+                                      and pid <> pg_backend_pid())";
+    let mut connection = database.connect().await;
+    eventually(PATIENCE, "Postrider has no connection", async || {
+        sqlx::query_scalar(none).fetch_one(&mut connection).await.unwrap()
+    })
+    .await;
 }

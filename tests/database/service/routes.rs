@@ -31,6 +31,23 @@ async fn get(address: &str, path: &str) -> (u16, String, String) {
 }
 
 #[tokio::test]
+async fn the_health_answers_for_other_frameworks_are_those_of_the_routes() {
+    let (database, (settings, _dns)) = (support::database().await, no_channel().await);
+    let post = with_own_channel(&settings, &database).start().await.unwrap();
+    let address = mounted(&post).await;
+    post.shut_down().await;
+    for (name, query, status) in
+        [("live", "", 200), ("ready", "", 503), ("ready", "a&verbose", 503), ("actors", "", 200)]
+    {
+        let (answer, routed) =
+            (post.health_answer(name, query), get(&address, &format!("/health/{name}?{query}")).await);
+        assert_eq!((answer.status, routed.0), (status, status));
+        assert!(routed.1.contains(answer.content_type) && (name == "actors" || answer.body == routed.2), "{routed:?}");
+    }
+    assert_eq!(post.health_answer("well", "").status, 404);
+}
+
+#[tokio::test]
 async fn the_admin_page_and_the_api_are_closed_until_they_have_logins() {
     let (database, scratch, (mut settings, _dns)) = (support::database().await, Scratch::new(), no_channel().await);
     settings.listen = Some("127.0.0.1:0".parse().unwrap());

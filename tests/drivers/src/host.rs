@@ -16,7 +16,7 @@ pub struct Host {
     pub receivers: Receivers,
     pub jwk: serde_json::Value,
     url: String,
-    pool: PgPool,
+    pub pool: PgPool,
     /// It never answers. All receivers have addresses, so no question should leave this process.
     _name_server: UdpSocket,
 }

@@ -3,6 +3,7 @@
 
 mod drivers;
 mod examples;
+mod frameworks;
 mod host;
 mod receivers;
 mod rules;
@@ -35,6 +36,9 @@ async fn main() -> Any<()> {
         row::<with_diesel_async::Connections>(&host).await?,
         row::<with_sea_orm::Connections>(&host).await?,
     ];
+    frameworks::serve_health(&host.post).await?;
+    frameworks::send_with_lettre(&host).await?;
+    println!("actix and Rocket serve the health answers, and a message from lettre arrives");
     host.post.shut_down().await;
     match failures.iter().sum() {
         0_usize => Ok(()),

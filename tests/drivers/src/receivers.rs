@@ -39,6 +39,11 @@ impl Receivers {
         format!("https://{}/{path}", self.https)
     }
 
+    /// The head and the body of each request or mail so far with `text` in its head.
+    pub fn all_under(&self, text: &str) -> Vec<(String, String)> {
+        self.received.borrow().iter().filter(|(head, _)| head.contains(text)).cloned().collect()
+    }
+
     /// Waits for a request or mail with `text` in its head.
     pub async fn body_under(&self, text: &str) -> Any<String> {
         let mut received = self.received.subscribe();
