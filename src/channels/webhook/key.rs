@@ -32,7 +32,7 @@ impl WebhookKey {
     /// Uses a key that was made like a [`LinkKey`]. Use another one than for links, because each is rotated for its own
     /// reasons.
     pub fn new(key: &LinkKey) -> Self {
-        Self { first: Salt::none(HKDF_SHA256).extract(key.secret()), further: Vec::new() }
+        Self { first: Salt::new(HKDF_SHA256, &[]).extract(key.secret()), further: Vec::new() }
     }
 
     /// Reads a key like [`LinkKey::from_file`]. Blocks while it reads.

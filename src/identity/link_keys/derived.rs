@@ -16,7 +16,7 @@ pub(super) struct Derived {
 
 impl Derived {
     pub(super) fn of(key: &LinkKey) -> Self {
-        let secret = Salt::none(HKDF_SHA256).extract(key.secret());
+        let secret = Salt::new(HKDF_SHA256, &[]).extract(key.secret());
         Self {
             verification: mac_key(&secret, "postrider verification link"),
             recovery: mac_key(&secret, "postrider recovery link"),

@@ -1,6 +1,5 @@
 //! Reads a private signing key from a JSON Web Key (RFC 7517), with the `kid` under which its public half is published.
 
-use aws_lc_rs::rsa::{KeyPairComponents, PublicKeyComponents};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, RsaKeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,6 +11,10 @@ use super::{KeyProblem, SigningKey};
 
 /// The length of a coordinate and of the private number on P-256 (RFC 7518 6.2).
 const P256_BYTES: usize = 32;
+
+// Tags of DER.
+const INTEGER: u8 = 0x02;
+const SEQUENCE: u8 = 0x30;
 
 impl SigningKey {
     /// Reads a private JSON Web Key, or a key set that holds one key: `EC` on P-256, `RSA` with all its factors, or `OKP`
@@ -94,19 +97,33 @@ impl Members<'_> {
             .map_err(|_| KeyProblem::Unsupported)
     }
 
+    /// Goes through PKCS #1 (RFC 8017 A.1.2), because only recent releases of aws-lc-rs take the numbers themselves.
     fn rsa(&self) -> Result<PrivateKey, KeyProblem> {
-        let d = self.private()?;
-        let public =
-            |name| self.octets(name).map(|number| number.into_iter().skip_while(|octet| *octet == 0).collect());
-        let components = KeyPairComponents::<Vec<u8>> {
-            public_key: PublicKeyComponents { n: public("n")?, e: public("e")? },
-            d,
-            p: self.octets("p")?,
-            q: self.octets("q")?,
-            dP: self.octets("dp")?,
-            dQ: self.octets("dq")?,
-            qInv: self.octets("qi")?,
-        };
-        RsaKeyPair::from_components(&components).map(PrivateKey::Rs256).map_err(refused_rsa)
+        self.private()?;
+        let mut numbers = der_integer(&[0]); // the version
+        for name in ["n", "e", "d", "p", "q", "dp", "dq", "qi"] {
+            numbers.extend(der_integer(&self.octets(name)?));
+        }
+        RsaKeyPair::from_der(&der(SEQUENCE, &numbers)).map(PrivateKey::Rs256).map_err(refused_rsa)
     }
+}
+
+/// An unsigned number in its shortest form (X.690 8.3).
+fn der_integer(number: &[u8]) -> Vec<u8> {
+    let digits = without_leading_zeros(number);
+    let sign: &[u8] = if digits.first().is_none_or(|first| *first >= 0x80) { &[0] } else { &[] };
+    der(INTEGER, &[sign, digits].concat())
+}
+
+/// A value with its tag and its length (X.690 8.1.3).
+fn der(tag: u8, content: &[u8]) -> Vec<u8> {
+    let length = content.len().to_be_bytes();
+    match without_leading_zeros(&length) {
+        [short @ ..0x80] => [&[tag, *short], content].concat(),
+        long => [&[tag, 0x80 | long.len() as u8], long, content].concat(),
+    }
+}
+
+fn without_leading_zeros(number: &[u8]) -> &[u8] {
+    &number[number.iter().take_while(|octet| **octet == 0).count()..]
 }

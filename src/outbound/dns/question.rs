@@ -71,7 +71,8 @@ impl Server {
         for transport in &mut transports {
             transport.port = address.port();
         }
-        let only = ResolverConfig::from_name_servers(vec![NameServerConfig::new(address.ip(), true, transports)]);
+        let only =
+            ResolverConfig::from_parts(None, Vec::new(), vec![NameServerConfig::new(address.ip(), true, transports)]);
         let mut builder = TokioResolver::builder_with_config(only, TokioRuntimeProvider::default());
         let options = builder.options_mut();
         // `servers` decides whether a server is asked, which one, and when.

@@ -98,5 +98,8 @@ pub fn with_default(argument: Arg, values: impl IntoIterator<Item = OsString>) -
 
 /// Changes each argument of the command and its subcommands.
 pub fn every_argument(command: Command, change: &impl Fn(Arg) -> Arg) -> Command {
-    command.mut_args(change).mut_subcommands(|inner| every_argument(inner, change))
+    let names: Vec<String> = command.get_subcommands().map(|inner| inner.get_name().to_owned()).collect();
+    // Each changed subcommand moves to the end, so their order stays.
+    let within = |command: Command, name| command.mut_subcommand(name, |inner| every_argument(inner, change));
+    names.iter().fold(command.mut_args(change), within)
 }

@@ -37,7 +37,7 @@ pub fn error(mut error: clap::Error) -> clap::Error {
         if hidden != *word {
             error.insert(kind, ContextValue::String(hidden));
             // The tip repeats the word.
-            error.remove(ContextKind::Suggested);
+            error.insert(ContextKind::Suggested, ContextValue::None);
         }
     }
     error

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use postrider::channels::mail::Attachment;
 use postrider::host::testing::all_mail_sent;
 use postrider::{Mail, Postrider};
 
@@ -44,7 +45,7 @@ async fn text_html_and_links_are_read_from_each_form_of_mail() -> Done {
         (Mail::new("Grüße", "").with_html(&html), None, Some(&*html), vec![&long, b]),
         (Mail::new("Grüße", &text).with_html(&html).bulk(), Some(&text), Some(&html), vec![&long, b]),
         (
-            Mail::new("Grüße", &text).with_attachment("a.txt", "text/plain", b.as_bytes()),
+            Mail::new("Grüße", &text).with_attachment(Attachment::new("a.txt", "text/plain", b.as_bytes())),
             Some(&text),
             None,
             vec![&long],
