@@ -12,7 +12,8 @@
 //! * `NAME.openapi`, `NAME.python` and `NAME.node`, the HTTP API ([`openapi`]) and the public names of the packages, if it
 //!   has them. `make api` compares these too.
 //!
-//! A release adds its own with the code that it is made of:
+//! `tests/data/unreleased` lists the public items that no release has yet. A release adds its own files with the code
+//! that it is made of:
 //!
 //! ```sh
 //! make api KEEP=NAME
