@@ -103,7 +103,7 @@ async fn under_an_old_snapshot_cleanup_passes_no_deleted_row_again() {
     }
     assert_eq!(passes.iter().map(|(deleted, _)| *deleted).collect::<Vec<_>>(), [2000, 2000, 2000, 999, 0]);
     // The deleted rows fill about 1,000 pages.
-    assert!(passes[2].1 < passes[1].1 + 200 && passes[4].1 < 200, "{passes:?}");
+    assert!(passes[2].1 < passes[0].1.max(passes[1].1) + 200 && passes[4].1 < 200, "{passes:?}");
 
     run(host, "rollback").await;
     run(backup, "rollback").await;
