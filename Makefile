@@ -84,12 +84,16 @@ test-peers: prerequisites peers patroni
 
 # Runs the lines of docs/rust-drivers.md with the newest and the oldest release of each driver, and prints the table of drivers
 # and rules. It also runs the manual's lines for lettre, actix and Rocket. It builds the library once more, with a host's features.
-.PHONY: test-drivers build-drivers
+.PHONY: test-drivers build-drivers build-both-drivers
+# .ci/run may still be building them in the background, and both builds write the same file.
+DRIVERS_LOCK = flock target/drivers.lock
 DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml
 test-drivers: build-drivers
-	@scripts/with-postgres.sh $(OTHER_BUILDS)/postrider-drivers-newest
-	@scripts/with-postgres.sh $(OTHER_BUILDS)/postrider-drivers-oldest
+	@$(DRIVERS_LOCK) scripts/with-postgres.sh $(OTHER_BUILDS)/postrider-drivers-newest
+	@$(DRIVERS_LOCK) scripts/with-postgres.sh $(OTHER_BUILDS)/postrider-drivers-oldest
 build-drivers: prerequisites
+	@mkdir -p target && $(DRIVERS_LOCK) $(MAKE) --no-print-directory build-both-drivers
+build-both-drivers:
 	@scripts/install-libpq.sh
 	$(CARGO) build $(DRIVERS) --target-dir $(OTHER_BUILDS)
 	@cp $(OTHER_BUILDS)/debug/postrider-drivers $(OTHER_BUILDS)/postrider-drivers-newest

@@ -17,18 +17,21 @@ KINDS = ("api", "openapi", "python", "node")
 MODULES = re.compile(r"(?:\w+::)+")
 
 
-def rust_names(lines: list[str]) -> Iterator[set[str]]:
-    """The names that each line promises. Lists may call an item by different paths, so a member counts under all of them."""
+def rust_promises(lines: list[str]) -> Iterator[list[set[str]]]:
+    """The promises of each line, each in all its spellings, because lists may call an item by different paths."""
     parts = [(*line.split(" ", 2), "")[:3] for line in lines]
     paths = {name: set(rest.split(" | ")) for kind, name, rest in parts if kind == "paths"}
     for kind, name, rest in parts:
-        if kind == "impls":
-            yield {MODULES.sub("", f"{name} is {trait}") for trait in rest.split(" | ")}
-            continue
-        item = name
+        item = name.partition("<")[0]
         while "::" in item and item not in paths:
             item = item.rpartition("::")[0]
-        yield {path + name.removeprefix(item) for path in paths.get(item, {item})}
+        names = {path + name.removeprefix(item) for path in paths.get(item, {item})}
+        if kind == "impls":
+            yield [{f"{one} is {MODULES.sub('', trait)}" for one in names} for trait in rest.split(" | ")]
+        elif kind == "paths":
+            yield [{path} for path in names]
+        else:
+            yield [{f"{kind} {one}" for one in names}]
 
 
 def unreleased(kind: str, now: list[str], releases: list[list[str]]) -> list[str]:
@@ -36,13 +39,8 @@ def unreleased(kind: str, now: list[str], releases: list[list[str]]) -> list[str
     if kind != "api":
         known = {line for lines in releases for line in lines}
         return [line for line in now if line not in known]
-    known = {name for lines in releases for names in rust_names(lines) for name in names}
-    # A new path of an old item is one promise, and not one for each of its members.
-    return [
-        line
-        for line, names in zip(now, rust_names(now), strict=True)
-        if (not names <= known if line.startswith(("paths ", "impls ")) else names.isdisjoint(known))
-    ]
+    known = {name for lines in releases for line in rust_promises(lines) for names in line for name in names}
+    return [line for line, made in zip(now, rust_promises(now), strict=True) if any(map(known.isdisjoint, made))]
 
 
 def read(file: Path) -> list[str]:

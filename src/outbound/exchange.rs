@@ -19,7 +19,8 @@ use super::connect::is_tls;
 use super::metered::{Allowance, Metered, OverLimit};
 use super::reply::MAX_BODY_BYTES;
 
-/// The most bytes of status line and headers that are read. A longer head is [`Reason::Protocol`].
+/// The most bytes of status line and headers that are read. A longer head is [`Reason::Protocol`]. After an
+/// interim head, the next one may be a little longer, within the limit of the whole answer.
 pub const MAX_HEAD_BYTES: usize = 64 * 1024;
 
 /// The most header lines that are accepted. More are [`Reason::Protocol`].

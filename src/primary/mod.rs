@@ -21,7 +21,7 @@ mod search;
 
 use std::fmt;
 use std::future::pending;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
 use postrider_actors::RestartIntensity;
@@ -32,8 +32,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::database_url::{DatabaseUrl, UrlError};
 pub(crate) use self::follow::Server;
-use self::pools::Pools;
-pub(crate) use self::pools::{Adapt, CloseIdle, LONGEST_RELEASE, answers};
+pub(crate) use self::pools::{Adapt, LONGEST_RELEASE, answers, drop_idle};
+use self::pools::{Keeper, Pools};
 pub use self::search::NoPrimary;
 pub(crate) use self::search::{Unfit, judge};
 
@@ -47,8 +47,7 @@ pub struct Primary {
     server: Server,
     /// `None` if there is nothing to choose.
     following: Option<Arc<Following>>,
-    /// The pools that this value creates follow for as long as a clone of it lives.
-    keeper: Arc<()>,
+    keeper: Arc<Keeper>,
 }
 
 #[derive(Default)]
@@ -99,7 +98,24 @@ impl Primary {
     /// It lets go of them when the next pool is added, or at a failover.
     #[cfg(feature = "embed")]
     pub(crate) fn apart(&self) -> Self {
-        Self { keeper: Arc::default(), ..self.clone() }
+        Self { keeper: Arc::new(Keeper { pools: Some(Default::default()), ..Keeper::default() }), ..self.clone() }
+    }
+
+    /// Lets the pools of a handle from [`Primary::apart`] keep no idle connection, now or later. They stay usable.
+    #[cfg(feature = "embed")]
+    pub(crate) fn keep_no_connections(&self) {
+        self.keeper.keeps_none.store(true, std::sync::atomic::Ordering::Relaxed);
+        if let Some(pools) = &self.keeper.pools {
+            pools.lock().unwrap_or_else(PoisonError::into_inner).iter().for_each(drop_idle);
+        }
+    }
+
+    /// Ends the checks of the server, which closes their connection. The pools stay with the last choice.
+    #[cfg(feature = "embed")]
+    pub(crate) fn stop_following(&self) {
+        if let Some((_, task)) = self.following.as_ref().and_then(|following| following.task.get()) {
+            task.abort();
+        }
     }
 
     /// The options that lead to the server that was last found to be the primary.
@@ -123,7 +139,10 @@ impl Primary {
 
     /// Like [`Primary::pool`], for `options` whose `after_connect` calls [`Server::lead_to_primary`].
     pub(crate) fn adopt(&self, options: PgPoolOptions, adapt: Adapt, release_timeout: Duration) -> PgPool {
-        let pool = self.server.tested(options, release_timeout).connect_lazy_with(adapt(self.options()));
+        let pool = self.server.tested(options, release_timeout, &self.keeper).connect_lazy_with(adapt(self.options()));
+        if let Some(pools) = &self.keeper.pools {
+            pools.lock().unwrap_or_else(PoisonError::into_inner).push(pool.clone());
+        }
         if let Some(following) = &self.following {
             following.pools.add(&pool, adapt, &self.server, &self.keeper);
             following.start(&self.server);

@@ -5,6 +5,7 @@
 //! for ever. The test on return cannot be turned off, so one with a deadline precedes it. A server that vanishes between
 //! the two still costs a place.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -35,19 +36,24 @@ async fn answers_within(deadline: Duration, connection: &mut PgConnection) -> bo
     matches!(timeout(deadline, connection.ping()).await, Ok(Ok(())))
 }
 
-/// Closes the idle connections of these pools when it is dropped. It needs no runtime, so it also works while one ends.
-pub(crate) struct CloseIdle(pub(crate) Vec<PgPool>);
-
-impl Drop for CloseIdle {
-    fn drop(&mut self) {
-        for pool in &self.0 {
-            (0..pool.num_idle()).filter_map(|_| pool.try_acquire()).for_each(|idle| drop(idle.detach()));
-        }
+/// Closes the idle connections of a pool. It needs no runtime, so it also works while one ends.
+pub(crate) fn drop_idle(pool: &PgPool) {
+    while let Some(idle) = pool.try_acquire() {
+        drop(idle.detach());
     }
 }
 
+/// The owner of the pools that a [`Primary`](super::Primary) and its clones create. They follow for as long as it lives.
+#[derive(Default)]
+pub(super) struct Keeper {
+    /// `None` unless the primary was set [apart](super::Primary::apart).
+    pub(super) pools: Option<Mutex<Vec<PgPool>>>,
+    /// From now on, the pools keep no connection between two uses.
+    pub(super) keeps_none: Arc<AtomicBool>,
+}
+
 /// A pool, and the keeper of the [`Primary`](super::Primary) that created it.
-type Follower = (PgPool, Adapt, Weak<()>);
+type Follower = (PgPool, Adapt, Weak<Keeper>);
 
 /// The pools that follow one primary.
 #[derive(Clone, Default)]
@@ -60,7 +66,7 @@ impl Pools {
         pools
     }
 
-    pub(super) fn add(&self, pool: &PgPool, adapt: Adapt, server: &Server, keeper: &Arc<()>) {
+    pub(super) fn add(&self, pool: &PgPool, adapt: Adapt, server: &Server, keeper: &Arc<Keeper>) {
         let mut pools = self.open();
         // The primary may have moved since the pool was created.
         pool.set_connect_options(adapt(server.options()));
@@ -78,7 +84,7 @@ impl Pools {
         pools.iter().for_each(|(pool, adapt, _)| pool.set_connect_options(adapt(host.clone())));
         publish();
         for (pool, ..) in pools.iter() {
-            (0..pool.num_idle()).filter_map(|_| pool.try_acquire()).for_each(|mut idle| idle.close_on_drop());
+            (0..pool.num_idle()).map_while(|_| pool.try_acquire()).for_each(|mut idle| idle.close_on_drop());
         }
     }
 }
@@ -86,8 +92,8 @@ impl Pools {
 impl Server {
     /// Makes the pool close connections that are silent or lead to an earlier primary. `release_timeout` is the longest
     /// wait for a call that is still under way when its connection comes back.
-    pub(super) fn tested(&self, options: PgPoolOptions, release_timeout: Duration) -> PgPoolOptions {
-        let (lending, releasing) = (self.clone(), self.clone());
+    pub(super) fn tested(&self, options: PgPoolOptions, release_timeout: Duration, keeper: &Keeper) -> PgPoolOptions {
+        let (lending, releasing, keeps_none) = (self.clone(), self.clone(), Arc::clone(&keeper.keeps_none));
         options
             .test_before_acquire(false)
             .before_acquire(move |connection, about| {
@@ -96,9 +102,11 @@ impl Server {
             })
             .after_release(move |connection, about| {
                 let (server, released) = (releasing.clone(), std::time::Instant::now());
+                let keeps_none = Arc::clone(&keeps_none);
                 Box::pin(async move {
                     let is_current = || server.is_current(about.age + released.elapsed());
-                    Ok(is_current() && answers_within(release_timeout, connection).await && is_current())
+                    let is_usable = is_current() && answers_within(release_timeout, connection).await && is_current();
+                    Ok(is_usable && !keeps_none.load(Ordering::Relaxed))
                 })
             })
     }

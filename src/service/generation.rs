@@ -16,7 +16,7 @@ use super::settings::Settings;
 use crate::channels::mail::unsubscribe::{self, Unsubscribe};
 use crate::host::subsystem::{SetupError, Subsystem};
 use crate::keys::signing::SigningKeys;
-use crate::primary::CloseIdle;
+use crate::primary::Primary;
 use crate::send::Outbox;
 
 /// The time for the checks and the first writes of the actors' start, after they have connected.
@@ -40,15 +40,14 @@ impl Generation {
     ) -> Result<Self, Failure> {
         let description = plan.description(settings);
         let Plan { channels, config, keys, link_keys, pages, .. } = plan;
-        let primary = &database.primary;
+        let primary = &database.primary.apart();
         // Everything else that can fail comes before the actors, so that a failure leaves none running.
         let (relays, outbox) = (settings.relays_alone()?, outbox(settings, keys.as_ref())?);
-        let mut pools = Vec::new();
-        let pages = pages.open(settings, primary, &mut pools)?;
+        let pages = pages.open(settings, primary)?;
         let mut router =
             routes::key_set(keys.as_ref()).merge(metrics::router(parts.installs_metrics)).merge(parts.pages.clone());
         if let Some(keys) = link_keys {
-            let unsubscribe = Unsubscribe::new(parts.directory(), keys, routes::pool(settings, primary, &mut pools));
+            let unsubscribe = Unsubscribe::new(parts.directory(), keys, routes::pool(settings, primary));
             router = router.nest("/unsubscribe", unsubscribe::router(unsubscribe));
         }
 
@@ -59,10 +58,9 @@ impl Generation {
 
         let readiness = Readiness::new(subsystem.clone());
         router = router.merge(routes::health(readiness.clone())).merge(pages(&subsystem));
-        // The pools stay open, because mounted routes still work after the actors' end.
-        let idle = CloseIdle(pools);
+        let release = Release { primary: primary.clone(), is_own: parts.primary.is_none() && parts.pool.is_none() };
         beside(&subsystem, async move {
-            let _at_the_end = idle;
+            let _at_the_end = release;
             pending().await
         });
         beside(&subsystem, watch_relays(relays, settings.extra_roots.is_some(), settings.naming));
@@ -80,6 +78,23 @@ impl Generation {
             linked.unlink(parent);
         }
         self.subsystem.shut_down().await
+    }
+}
+
+/// Closes the connections that are not the actors' own when it is dropped. Mounted routes still work afterwards, with a new
+/// connection for each request.
+struct Release {
+    primary: Primary,
+    /// The settings name the database, so no host relies on this search for the primary.
+    is_own: bool,
+}
+
+impl Drop for Release {
+    fn drop(&mut self) {
+        self.primary.keep_no_connections();
+        if self.is_own {
+            self.primary.stop_following();
+        }
     }
 }
 

@@ -220,7 +220,8 @@ impl Postrider {
     }
 
     /// Waits until the actors or the listener end without a [shutdown](Self::shut_down), which may be never. `serve` exits
-    /// then, so that it is restarted.
+    /// then, so that it is restarted. Actors with [a parent](super::Builder::supervised_by) count only once that has ended too,
+    /// because it may start new ones.
     pub async fn failed(&self) -> Failure {
         let server = async {
             match &self.0.server {
@@ -240,6 +241,9 @@ impl Postrider {
 
     /// Does not count the actors that a reload has replaced.
     async fn actors_ended(&self) {
+        if let Some(parent) = &self.0.parts.parent {
+            let _ = parent.wait(None).await;
+        }
         let mut current = self.0.current.subscribe();
         loop {
             let subsystem = current.borrow_and_update().subsystem.clone();

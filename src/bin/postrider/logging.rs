@@ -36,7 +36,8 @@ pub(super) fn start(filter: &str, format: LogFormat) -> Result<(), Failure> {
     }
     let mut parts: Vec<&str> = filter.split(',').map(str::trim).collect();
     // sqlx shows statements at DEBUG, so operators ask for that. The library logs its own at TRACE, to spare hosts.
-    if parts.iter().any(|part| ["sqlx=debug", "sqlx::query=debug"].contains(&part.to_ascii_lowercase().as_str())) {
+    let level_of = |target| parts.iter().rev().find_map(|part| part.strip_prefix(target));
+    if level_of("sqlx::query=").or(level_of("sqlx=")).is_some_and(|level| level.eq_ignore_ascii_case("debug")) {
         parts.push("sqlx::query=trace");
     }
     let filter = EnvFilter::try_new(format!("{CAPS},{}", parts.join(","))).map_err(|error| refused(&error))?;

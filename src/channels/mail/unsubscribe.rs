@@ -139,7 +139,8 @@ async fn says_one_click(request: Request) -> bool {
         "multipart/form-data" => {
             // Such a form is the body of a MIME message (RFC 7578).
             let form = [format!("Content-Type: {content_type}\r\n\r\n").as_bytes(), &body].concat();
-            let parts = MessageParser::default().parse(&form).map(|form| form.parts).unwrap_or_default();
+            let parser = MessageParser::new().with_mime_headers().default_header_ignore();
+            let parts = parser.parse(&form).map(|form| form.parts).unwrap_or_default();
             let is_field = |part: &&MessagePart<'_>| {
                 part.content_disposition().and_then(|field| field.attribute("name")) == Some(FIELD)
             };

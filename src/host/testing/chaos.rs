@@ -88,7 +88,8 @@ impl Chaos {
             if let Some(task) = self.subsystem.tasks.iter().find(|task| task.health().name == name) {
                 return self.kill_task(name, task).await;
             }
-            return Err(unknown("actor", name, self.subsystem.engine.health().actors.iter().map(|actor| &actor.child)));
+            let actors = self.subsystem.engine.health().actors.into_iter().map(|actor| actor.child.to_string());
+            return Err(unknown("actor", name, actors.chain(self.subsystem.tasks().into_iter().map(|task| task.name))));
         }
         // A kill would miss an actor that waits for its restart.
         let is_up = |actor: &ActorHealth| !matches!(actor.state, ActorState::Restarting | ActorState::Down);

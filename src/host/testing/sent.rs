@@ -20,7 +20,7 @@ const NOT_SENT: &str = "
        and (d.status = 'pending'
             and (d.due_at <= pg_catalog.statement_timestamp() or d.attempt > 0 or d.last_error is not null)
             or d.status = 'failed'
-            and d.status_since >= (select r.started_at from postrider.replicas r where r.id = $2))
+            and d.status_since >= coalesce((select r.started_at from postrider.replicas r where r.id = $2), '-infinity'))
      order by 1 desc
      limit 1";
 

@@ -85,9 +85,10 @@ impl Received {
 fn anchors(html: &str) -> impl Iterator<Item = String> {
     html.split('<').filter_map(|tag| {
         let tag = tag.strip_prefix(['a', 'A']).filter(|rest| rest.starts_with(char::is_whitespace))?;
-        let is_attribute = |(at, _): &(usize, &str)| tag[..*at].ends_with(char::is_whitespace);
-        let at = tag.to_ascii_lowercase().match_indices("href").find(is_attribute)?.0;
-        let value = tag[at + "href".len()..].trim_start().strip_prefix('=')?.trim_start();
+        let value = tag.to_ascii_lowercase().match_indices("href").find_map(|(at, name)| {
+            let value = tag[at + name.len()..].trim_start().strip_prefix('=')?;
+            tag[..at].ends_with(char::is_whitespace).then(|| value.trim_start())
+        })?;
         let url = match value.chars().next()? {
             quote @ ('"' | '\'') => value[1..].split(quote).next()?,
             _ => value.split(|c: char| c.is_whitespace() || c == '>').next()?,

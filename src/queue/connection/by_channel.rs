@@ -13,7 +13,7 @@ use sqlx::{Connection, PgConnection};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::primary::{CloseIdle, Primary, Server, answers};
+use crate::primary::{Primary, Server, answers, drop_idle};
 use crate::queue::connection::acquire::FullSince;
 use crate::queue::connection::backend::Backend;
 use crate::queue::connection::guard::{BorrowedConnection, ConnectionGuard};
@@ -223,7 +223,7 @@ impl PgQueue {
     /// Closes the connections that no call uses, without a wait and without a runtime.
     pub(crate) fn drop_idle_connections(&self) {
         self.kept.idle().clear();
-        drop(CloseIdle(vec![self.pool.clone()]));
+        drop_idle(&self.pool);
     }
 
     /// Lends the connection that `channel` keeps for this use. Opens one if there is none.

@@ -16,6 +16,9 @@ use crate::queue::Connections;
 /// stuck, and only a restart of the process helps.
 const SUPERVISOR_STUCK: Duration = Duration::from_secs(30);
 
+/// The tasks without which deliveries can stop.
+const NEEDED_TASKS: [&str; 3] = ["heartbeat", "primary", "standby"];
+
 /// The answer of a health route, for a host that serves it with another framework than axum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -100,6 +103,10 @@ impl Readiness {
             let wrong = broken.then(|| format!("channel {} {}", one.channel, one.state.as_str()));
             Check::new(format!("channel {} running", one.channel), wrong)
         }));
+        let is_missed =
+            |task: &TaskHealth| task.state == ActorState::Down && NEEDED_TASKS.contains(&task.name.as_str());
+        let missed = self.subsystem.tasks().into_iter().filter(is_missed);
+        checks.extend(missed.map(|task| Check::new("", Some(format!("task {} down", task.name)))));
         checks
     }
 

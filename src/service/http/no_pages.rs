@@ -1,7 +1,6 @@
 //! Takes the place of pages.rs without the feature `service`, and names the settings that need it.
 
 use axum::Router;
-use sqlx::PgPool;
 
 use crate::host::subsystem::Subsystem;
 use crate::keys::signing::SigningKeys;
@@ -29,12 +28,7 @@ impl PagesPlan {
         Ok(Self)
     }
 
-    pub(crate) fn open(
-        self,
-        _: &Settings,
-        _: &Primary,
-        _: &mut [PgPool],
-    ) -> Result<impl FnOnce(&Subsystem) -> Router + use<>, Failure> {
+    pub(crate) fn open(self, _: &Settings, _: &Primary) -> Result<impl FnOnce(&Subsystem) -> Router + use<>, Failure> {
         Ok(|_: &Subsystem| Router::new())
     }
 }

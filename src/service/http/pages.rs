@@ -3,7 +3,6 @@
 use axum::Router;
 use axum::response::Redirect;
 use axum::routing::get;
-use sqlx::PgPool;
 
 use super::admin::Access;
 use super::api;
@@ -34,21 +33,17 @@ impl PagesPlan {
         Ok(Self { admin, ssf: keys.map(|keys| SsfRoutes::new(settings, keys)).transpose()?.flatten() })
     }
 
-    /// Does everything that can fail, and adds the pages' own pools to `pools`. The result makes the routes, once the actors run.
+    /// Does everything that can fail. The result makes the routes, once the actors run.
     pub(crate) fn open(
         self,
         settings: &Settings,
         primary: &Primary,
-        pools: &mut Vec<PgPool>,
     ) -> Result<impl FnOnce(&Subsystem) -> Router + use<>, Failure> {
-        let api = api::new(settings, primary)?;
-        pools.push(api.pool().clone());
-        let mut router = Router::new().nest_service("/api/v1", web::api::router(api));
+        let mut router = Router::new().nest_service("/api/v1", api::router(settings, primary)?);
         if let Some(ssf) = self.ssf {
-            router = router.merge(ssf.router(super::routes::pool(settings, primary, pools))?);
+            router = router.merge(ssf.router(super::routes::pool(settings, primary))?);
         }
         let admin = self.admin.map(|access| access.page(settings, primary)).transpose()?;
-        pools.extend(admin.as_ref().map(|admin| admin.pool().clone()));
         Ok(move |subsystem: &Subsystem| match admin {
             Some(admin) => router
                 .nest("/admin", web::admin::router(admin.with_subsystem(subsystem.clone())))

@@ -20,11 +20,9 @@ const KEY_SET_LIFETIME: &str = "public, max-age=300";
 /// Few connections suffice, because each request is short.
 const CONNECTIONS: u32 = 2;
 
-/// Creates the pool for unsubscribing or for fetching security events, and adds it to `pools`.
-pub(crate) fn pool(settings: &Settings, primary: &Primary, pools: &mut Vec<PgPool>) -> PgPool {
-    let pool = queue::pool(primary, settings.queue_timeout, CONNECTIONS);
-    pools.push(pool.clone());
-    pool
+/// Creates the pool for unsubscribing or for fetching security events.
+pub(crate) fn pool(settings: &Settings, primary: &Primary) -> PgPool {
+    queue::pool(primary, settings.queue_timeout, CONNECTIONS)
 }
 
 pub(crate) fn key_set(keys: Option<&SigningKeys>) -> Router {

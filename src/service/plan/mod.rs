@@ -46,9 +46,8 @@ pub(super) struct HostParts {
 }
 
 impl HostParts {
-    /// It is new for each generation, because it keeps the generation's pools alive.
     pub(super) fn primary(&self) -> Option<Primary> {
-        self.primary.as_ref().map(Primary::apart).or_else(|| self.pool.as_ref().map(Primary::of_pool))
+        self.primary.clone().or_else(|| self.pool.as_ref().map(Primary::of_pool))
     }
 
     /// The words for the part that stands in place of the database's URL.

@@ -173,11 +173,6 @@ impl Admin {
         })))
     }
 
-    #[cfg(feature = "service")]
-    pub(crate) fn pool(&self) -> &PgPool {
-        &self.0.pool
-    }
-
     fn with(mut self, change: impl FnOnce(&mut Inner)) -> Self {
         // This succeeds during the set-up, before the page is cloned.
         if let Some(inner) = Arc::get_mut(&mut self.0) {

@@ -98,11 +98,6 @@ impl Api {
         }
     }
 
-    #[cfg(feature = "service")]
-    pub(crate) const fn pool(&self) -> &sqlx::PgPool {
-        &self.connections.pool
-    }
-
     /// Judges the addresses in URLs with the policy of your channels. Private networks stay closed to customers' tokens.
     pub fn with_address_policy(self, policy: AddressPolicy) -> Self {
         Self { policy, ..self }

@@ -15,6 +15,8 @@ use support::{TestDatabase, eventually};
 /// Starts Postrider, and has it open the connections of a channel, the listener and the API.
 async fn in_use(mut settings: Settings) -> Postrider {
     let pool = PgPool::connect(settings.database_url.as_ref().unwrap()).await.unwrap();
+    // With this parameter, a further connection watches the server.
+    settings.database_url = settings.database_url.map(|url| url + "&target_session_attrs=read-write");
     settings.listen = Some("127.0.0.1:0".parse().unwrap());
     let post = Postrider::builder(settings).start().await.unwrap();
     post.send(&mut pool.acquire().await.unwrap(), Mail::new("Hello", "Hello.").to("ada@rcpt.example")).await.unwrap();
@@ -51,7 +53,8 @@ async fn actors_that_end_without_a_shutdown_close_their_connections() {
 /// The log at `level` of a start, a mail and a shutdown, beside a pool that logs its own statements at INFO.
 async fn log_at(level: Level, database: &TestDatabase) -> String {
     let (settings, _relay, _dns) = with_relay(database).await;
-    let pool = PgPool::connect_lazy_with(database.options().log_statements(LevelFilter::Info));
+    let options = database.options().log_slow_statements(LevelFilter::Off, PATIENCE);
+    let pool = PgPool::connect_lazy_with(options.log_statements(LevelFilter::Info));
     let log = Captured::default();
     let _capturing = capture_with(tracing_subscriber::fmt().with_max_level(level).with_writer(log.clone()).finish());
     let post = Postrider::builder(settings).database_of(&pool).start().await.unwrap();
@@ -65,9 +68,7 @@ async fn log_at(level: Level, database: &TestDatabase) -> String {
 #[tokio::test]
 async fn statements_reach_the_hosts_log_only_at_trace() {
     let database = support::database().await;
-    // A busy machine may make any statement a slow one, which is worth its warning.
-    let statements =
-        |log: String| log.lines().filter(|line| line.contains("sqlx::query") && !line.contains("slow")).count();
-    assert_eq!(statements(log_at(Level::DEBUG, &database).await), 0);
-    assert!(statements(log_at(Level::TRACE, &database).await) > 10);
+    let log = log_at(Level::DEBUG, &database).await;
+    assert!(!log.contains("sqlx::query"), "{log}");
+    assert!(log_at(Level::TRACE, &database).await.contains("postrider.deliveries"));
 }

@@ -1,6 +1,6 @@
 //! Postrider below a host's own actor, as docs/ractor.md shows it.
 
-use postrider::host::testing::{Chaos, all_mail_sent};
+use postrider::host::testing::{Chaos, Moment, all_mail_sent};
 use postrider::local::mailbox::Mailbox;
 use postrider::{Mail, Postrider, Settings};
 use postrider_actors::ChildId;
@@ -9,6 +9,8 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, SupervisionEvent
 use super::{connections_close, with_relay};
 use support::program::PATIENCE;
 use support::{TestDatabase, eventually};
+
+const ANSWER_TIMEOUT: std::time::Duration = PATIENCE;
 
 type Done = Result<(), ActorProcessingErr>;
 
@@ -47,7 +49,7 @@ impl Actor for Root {
 
 async fn start(settings: Settings) -> Result<(ActorRef<RpcReplyPort<Postrider>>, Postrider), ActorProcessingErr> {
     let (root, _) = Actor::spawn(None, Root, settings).await?;
-    let post = root.call(|reply| reply, Some(PATIENCE)).await?.success_or("no answer")?;
+    let post = root.call(|reply| reply, Some(ANSWER_TIMEOUT)).await?.success_or("no answer")?;
     Ok((root, post))
 }
 
@@ -58,26 +60,31 @@ async fn a_mail_arrives(database: &TestDatabase, post: &Postrider, relay: &Mailb
     Ok(())
 }
 
-#[test]
-fn the_guide_shows_this_actor() {
-    let actor = include_str!("../../../docs/ractor.md").split("```").nth(1).unwrap().split_once("struct Root").unwrap();
-    assert!(include_str!("linked.rs").contains(actor.1));
-}
-
 #[tokio::test]
 async fn the_parent_restarts_a_dead_supervisor_behind_the_same_handle_and_drains_at_its_end() -> Done {
     let database = support::database().await;
-    let (settings, relay, _dns) = with_relay(&database).await;
+    let (mut settings, relay, _dns) = with_relay(&database).await;
+    (settings.send_timeout, settings.shutdown_deadline, settings.lease) = (PATIENCE, PATIENCE, PATIENCE * 10);
     let (root, post) = start(settings).await?;
+    let fails = tokio::spawn({
+        let post = post.clone();
+        async move { post.failed().await }
+    });
     let first = post.subsystem();
     // Without a parent, this kill would be healed and succeed.
     assert!(Chaos::new(first.clone()).kill("supervisor").await.is_err());
     eventually(PATIENCE, "new actors run", async || post.subsystem().replica() != first.replica()).await;
-    assert_eq!(post.health_answer("live", "").status, 200);
+    assert!(post.health_answer("live", "").status == 200 && !fails.is_finished());
     a_mail_arrives(&database, &post, &relay).await?;
 
-    root.stop_and_wait(None, Some(PATIENCE)).await.map_err(|error| error.to_string())?;
-    assert!(post.health_answer("ready", "").body.starts_with("draining"));
+    let pause = Chaos::new(post.subsystem()).pause("email", Moment::BeforeSend)?;
+    post.send(&mut database.connect().await, Mail::new("Bye", "Bye.").to("ada@rcpt.example")).await?;
+    let attempt = pause.reached().await?;
+    root.stop(None);
+    eventually(PATIENCE, "it drains", async || post.health_answer("ready", "").body.starts_with("draining")).await;
+    drop(attempt);
+    root.wait(Some(PATIENCE)).await?;
+    assert_eq!(relay.take().len(), 1);
     connections_close(&database).await;
     Ok(())
 }

@@ -36,6 +36,11 @@ async fn each_killed_task_runs_again() {
         is_listed.fetch_one(&mut connection).await.unwrap() && post.health().hears_other_processes
     })
     .await;
+    eventually(PATIENCE, "a heartbeat that keeps dying turns readiness off", async || {
+        chaos.kill("heartbeat").await.unwrap();
+        post.health_answer("ready", "").body == "task heartbeat down\n"
+    })
+    .await;
     post.shut_down().await;
     assert!(post.subsystem().tasks().iter().all(|task| task.state == ActorState::Stopped));
 }

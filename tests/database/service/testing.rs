@@ -35,7 +35,7 @@ async fn text_html_and_links_are_read_from_each_form_of_mail() -> Done {
     let long = format!("https://shop.example/?a=1&b={}", "x".repeat(200));
     let text = format!("Grüße!\n(See {long}).\n");
     let html = format!(
-        "<link href=\"https://cdn.example/a.css\"><a data-href=\"no\"\n HREF = '{}'>Grüße</a> <a href=https://b.example/>b</a>",
+        "<link href=\"https://cdn.example/a.css\"><a hreflang=de data-href=\"no\"\n HREF = '{}'>Grüße</a> <a href=https://b.example/>b</a>",
         long.replace('&', "&amp;").replace('=', "&#x3D;")
     );
     let in_base64 = "Subject: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\nContent-Transfer-Encoding: base64\r\n\r\nNDkzIDgxNw==\r\n";

@@ -241,17 +241,22 @@ fn the_code_of_each_page_is_compiled() {
     // The code of pages with `rust,no_run` is compiled as documentation tests.
     let tests = ["guides", "embedding", "chaos"].map(|name| read(&format!("tests/program/manual/{name}.rs")));
     let examples = ["audit_witness", "first_mail", "axum_service/host", "axum_service/main"];
-    let sources = bare(&(tests.concat() + &examples.map(|name| read(&format!("examples/{name}.rs"))).concat()));
+    let tests = tests.concat() + &read("tests/database/service/linked.rs") + &read("tests/database/service/testing.rs");
+    let sources = bare(&(tests + &examples.map(|name| read(&format!("examples/{name}.rs"))).concat()));
     let mut snippets = 0;
     for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap() {
         let name = page.unwrap().file_name().into_string().unwrap();
-        // tests/drivers compiles that page.
-        if !name.ends_with(".md") || name == "rust-drivers.md" {
+        // tests/drivers compiles these pages, and the routes of other frameworks.
+        if !name.ends_with(".md") || ["rust-drivers.md", "lettre.md"].contains(&name.as_str()) {
             continue;
         }
         let text = read(&format!("docs/{name}"));
         for snippet in text.split("```rust\n").skip(1).map(|rest| rest.split("```").next().unwrap()) {
-            assert!(sources.contains(&bare(snippet)), "docs/{name} has code that nothing compiles:\n{snippet}");
+            let is_route = snippet.starts_with("#[actix_web::") || snippet.starts_with("#[rocket::");
+            assert!(
+                is_route || sources.contains(&bare(snippet)),
+                "docs/{name} has code that nothing compiles:\n{snippet}"
+            );
             snippets += 1;
         }
     }
