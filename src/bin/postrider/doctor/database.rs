@@ -69,7 +69,7 @@ fn judge_clock(ahead: TimeDelta, round_trip: TimeDelta) -> Check {
     const NAME: &str = "clock";
     const MEND: &str = "synchronize both clocks, for example with chrony or systemd-timesyncd";
     let off = (ahead.abs() - round_trip / 2).max(TimeDelta::zero());
-    let seconds = ahead.as_seconds_f64();
+    let seconds = ahead.num_milliseconds() as f64 / 1000.0;
     let found = match seconds {
         0.0.. => format!("the database is {seconds:.3} s ahead of this machine"),
         _ => format!("the database is {:.3} s behind this machine", -seconds),
