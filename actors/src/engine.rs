@@ -221,3 +221,8 @@ impl std::fmt::Debug for Engine {
         f.debug_struct("Engine").field("ended", &self.has_ended()).finish_non_exhaustive()
     }
 }
+
+/// Begins a shutdown that lets each attempt take the time of its lease. A later [`Engine::shut_down`] sets the deadline.
+pub fn retire(engine: &Engine) {
+    engine.root.retire();
+}

@@ -94,5 +94,7 @@ pub use trace::{MalformedTraceParent, TraceParent};
 /// The items that the crate `postrider` needs beyond the public ones. **No release promises them.**
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::engine::retire;
+    pub use crate::running::{end_waits_before, in_time};
     pub use crate::task::{SupervisedTask, Work};
 }

@@ -25,6 +25,8 @@ const NOTHING_ABORTED: ShutdownReport = ShutdownReport { aborted_attempts: 0 };
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Request {
     Run,
+    /// A shutdown without a deadline.
+    Retire,
     ShutDown,
     EndAtOnce,
 }
@@ -76,6 +78,10 @@ impl Root {
         *self.report.borrow()
     }
 
+    pub(crate) fn retire(&self) {
+        self.ask(Request::Retire);
+    }
+
     pub(crate) fn end_at_once(&self) {
         self.ask(Request::EndAtOnce);
     }
@@ -125,7 +131,7 @@ impl<Q: Queue> Guard<Q> {
             };
             let _ = timeout(ORPHANS_END, all_ended).await;
             // A shutdown skips the wait. It still needs a tree, to record the outcomes that the dead one left.
-            let _ = timeout(wait, self.asked(Request::ShutDown)).await;
+            let _ = timeout(wait, self.asked(Request::Retire)).await;
             if !self.is_asked(Request::EndAtOnce) {
                 supervisor = self.spawn().await.ok();
             }
@@ -136,9 +142,13 @@ impl<Q: Queue> Guard<Q> {
     async fn watch(&self, supervisor: &ActorCell) -> Option<ShutdownReport> {
         let (answer, mut report) = oneshot::channel();
         let requests = async {
-            self.asked(Request::ShutDown).await;
+            self.asked(Request::Retire).await;
             if !self.is_asked(Request::EndAtOnce) {
                 self.tree.current.send(SupervisorMsg::ShutDown(answer));
+            }
+            self.asked(Request::ShutDown).await;
+            if timeout(self.tree.config.shutdown_deadline, self.asked(Request::EndAtOnce)).await.is_err() {
+                self.tree.current.send(SupervisorMsg::ShutdownDeadline);
             }
             self.asked(Request::EndAtOnce).await;
             supervisor.kill();
@@ -157,7 +167,7 @@ impl<Q: Queue> Guard<Q> {
         let reason = reason.as_str();
         if self.is_asked(Request::EndAtOnce) {
             tracing::error!("the host killed the supervisor; nothing is sent here until the host starts new actors");
-        } else if self.is_asked(Request::ShutDown) {
+        } else if self.is_asked(Request::Retire) {
             let aborted_attempts = self.tree.open_leases();
             tracing::error!(
                 reason,

@@ -1,7 +1,7 @@
 //! Lets a transport change the time limit of the attempt that it makes, and the wait before a retry.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -21,6 +21,7 @@ struct Shared {
     extended: Notify,
     keeps_slot: AtomicBool,
     least_wait: Mutex<Duration>,
+    expires: OnceLock<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -41,6 +42,7 @@ impl RunningAttempt {
             extended: Notify::new(),
             keeps_slot: AtomicBool::new(false),
             least_wait: Mutex::default(),
+            expires: OnceLock::new(),
         }))
     }
 
@@ -85,6 +87,11 @@ impl RunningAttempt {
         *self.0.least_wait.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Shortens the wait before the next attempt, if the transport has said when the delivery expires.
+    pub(crate) fn in_time(&self, wait: Duration) -> Duration {
+        self.0.expires.get().map_or(wait, |expires| in_time(wait, *expires - Instant::now()))
+    }
+
     pub(crate) fn deadline(&self) -> Instant {
         self.term().limit
     }
@@ -109,4 +116,15 @@ impl RunningAttempt {
             }
         }
     }
+}
+
+/// Lets no backoff or deferral after this attempt outlast its delivery.
+pub fn end_waits_before(running: &RunningAttempt, expires: Instant) {
+    let _ = running.0.expires.set(expires);
+}
+
+/// A wait takes at most half of the time that is `left`. In the last two seconds it stays, so that the delivery fails with
+/// its own error.
+pub fn in_time(wait: Duration, left: Duration) -> Duration {
+    if left > Duration::from_secs(2) { wait.min(left / 2) } else { wait }
 }

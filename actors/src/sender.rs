@@ -238,8 +238,10 @@ impl<E: Send + Sync + 'static> Slot<E> {
     }
 
     fn unrecorded(&self, mut verdict: Verdict, effect: Option<E>) -> Unrecorded<E> {
-        if let Verdict::Retry { wait, .. } = &mut verdict {
-            *wait = (*wait).max(self.running.least_wait());
+        match &mut verdict {
+            Verdict::Retry { wait, .. } => *wait = self.running.in_time(*wait).max(self.running.least_wait()),
+            Verdict::Defer { wait, .. } => *wait = self.running.in_time(*wait),
+            _ => {}
         }
         let sent_in = self.sending_since.map(|since| since.elapsed());
         let timing = Timing { picked_up_after: self.picked_up_after, sent_in };

@@ -84,7 +84,6 @@ pub(crate) struct SupervisorState<E: Send + Sync + 'static> {
 struct Shutdown {
     answer: oneshot::Sender<ShutdownReport>,
     undrained: Vec<ChildId>,
-    _deadline: Timer,
 }
 
 #[cfg_attr(feature = "ractor-async-trait", ractor::async_trait)]
@@ -386,7 +385,7 @@ impl<Q: Queue> Supervisor<Q> {
         me: &ActorRef<SupervisorMsg>,
         state: &mut SupervisorState<Q::Effect>,
     ) {
-        tracing::info!(deadline = ?self.config.shutdown_deadline, "stopping these actors: finishing the attempts in progress, claiming no more");
+        tracing::info!("stopping these actors: finishing the attempts in progress, claiming no more");
         for claimer in state.claimers.values() {
             // A claimer that is being restarted is told when it starts.
             claimer.send(ClaimerMsg::Drain);
@@ -399,8 +398,7 @@ impl<Q: Queue> Supervisor<Q> {
             state.me.send(SupervisorMsg::Respawn(claimer.clone()));
         }
         let all_idle = undrained.is_empty();
-        let deadline = state.me.send_after(self.config.shutdown_deadline, SupervisorMsg::ShutdownDeadline);
-        state.shutdown = Some(Shutdown { answer, undrained, _deadline: deadline });
+        state.shutdown = Some(Shutdown { answer, undrained });
         if all_idle {
             self.finish_shutdown(me, state).await;
         }

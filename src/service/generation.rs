@@ -70,14 +70,29 @@ impl Generation {
         Ok(Self { subsystem, outbox, readiness, router, description })
     }
 
-    /// A parent hears nothing of this planned end. It would take the event for a death.
     pub(super) async fn shut_down(&self) -> ShutdownReport {
+        self.leave_parent();
+        self.subsystem.shut_down().await
+    }
+
+    /// Lets every attempt finish, however slow its receiver is. The shutdown's deadline counts only from `ending` on.
+    pub(super) async fn retire(&self, ending: impl Future<Output = ()>) {
+        self.leave_parent();
+        self.subsystem.retire();
+        tokio::select! {
+            () = self.subsystem.ended() => {}
+            () = ending => {}
+        }
+        self.subsystem.shut_down().await;
+    }
+
+    /// A parent hears nothing of a planned end. It would take the event for a death.
+    fn leave_parent(&self) {
         if let Some(linked) = self.subsystem.linked_actor()
             && let Some(parent) = linked.try_get_supervisor()
         {
             linked.unlink(parent);
         }
-        self.subsystem.shut_down().await
     }
 }
 

@@ -196,7 +196,8 @@ impl Postrider {
             }
             is_running
         });
-        retired.spawn(async move { other.shut_down().await });
+        let ending = self.0.ending.clone().cancelled_owned();
+        retired.spawn(async move { other.retire(ending).await });
         if !is_replaced {
             return Err(too_late());
         }

@@ -140,7 +140,7 @@ impl SubsystemConfig {
 }
 
 /// A running subsystem. End it with [`Subsystem::shut_down`]. If it is only dropped, the actors run until their runtime
-/// ends. Its connections close when the actors end, in whichever way.
+/// ends. The connections close when the actors end, in whichever way.
 #[derive(Debug, Clone)]
 pub struct Subsystem {
     pub(super) engine: Engine,
@@ -329,6 +329,11 @@ impl Subsystem {
         let report = self.engine.shut_down().await;
         self.closing.wait().await;
         report
+    }
+
+    #[cfg(feature = "embed")]
+    pub(crate) fn retire(&self) {
+        postrider_actors::internal::retire(&self.engine);
     }
 
     /// The actor that is linked to your own, and that its supervision events name. `None` if the actors have no parent.

@@ -105,3 +105,20 @@ async fn an_own_directory_and_an_own_channel_combine_with_send() {
     assert_eq!(paths_after_three(&database, &receiver).await, ["/from-directory", "/from-send"]);
     post.shut_down().await;
 }
+
+#[tokio::test]
+async fn a_reload_waits_for_a_relay_that_answers_after_the_shutdown_deadline() {
+    let database = support::database().await;
+    let (mut settings, relay, _dns) = super::with_relay(&database).await;
+    let deadline = std::time::Duration::from_secs(8);
+    (settings.send_timeout, settings.shutdown_deadline) = (deadline, deadline);
+    relay.answer_after(deadline + deadline / 2);
+    let post = Postrider::builder(settings.clone()).start().await.unwrap();
+    post.send(&mut database.connect().await, Mail::new("Code", "493 817").to("ada@rcpt.example")).await.unwrap();
+    eventually(PATIENCE, "the relay has the message", async || !relay.received().is_empty()).await;
+    post.reload(settings).await.unwrap();
+    let is_sent = "select status = 'succeeded' from postrider.deliveries";
+    eventually(PATIENCE, is_sent, async || sqlx::query_scalar(is_sent).fetch_one(database.pool()).await.unwrap()).await;
+    assert_eq!(relay.received().len(), 1);
+    post.shut_down().await;
+}
