@@ -1,6 +1,7 @@
 //! The values that all other modules share: events, deliveries, and the policy and limits of a channel.
 
 pub(crate) mod boxed;
+pub(crate) mod cause;
 pub mod delivery;
 pub mod event;
 pub(crate) mod functions;
@@ -13,4 +14,3 @@ pub(crate) mod service;
 pub(crate) mod tables;
 #[doc(hidden)]
 pub mod time;
-pub(crate) mod tls_fault;

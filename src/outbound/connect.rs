@@ -13,8 +13,8 @@ use postrider_actors::Reason;
 
 use super::address::PublicAddr;
 use super::named_certificates::is_about_the_issuer;
-use super::note_tls_fault;
-use crate::model::tls_fault::TlsFault;
+use super::note_cause;
+use crate::model::cause::Cause;
 
 /// Connects to the first admitted address that takes the connection. See [`dial`].
 pub(super) async fn connect(addresses: &[PublicAddr], deadline: Instant) -> Result<TcpStream, Reason> {
@@ -54,21 +54,27 @@ pub(crate) async fn handshake(
 ) -> Result<TlsStream<TcpStream>, Reason> {
     connector.connect(name.clone(), stream).await.map_err(|error| {
         let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref()) else { return Reason::Connection };
-        note_tls_fault(fault_of(error));
+        note_cause(fault_of(error));
         Reason::Tls
     })
 }
 
-fn fault_of(error: &rustls::Error) -> Option<TlsFault> {
+fn fault_of(error: &rustls::Error) -> Option<Cause> {
     use CertificateError as E;
-    let rustls::Error::InvalidCertificate(fault) = error else { return None };
+    use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
+    let fault = match error {
+        rustls::Error::InvalidCertificate(fault) => fault,
+        rustls::Error::AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion)
+        | rustls::Error::PeerIncompatible(_) => return Some(Cause::NoCommonCipher),
+        _ => return None,
+    };
     match fault {
-        E::Expired | E::ExpiredContext { .. } => Some(TlsFault::Expired),
-        E::NotValidYet | E::NotValidYetContext { .. } => Some(TlsFault::NotYetValid),
-        E::NotValidForName | E::NotValidForNameContext { .. } => Some(TlsFault::WrongName),
+        E::Expired | E::ExpiredContext { .. } => Some(Cause::Expired),
+        E::NotValidYet | E::NotValidYetContext { .. } => Some(Cause::NotYetValid),
+        E::NotValidForName | E::NotValidForNameContext { .. } => Some(Cause::WrongName),
         // An authority with the name of a trusted one, but with another key.
-        E::BadSignature => Some(TlsFault::Untrusted),
-        _ => is_about_the_issuer(error).then_some(TlsFault::Untrusted),
+        E::BadSignature => Some(Cause::Untrusted),
+        _ => is_about_the_issuer(error).then_some(Cause::Untrusted),
     }
 }
 

@@ -7,10 +7,10 @@ use std::cell::Cell;
 
 use postrider_actors::ReplyCode;
 
-use crate::model::tls_fault::TlsFault;
+use crate::model::cause::Cause;
 
 tokio::task_local! {
-    static LAST: Cell<(Option<ReplyCode>, Option<TlsFault>)>;
+    static LAST: Cell<(Option<ReplyCode>, Option<Cause>)>;
 }
 
 /// Notes how a request ended; `None` if it got no answer. Does nothing outside [`with_last_code`].
@@ -18,17 +18,17 @@ pub(crate) fn note_code(code: Option<ReplyCode>) {
     let _ = LAST.try_with(|last| last.set((code, last.get().1)));
 }
 
-/// Notes why there was no secure connection; `None` if the cause has no name.
-pub(crate) fn note_tls_fault(fault: Option<TlsFault>) {
+/// Notes why the attempt failed; `None` if the cause has no name.
+pub(crate) fn note_cause(fault: Option<Cause>) {
     let _ = LAST.try_with(|last| last.set((last.get().0, fault)));
 }
 
 /// The fault that this attempt noted last.
-pub(crate) fn last_tls_fault() -> Option<TlsFault> {
+pub(crate) fn last_cause() -> Option<Cause> {
     LAST.try_with(|last| last.get().1).ok().flatten()
 }
 
-/// Runs an attempt. Also returns the code of the answer to its last request, and its last TLS fault.
-pub(crate) async fn with_last_code<T>(attempt: impl Future<Output = T>) -> (T, (Option<ReplyCode>, Option<TlsFault>)) {
+/// Runs an attempt. Also returns the code of the answer to its last request, and the last cause of a failure.
+pub(crate) async fn with_last_code<T>(attempt: impl Future<Output = T>) -> (T, (Option<ReplyCode>, Option<Cause>)) {
     LAST.scope(Cell::default(), async { (attempt.await, LAST.with(Cell::get)) }).await
 }

@@ -96,13 +96,13 @@ macro_rules! unfinished {
 }
 pub(super) use unfinished;
 
-/// The cause of the error `tls` in the last attempt of the delivery `d`, or null.
-macro_rules! tls_fault {
+/// The cause of the error in the last attempt of the delivery `d`, or null.
+macro_rules! cause {
     () => {
-        "pg_catalog.substring(d.history[pg_catalog.cardinality(d.history)], ' tls (tls_[a-z_]+)')"
+        "nullif(pg_catalog.rtrim(pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 7), '0123456789'), '')"
     };
 }
-pub(super) use tls_fault;
+pub(super) use cause;
 
 #[test]
 fn the_statements_in_files_have_the_shared_rules_word_for_word() {

@@ -69,12 +69,12 @@ pub async fn first_attempt(
     timeout: Duration,
 ) -> Result<Tested, sqlx::Error> {
     let until = Instant::now() + timeout;
-    let (error, tls_fault) = loop {
+    let (error, cause) = loop {
         let is_late = Instant::now() >= until;
         match queue::attempt_log(connection, delivery).await?.into_iter().rfind(|one| one.ended_at.is_some()) {
             Some(Attempt { outcome: AttemptOutcome::Succeeded, .. }) => return Ok(Tested::Accepted),
-            Some(Attempt { outcome, error, tls_fault, .. }) if is_late || outcome != AttemptOutcome::Deferred => {
-                break (error.unwrap_or_default(), tls_fault);
+            Some(Attempt { outcome, error, cause, .. }) if is_late || outcome != AttemptOutcome::Deferred => {
+                break (error.unwrap_or_default(), cause);
             }
             None if is_late => return Ok(Tested::NotSent),
             _ => sleep(RECHECK_DELAY).await,
@@ -88,5 +88,5 @@ pub async fn first_attempt(
     }
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
     let meaning = declared::error_meanings(connection, &channel).await?.remove(&error);
-    Ok(Tested::NotAccepted { error, meaning: tls_fault.map(|fault| fault.words().to_owned()).or(meaning) })
+    Ok(Tested::NotAccepted { error, meaning: cause.map(|fault| fault.words().to_owned()).or(meaning) })
 }

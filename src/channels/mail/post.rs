@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use chrono::Utc;
 use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt};
 use tokio::time::Instant;
 
 use crate::channels::left_for_newer;
 use crate::channels::mail::content::Content;
 use crate::channels::mail::mailer::{no_relay, unmade};
-use crate::channels::mail::smtp::{NO_RELAY, Pace, Patience, Priority, Wait};
+use crate::channels::mail::smtp::{Facts, LARGE, NO_RELAY, Pace, Patience, Wait};
 use crate::channels::mail::unsent::NoMessage;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::model::boxed::Boxed;
@@ -21,16 +22,6 @@ use crate::telemetry::metrics::{Unsent, count_unsent};
 const UNTIL_HEARTBEAT: Duration = Duration::from_secs(3);
 /// The shortest and the longest wait of a mail that needs a setting which this process lacks.
 const UNTIL_SET: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
-/// The shortest and the longest wait of a mail that has met a relay's limit.
-const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(60));
-/// A younger mail goes ahead of older ones at a relay with limits.
-const FRESH: Duration = Duration::from_secs(2);
-const RECENT: Duration = Duration::from_secs(15);
-
-/// The time that a message gets again and again while the relay takes it (RFC 5321 4.5.3.2.5).
-const FOR_BLOCKS: Duration = Duration::from_secs(180);
-/// A message with more bytes keeps its slot while it waits for a slow relay, so that the slots limit the memory.
-const LARGE: usize = 1024 * 1024;
 
 /// The result of preparing a letter.
 pub(super) enum Prepared {
@@ -62,15 +53,14 @@ pub(super) struct Attempt<'a> {
     pub(super) running: Option<&'a RunningAttempt>,
     pub(super) reads: &'a Reads,
     pub(super) mailer: &'a Mailer,
+    /// The mail's link ends before the delivery does.
+    pub(super) link_ends: Option<Instant>,
 }
 
 #[async_trait]
 impl Patience for Attempt<'_> {
     async fn more_time(&self, wait: Wait) -> Option<Instant> {
-        let time = match wait {
-            Wait::Blocks => FOR_BLOCKS,
-            Wait::Answer => self.mailer.answer_timeout(),
-        };
+        let time = self.facts().time_for(wait, self.mailer.answer_timeout());
         let until = Instant::now() + time;
         match self.reads.extend(self.lease, self.running?, time).await {
             Ok(true) => Some(until),
@@ -84,31 +74,14 @@ impl Patience for Attempt<'_> {
 
     fn set_pace(&self, pace: Pace) {
         let Some(running) = self.running else { return };
-        let late = running.longest_backoff();
-        running.retry_no_sooner_than(match pace {
-            Pace::Usual => Duration::ZERO,
-            Pace::Late => late,
-            // So the age doubles from one attempt to the next.
-            Pace::Unanswered => late.max(self.lease.age),
-        });
+        running.retry_no_sooner_than(self.facts().least_wait(pace, running.longest_backoff()));
     }
 
-    fn priority(&self, bytes: usize) -> Priority {
-        if self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT {
-            if bytes > LARGE { Priority::LargeBulk } else { Priority::Bulk }
-        } else if bytes > LARGE {
-            Priority::Large
-        } else if self.lease.age > RECENT {
-            Priority::Backlog
-        } else if self.lease.age > FRESH {
-            Priority::Recent
-        } else {
-            Priority::Fresh
-        }
-    }
-
-    fn wait_at_limit(&self) -> Duration {
-        (self.lease.age / 4).clamp(AT_A_LIMIT.0, AT_A_LIMIT.1)
+    fn facts(&self) -> Facts {
+        let (expires, was_unanswered) = self.reads.prospects(self.lease);
+        let (is_bulk, age) = (self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT, Some(self.lease.age));
+        let expires = expires.map(Instant::from_std).into_iter().chain(self.link_ends).min();
+        Facts { is_bulk, age, expires, was_unanswered, can_extend: self.running.is_some() }
     }
 
     fn database(&self) -> Option<&Reads> {
@@ -126,6 +99,13 @@ pub(super) async fn post(
     let prepare = async { if mailer.has_relay() { prepare.await } else { without_relay(&attempt).await } };
     let outcome = match prepare.await {
         Ok(Prepared::Letter(letter)) => {
+            // This machine's clock only shortens waits. The database says when the link has ended.
+            let left = if let Content::RecoveryLink(link) = &letter.content {
+                (link.expires_at - Utc::now()).to_std().ok()
+            } else {
+                None
+            };
+            let attempt = Attempt { link_ends: left.and_then(|left| Instant::now().checked_add(left)), ..attempt };
             send(&attempt, mailer.message_in(lease.delivery.id, &letter, "").map_err(NoMessage::from)).await
         }
         Ok(Prepared::Message(message)) => send(&attempt, message).await,
@@ -151,8 +131,12 @@ async fn send(attempt: &Attempt<'_>, message: Result<Message, NoMessage>) -> Out
     let Attempt { lease, mailer, .. } = attempt;
     match message {
         Ok(message) => {
+            // The slots limit the memory, so a large message keeps its own while it waits for a slow relay.
             if let Some(running) = attempt.running.filter(|_| message.bytes().len() > LARGE) {
                 running.keep_slot();
+            }
+            if let Some((running, expires)) = attempt.running.zip(attempt.facts().expires) {
+                postrider_actors::internal::end_waits_before(running, expires);
             }
             let sending: Boxed<'_, Outcome> = Box::pin(mailer.send_with(&message, attempt));
             sending.await

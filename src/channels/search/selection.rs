@@ -28,12 +28,14 @@ const EXPIRED: Rule = Rule {
     why: "Their own max_age has passed, so a code or a link in them is probably out of date.",
     condition: "d.expires_at <= pg_catalog.statement_timestamp()",
 };
-/// The other permanent replies are about the login or the relay's commands, which an operator can fix.
+/// The other permanent replies, and those with a cause in the history, are about the relay, which an operator can fix.
 const BOUNCED: Rule = Rule {
     name: "bounced",
     title: "Hard bounces",
     why: "The address or the mail was refused for good. Sending it again can harm your reputation as a sender.",
-    condition: "d.channel in ('email', 'announcement') and (d.last_error like '55_' or d.last_error = 'invalid_address')",
+    condition:
+        "d.channel in ('email', 'announcement') and (d.last_error = 'invalid_address' or (d.last_error like '55_'
+                and coalesce(d.history[pg_catalog.cardinality(d.history)], '') not like '% smtp\\_%'))",
 };
 const SEALED: Rule = Rule {
     name: "sealed",

@@ -23,6 +23,6 @@ impl Transport<Effect> for KeepingCodes {
 }
 
 async fn keep_code(attempt: impl Future<Output = Attempted<Effect>>) -> Attempted<Effect> {
-    let (Attempted { outcome, effect }, (code, tls_fault)) = with_last_code(attempt).await;
-    Attempted { outcome, effect: Effect::with_code(effect, code, tls_fault) }
+    let (Attempted { outcome, effect }, (code, cause)) = with_last_code(attempt).await;
+    Attempted { outcome, effect: Effect::with_code(effect, code, cause) }
 }

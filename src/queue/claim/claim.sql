@@ -130,7 +130,13 @@ claimed as (
            (date_part('epoch', case when d.expires_at <= statement_timestamp() then interval '1000 years'
                                     else statement_timestamp() - d.status_since end) * 1000000)::bigint as age_micros,
            case when $14 is not null
-                then (select octet_length(b.content) from postrider.bodies b where b.id = d.event_id) end as body_bytes)
+                then (select octet_length(b.content) from postrider.bodies b where b.id = d.event_id) end as body_bytes,
+           case when $14 is not null
+                then (date_part('epoch', least(d.expires_at, d.status_since + (select c.max_age from postrider.channels c where c.name = $1))
+                                         - statement_timestamp()) * 1000000)::bigint end as left_micros,
+           -- An earlier attempt may have reached the receiver.
+           $14 is not null and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
+               as was_unanswered)
 
 select beside.has_lanes, beside.releases, beside.singles_left, beside.server, claimed.*, beside.searched_at,
        -- Evaluated once, before the commit.

@@ -28,8 +28,10 @@ pub(in crate::queue) struct ClaimedRow {
     /// The last two leases ran out: see [`suspects`](super::suspects).
     suspect: bool,
     age_micros: i64,
-    /// Read only if the owners are [people](super::people).
+    /// These three are read only if the owners are [people](super::people).
     pub(super) body_bytes: Option<i32>,
+    pub(super) left_micros: Option<i64>,
+    pub(super) was_unanswered: bool,
 }
 
 impl ClaimedRow {
@@ -53,6 +55,8 @@ impl ClaimedRow {
             suspect: row.try_get(first + 12)?,
             age_micros: row.try_get(first + 13)?,
             body_bytes: None,
+            left_micros: None,
+            was_unanswered: false,
         }))
     }
 
@@ -66,7 +70,10 @@ impl ClaimedRow {
     }
 
     pub(super) fn attempt(&self, lease_ends: Instant) -> (ClaimToken, Attempt) {
-        let attempt = Attempt { ready_at: self.ready_at, body_bytes: self.body_bytes.unwrap_or(0), lease_ends };
+        let Self { ready_at, was_unanswered, .. } = *self;
+        let expires = self.left_micros.and_then(|left| Instant::now().checked_add(from_micros(left)));
+        let attempt =
+            Attempt { ready_at, body_bytes: self.body_bytes.unwrap_or(0), lease_ends, expires, was_unanswered };
         (ClaimToken::from_uuid(self.claim_token), attempt)
     }
 

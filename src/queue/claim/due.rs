@@ -96,6 +96,8 @@ pub(super) async fn claim(
     if room_for_large.is_some() {
         for (row, columns) in rows.iter_mut().zip(&answer) {
             row.body_bytes = columns.try_get("body_bytes")?;
+            (row.left_micros, row.was_unanswered) =
+                (columns.try_get("left_micros")?, columns.try_get("was_unanswered")?);
         }
     }
     // A suspect has left its place, so the next search must not begin there.

@@ -53,6 +53,8 @@ pub(super) struct Attempt {
     pub(super) body_bytes: i32,
     /// An attempt without an outcome counts until then.
     pub(super) lease_ends: Instant,
+    pub(super) expires: Option<Instant>,
+    pub(super) was_unanswered: bool,
 }
 
 impl People {
@@ -102,6 +104,10 @@ impl Line {
         self.attempts.extend(attempts);
     }
 
+    pub(super) fn attempt(&self, token: ClaimToken) -> Option<&Attempt> {
+        self.attempts.get(&token)
+    }
+
     pub(super) fn renew(&mut self, token: ClaimToken, lease: Duration) {
         if let Some(attempt) = self.attempts.get_mut(&token) {
             attempt.lease_ends = attempt.lease_ends.max(Instant::now() + lease);
@@ -137,7 +143,13 @@ mod tests {
             let token = ClaimToken::from_uuid(uuid::Uuid::new_v4());
             line.begin(std::iter::once((
                 token,
-                Attempt { ready_at: DateTime::UNIX_EPOCH, body_bytes, lease_ends: now + LEASE },
+                Attempt {
+                    ready_at: DateTime::UNIX_EPOCH,
+                    body_bytes,
+                    lease_ends: now + LEASE,
+                    expires: None,
+                    was_unanswered: false,
+                },
             )));
             tokens.push(token);
         }

@@ -1,14 +1,22 @@
-//! Renews the lease of an attempt that takes longer than usual.
+//! Tells a running attempt when its delivery expires, and renews its lease if it takes longer than usual.
 
 use std::time::Duration;
 
 use postrider_actors::{Lease, QueueError, RunningAttempt};
 use tokio::time::Instant;
 
+use crate::queue::claim::people::Line;
 use crate::queue::connection::reads::Reads;
 use crate::queue::rows::interval;
 
 impl Reads {
+    /// When a delivery to a person expires, and whether an earlier attempt may have reached the receiver.
+    pub(crate) fn prospects(&self, lease: &Lease) -> (Option<std::time::Instant>, bool) {
+        let of_attempt =
+            |line: &mut Line| line.attempt(lease.token).map(|attempt| (attempt.expires, attempt.was_unanswered));
+        self.queue().people.line(&lease.delivery.channel, of_attempt).flatten().unwrap_or_default()
+    }
+
     /// Gives a running attempt `time` from now. Returns false if its lease is already lost. The old time limit then stays,
     /// and the outcome is discarded.
     ///

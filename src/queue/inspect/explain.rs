@@ -11,7 +11,7 @@ use crate::model::policy::BUILT_IN_FOR_PEOPLE;
 use crate::queue::claim::people::LARGE;
 use crate::queue::inspect::messages::{ago, at, error_in_words};
 use crate::queue::inspect::problems::RELAY_LIMITS;
-use crate::queue::sql::{is_failing, is_ready, marked_attempts, owners_attempts, tls_fault, was_asked_to_wait};
+use crate::queue::sql::{cause, is_failing, is_ready, marked_attempts, owners_attempts, was_asked_to_wait};
 
 /// A delivery that has been due for longer than this should have been claimed.
 const LATE: TimeDelta = TimeDelta::seconds(30);
@@ -286,7 +286,7 @@ async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing
                 d.attempts_at_retry, d.last_error as stored_error,
                 -- The channel's own error kinds are shown with the meaning that it declared.
                 coalesce((c.errors ->> d.last_error) || ' (' || d.last_error || ')',
-                         case when d.last_error = 'tls' then ", tls_fault!(), " end, d.last_error) as last_error,
+                         case when d.last_error = 'tls' then ", cause!(), " end, d.last_error) as last_error,
                 (extract(epoch from c.max_age) * 1000)::bigint as max_age_millis, d.expires_at,
                 -- An attempt that cancels writes both times in one statement.
                 coalesce(pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 4) = 'cancelled'

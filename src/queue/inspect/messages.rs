@@ -4,8 +4,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use postrider_actors::Reason;
 
+use crate::model::cause::Cause;
 use crate::model::not_sent;
-use crate::model::tls_fault::TlsFault;
 use crate::queue::DeliveryRow;
 
 /// An instant as people compare it with their logs.
@@ -17,7 +17,7 @@ pub(crate) fn at(time: DateTime<Utc>) -> String {
 /// of this release as it is.
 pub fn error_in_words(error: &str) -> String {
     let Ok(reason) = error.parse::<Reason>() else {
-        let fault = TlsFault::stored(error).map(|fault| fault.words());
+        let fault = Cause::stored(error).map(|fault| fault.words());
         return fault.or_else(|| not_sent::meaning(error)).unwrap_or(error).to_owned();
     };
     let words = match reason {

@@ -12,7 +12,7 @@ use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::inspect::late::{LATE_AFTER, Late, late};
 use crate::queue::inspect::messages::error_in_words;
 use crate::queue::replicas::{Replicas, replicas};
-use crate::queue::sql::{tls_fault, unfinished};
+use crate::queue::sql::{cause, unfinished};
 
 /// If an error has more owners than this, they are one problem. Most likely something that they share is broken, such as the
 /// mail relay.
@@ -124,7 +124,7 @@ struct Group {
     #[sqlx(default)]
     meaning: Option<String>,
     #[sqlx(default)]
-    tls_fault: Option<String>,
+    cause: Option<String>,
     #[sqlx(default)]
     held_by: Option<String>,
     deliveries: i64,
@@ -271,9 +271,7 @@ impl From<Group> for Problem {
         let cause = match group.hold_kind {
             Some(kind @ HoldKind::Automatic) => format!("{}: the receiver is gone or keeps failing", kind.words(None)),
             Some(kind) => kind.words(group.held_by.as_deref()),
-            None => {
-                group.meaning.unwrap_or_else(|| error_in_words(&group.tls_fault.or(error.clone()).unwrap_or_default()))
-            }
+            None => group.meaning.unwrap_or_else(|| error_in_words(&group.cause.or(error.clone()).unwrap_or_default())),
         };
         let next_attempt = next_attempt.filter(|_| state != ProblemState::Paused);
         let unsigned = |count: i64| u64::try_from(count).unwrap_or_default();
@@ -320,7 +318,7 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
          several as (select g.channel, g.status, g.last_error from groups g where g.nth > $1)
          select g.channel, g.status = 'failed' as has_failed,
                 case when g.nth <= $1 then g.owner end as owner, g.last_error as error, c.errors ->> g.last_error as meaning,
-                s.tls_fault, s.deliveries, coalesce(s.blocked, 0)::bigint as blocked, s.since, s.next_attempt
+                s.cause, s.deliveries, coalesce(s.blocked, 0)::bigint as blocked, s.since, s.next_attempt
            from groups g
            left join postrider.channels c on c.name = g.channel
           cross join lateral (
@@ -328,7 +326,7 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
                        pg_catalog.sum(", unfinished!(), " - 1) as blocked,
                        -- Of one owner the latest cause counts, and of several only one that they share.
                        case when g.nth <= $1 or pg_catalog.min(t.fault) = pg_catalog.max(t.fault) then pg_catalog.split_part(pg_catalog.max(
-                           pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 2) || ' ' || t.fault), ' ', 2) end as tls_fault,
+                           pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 2) || ' ' || t.fault), ' ', 2) end as cause,
                        -- The end of the first attempt that was noted, or of the last one of a failed delivery.
                        pg_catalog.min(case when g.status = 'failed' then d.status_since else coalesce(
                            pg_catalog.to_timestamp(pg_catalog.split_part(d.history[1], ' ', 2)::double precision / 1000),
@@ -344,7 +342,7 @@ async fn in_trouble(connection: &mut PgConnection) -> Result<Vec<Group>, sqlx::E
                           where g.nth > $1 and d.last_error is not null and d.status in ('pending', 'failed')
                             and d.channel = g.channel and d.status = g.status and d.last_error = g.last_error
                           limit $3)) d
-                 cross join lateral (select case when g.last_error = 'tls' then ", tls_fault!(), " end as fault) t
+                 cross join lateral (select ", cause!(), " as fault) t
                   left join postrider.delivery_orderings o on o.channel = g.channel and o.ordering_key = d.ordering_key and d.claimable
                  where (g.status = 'failed' or d.attempt > d.attempts_at_retry or g.last_error = 'receiver_paused'
                         or g.last_error = any ($5)

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use postrider_actors::{Attempted, Ended, ErrorKind, Outcome, Reason, ReplyCode, Verdict};
 use sqlx::PgConnection;
 
-use crate::model::tls_fault::TlsFault;
+use crate::model::cause;
 use crate::queue::connection::database_error::fault;
 use crate::queue::outcome::transaction_guard::NotCommitted;
 
@@ -80,13 +80,13 @@ pub struct Effect {
     closure: Option<Arc<Closure>>,
     /// The code of the receiver's answer. It travels here because hosts build the engine's types, which can gain no field.
     code: Option<ReplyCode>,
-    tls_fault: Option<TlsFault>,
+    cause: Option<cause::Cause>,
     /// Why a success needed no send.
     not_sent: Option<&'static ErrorKind>,
 }
 
 impl Effect {
-    const NONE: Self = Self { closure: None, code: None, tls_fault: None, not_sent: None };
+    const NONE: Self = Self { closure: None, code: None, cause: None, not_sent: None };
 
     /// Creates an effect that runs `apply` on the recording connection.
     pub fn new(apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static) -> Self {
@@ -97,10 +97,10 @@ impl Effect {
     pub(crate) fn with_code(
         effect: Option<Self>,
         code: Option<ReplyCode>,
-        tls_fault: Option<TlsFault>,
+        cause: Option<cause::Cause>,
     ) -> Option<Self> {
-        let is_needed = effect.is_some() || code.is_some() || tls_fault.is_some();
-        is_needed.then(|| Self { code, tls_fault, ..effect.unwrap_or(Self::NONE) })
+        let is_needed = effect.is_some() || code.is_some() || cause.is_some();
+        is_needed.then(|| Self { code, cause, ..effect.unwrap_or(Self::NONE) })
     }
 
     /// A success without a send, for one of the reasons in [`not_sent`](crate::model::not_sent).
@@ -140,12 +140,12 @@ pub(super) fn code_of(ended: &Ended<Effect>) -> Option<i16> {
     in_reason.or_else(|| ended.effect.as_ref()?.code)?.get().try_into().ok()
 }
 
-/// The cause of the error, if that is `tls`.
-pub(super) fn tls_fault_of(ended: &Ended<Effect>) -> Option<TlsFault> {
+/// The cause of the error. One of TLS may stem from an earlier request of the attempt, so it counts only for `tls`.
+pub(super) fn cause_of(ended: &Ended<Effect>) -> Option<cause::Cause> {
     match ended.verdict {
-        Verdict::Retry { reason: Reason::Tls, .. }
-        | Verdict::Defer { reason: Reason::Tls, .. }
-        | Verdict::Failed { reason: Reason::Tls } => ended.effect.as_ref()?.tls_fault,
+        Verdict::Retry { reason, .. } | Verdict::Defer { reason, .. } | Verdict::Failed { reason } => {
+            ended.effect.as_ref()?.cause.filter(|cause| !cause.is_of_tls() || reason == Reason::Tls)
+        }
         _ => None,
     }
 }

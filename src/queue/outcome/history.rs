@@ -8,7 +8,7 @@ use serde::Serialize;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::model::tls_fault::TlsFault;
+use crate::model::cause::Cause;
 
 /// Only the latest attempts are shown, up to this many.
 const SHOWN: usize = 20;
@@ -91,9 +91,9 @@ pub struct Attempt {
     pub code: Option<u16>,
     /// How long it took, in milliseconds.
     pub duration_ms: Option<u32>,
-    /// The cause of the error `tls`, if it is known.
+    /// The cause of the error, if it is known.
     #[serde(skip)]
-    pub(crate) tls_fault: Option<TlsFault>,
+    pub(crate) cause: Option<Cause>,
 }
 
 #[allow(deprecated)]
@@ -115,7 +115,7 @@ impl Attempt {
 
     const fn unknown(number: u32, outcome: AttemptOutcome) -> Self {
         let (started_at, ended_at, code, duration_ms) = (None, None, None, None);
-        Self { number, started_at, ended_at, outcome, error: None, replica: None, code, duration_ms, tls_fault: None }
+        Self { number, started_at, ended_at, outcome, error: None, replica: None, code, duration_ms, cause: None }
     }
 
     fn ended(self, ended_at: Option<DateTime<Utc>>, duration_ms: Option<u32>) -> Self {
@@ -133,10 +133,10 @@ impl Attempt {
         let replica = words.next().map(str::to_owned);
         let error = words.next().map(str::to_owned);
         let detail = words.next();
-        let tls_fault = detail.and_then(TlsFault::stored);
+        let cause = detail.and_then(Cause::stored);
         // Release 0.1 wrote a code only as the error.
-        let code = detail.or(error.as_deref()).and_then(|code| code.parse().ok());
-        Some(Self { error, replica, code, tls_fault, ..Self::unknown(number, outcome) }.ended(Some(ended_at), took))
+        let code = [detail, words.next(), error.as_deref()].into_iter().find_map(|code| code?.parse().ok());
+        Some(Self { error, replica, code, cause, ..Self::unknown(number, outcome) }.ended(Some(ended_at), took))
     }
 }
 

@@ -23,7 +23,7 @@ use uuid::Uuid;
 use crate::queue::claim::claimed_row::ClaimedRow;
 use crate::queue::claim::give_back::Mark;
 use crate::queue::ordering::unblock::{EndedOrdered, Released};
-use crate::queue::outcome::effect::{Effect, code_of, tls_fault_of};
+use crate::queue::outcome::effect::{Effect, cause_of, code_of};
 use crate::queue::rows::interval;
 
 /// The position of `next.*` among the statement's columns.
@@ -124,7 +124,7 @@ pub(super) fn columns(outcomes: &[&Ended<Effect>]) -> Columns {
             Verdict::Retry { reason, wait, .. } => ("retried", wait, Some(reason)),
             Verdict::Defer { reason, wait } => ("deferred", wait, Some(reason)),
         };
-        let error = reason.map(|reason| match tls_fault_of(one) {
+        let error = reason.map(|reason| match cause_of(one) {
             Some(fault) => format!("{reason} {}", fault.as_str()),
             None => reason.to_string(),
         });

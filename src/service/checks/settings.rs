@@ -7,6 +7,7 @@ use super::check::Check;
 use super::published_keys;
 use crate::channels::mail::smtp::Smtp;
 use crate::keys::signing::SigningKeys;
+use crate::model::cause::Cause;
 use crate::service::plan::mail::{MailPlan, host_of};
 use crate::service::plan::{self, HostParts, engine};
 use crate::service::settings::Settings;
@@ -163,27 +164,27 @@ async fn relays(settings: &Settings) -> Vec<Check> {
 
 async fn tried(smtp: &Smtp, has_extra_roots: bool) -> Vec<Check> {
     const NAME: &str = "mail relay";
-    let judged = |(relay, tried): (String, Result<(), Reason>)| match tried {
+    let judged = |(relay, tried): (String, Result<(), (Reason, Option<Cause>)>)| match tried {
         Ok(()) => Check::pass(NAME, format!("{relay} is reachable and accepts the login")),
-        Err(reason) => {
-            let advice = mend(reason, has_extra_roots);
+        Err((reason, cause)) => {
+            let advice = mend(reason, cause, has_extra_roots);
             Check::fail(NAME, format!("{relay} does not work: {reason}"), advice)
         }
     };
-    smtp.try_out().await.into_iter().map(judged).collect()
+    smtp.examine().await.into_iter().map(judged).collect()
 }
 
 /// The next step for an operator whose relay failed its test.
-fn mend(reason: Reason, has_extra_roots: bool) -> &'static str {
+fn mend(reason: Reason, cause: Option<Cause>, has_extra_roots: bool) -> &'static str {
+    if let Some(cause) = cause.filter(|cause| !cause.is_of_tls() || *cause == Cause::NoCommonCipher) {
+        return cause.words();
+    }
     match reason {
-        _ if reason.to_string() == "no_starttls" => {
+        _ if cause == Some(Cause::NoStartTls) => {
             "the relay does not offer STARTTLS, which smtp:// demands: in --smtp-url (POSTRIDER_SMTP_URLS), write \
              smtp+plain:// for a relay without TLS on this machine, or smtps:// with the relay's TLS port"
         }
-        Reason::Code(code) if matches!(code.get(), 530 | 534 | 535) => {
-            "correct the user, password or token in --smtp-url (POSTRIDER_SMTP_URLS)"
-        }
-        Reason::Code(_) => "look into the relay's log: it refuses this machine, or is busy",
+        Reason::Code(code) => code.kind().map_or(Cause::SessionRefused.words(), |kind| kind.meaning()),
         Reason::Secret => {
             "create the file that --smtp-url (POSTRIDER_SMTP_URLS) names, with the password or token as its only line"
         }
@@ -196,7 +197,7 @@ fn mend(reason: Reason, has_extra_roots: bool) -> &'static str {
             "the relay has no TLS, or its certificate is not trusted: check scheme and port in --smtp-url, or trust the \
              certificate or its root with --extra-roots"
         }
-        Reason::Protocol => "the server does not speak SMTP, or supports no login: check scheme and port in --smtp-url",
+        Reason::Protocol => "the server does not speak SMTP: check scheme and port in --smtp-url",
         _ => "no answer: check host and port in --smtp-url, and the firewall",
     }
 }
@@ -207,7 +208,7 @@ mod tests {
 
     #[test]
     fn an_option_that_is_in_use_is_not_advised_again() {
-        assert!(mend(Reason::Tls, false).contains("trust the certificate or its root with --extra-roots"));
-        assert!(!mend(Reason::Tls, true).contains("with --extra-roots"));
+        assert!(mend(Reason::Tls, None, false).contains("trust the certificate or its root with --extra-roots"));
+        assert!(!mend(Reason::Tls, None, true).contains("with --extra-roots"));
     }
 }

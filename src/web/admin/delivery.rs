@@ -169,7 +169,7 @@ fn attempt(attempt: &Attempt, meanings: &HashMap<String, String>, now: DateTime<
         "word": attempt.outcome_in_words(),
         "code": attempt.code,
         "error": error,
-        "meaning": attempt.tls_fault.map(|fault| fault.words().to_owned()).or_else(|| error.map(meaning)),
+        "meaning": attempt.cause.map(|fault| fault.words().to_owned()).or_else(|| error.map(meaning)),
         "replica": attempt.replica,
     })
 }

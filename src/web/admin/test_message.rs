@@ -60,9 +60,9 @@ pub(super) async fn result(connection: &mut PgConnection, delivery: DeliveryId, 
         Some(Attempt { outcome: AttemptOutcome::Succeeded, .. }) => {
             ("succeeded", "The receiver accepted the test message.".to_owned())
         }
-        Some(Attempt { outcome, error: Some(error), tls_fault, .. }) => {
+        Some(Attempt { outcome, error: Some(error), cause, .. }) => {
             let declared = queue::declared::error_meanings(connection, &row.channel).await?.remove(&error);
-            let meaning = tls_fault.map(|fault| fault.words().to_owned()).or(declared);
+            let meaning = cause.map(|fault| fault.words().to_owned()).or(declared);
             let (mark, what) = match outcome {
                 AttemptOutcome::Deferred => ("pending", "waits"),
                 _ => ("failed", "was not accepted"),

@@ -119,7 +119,7 @@ impl Transport<Effect> for EmailTransport {
 
 impl EmailTransport {
     async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
-        let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer };
+        let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer, link_ends: None };
         post(attempt, self.prepare(lease)).await
     }
 

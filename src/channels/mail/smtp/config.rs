@@ -23,9 +23,8 @@ pub struct SmtpConfig {
     /// Allows `smtp+plain` relays on other machines. Anyone on the way can then read and change the messages. A login
     /// is never sent this way.
     pub allow_plain_to_any_host: bool,
-    /// The limit for one attempt over all relays, from the look-up to the reply to the final dot. 9.5 s by default.
-    /// Keep it below the 10 s that the engine gives an attempt, so that this limit ends the attempt and records the
-    /// reason.
+    /// The time that a relay has to open a session, and again to ask for the message. 9.5 s by default. Outside a channel it
+    /// is also the limit for the whole call. Keep it below the 10 s that the engine gives an attempt at first.
     pub total_timeout: Duration,
     /// The limits for the steps of an attempt, all within the total.
     pub stage_timeouts: StageTimeouts,
@@ -33,22 +32,22 @@ pub struct SmtpConfig {
     pub connections: ConnectionLimits,
 }
 
-/// The limits of the steps before the message is sent. The message itself has the rest of the total, and at least a
-/// quarter of it. All are far below what RFC 5321 4.5.3.2 suggests, because an attempt must end before its lease. Only a
-/// message that still moves, and the answer to it, may take longer: see [`Mailer::with_answer_timeout`](crate::channels::mail::Mailer).
+/// Further limits for single steps before the message. Each is an hour by default, so that only
+/// [`SmtpConfig::total_timeout`] counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StageTimeouts {
-    /// For the look-up and all connects together. 3 s by default.
+    /// For the look-up and all connects together.
     pub connect: Duration,
-    /// For the TLS handshake. 3 s by default.
+    /// For the TLS handshake.
     pub tls: Duration,
-    /// For each reply up to the one to DATA. 4 s by default.
+    /// For each reply up to the one to DATA.
     pub reply: Duration,
 }
 
 impl Default for StageTimeouts {
     fn default() -> Self {
-        Self { connect: Duration::from_secs(3), tls: Duration::from_secs(3), reply: Duration::from_secs(4) }
+        let hour = Duration::from_secs(3600);
+        Self { connect: hour, tls: hour, reply: hour }
     }
 }
 

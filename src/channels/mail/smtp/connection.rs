@@ -11,14 +11,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use super::config::StageTimeouts;
-use super::guard::{Fault, Guarded};
-use super::judge::{reason_of, unexpected};
+use super::guard::Guarded;
+use super::judge::{Refused, Step, reason_of, unexpected};
 use super::relay::{Relay, Security};
 use super::resolver::Resolver;
 use crate::keys::text_file;
-use crate::model::tls_fault::TlsFault;
+use crate::model::cause::Cause;
 use crate::outbound::connect::{dial, handshake};
-use crate::outbound::note_tls_fault;
+use crate::outbound::last_cause;
 
 /// A TCP stream, with or without TLS.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -26,6 +26,8 @@ pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 pub(super) type Client<S> = SmtpClient<Guarded<S>>;
+/// A client, and the relay's answer to its EHLO.
+type Greeted<S> = (Client<S>, EhloResponse<String>);
 
 /// A session that is past EHLO, TLS and AUTH.
 pub(super) struct Connection {
@@ -67,25 +69,40 @@ pub(super) async fn within<T>(
 impl Opener {
     /// Connects and sets up a session. If a step fails, the connection is dropped without QUIT. Until then no part of a
     /// message has gone out, and a login only over TLS or to this machine.
-    pub(super) async fn open(&self, relay: &Relay, deadline: Instant) -> Result<Connection, Reason> {
-        let tcp = self.connect(relay, deadline).await?;
-        let (client, offers) = match relay.security() {
-            Security::Implicit => self.greeted(self.secure(relay, tcp, deadline).await?, deadline).await?,
-            Security::StartTls => self.start_tls(relay, tcp, deadline).await?,
-            Security::Plain => self.greeted(Box::new(tcp) as Box<dyn Stream>, deadline).await?,
-        };
+    pub(super) async fn open(&self, relay: &Relay, deadline: Instant) -> Result<Connection, Refused> {
+        let (client, offers) = self.session(relay, deadline).await?;
         let mut connection = Connection { client, offers, state: State::Ready };
-        if let Some(login) = relay.login() {
-            let credentials = login.read().map_err(|error| {
-                let file = login.file().map(|file| text_file::shown(file).display().to_string());
-                tracing::warn!(%relay, file, %error, "the login of a mail relay cannot be read from its file");
-                Reason::Secret
-            })?;
-            self.log_in(&mut connection, &credentials, deadline)
-                .await
-                .map_err(|reason| connection.client.stream.with_limit(reason))?;
+        let Some(login) = relay.login() else { return Ok(connection) };
+        let credentials = login.read().map_err(|error| {
+            let file = login.file().map(|file| text_file::shown(file).display().to_string());
+            tracing::warn!(%relay, file, %error, "the login of a mail relay cannot be read from its file");
+            Refused::new(Step::Login, Reason::Secret, None)
+        })?;
+        let Err(reason) = self.log_in(&mut connection, &credentials, deadline).await else { return Ok(connection) };
+        let (refused, offered) =
+            (connection.client.stream.refused(Step::Login, reason), connection.offers.auth_mechanisms);
+        let is_token = matches!(credentials, Credentials::XOauth2 { .. });
+        let is_offered = offered & if is_token { AUTH_XOAUTH2 } else { AUTH_PLAIN | AUTH_LOGIN } != 0;
+        let cause = match if is_offered { refused.cause } else { Some(Cause::NoLogin) } {
+            Some(Cause::LoginRefused | Cause::NoLogin) if !is_token && offered & AUTH_XOAUTH2 != 0 => {
+                Some(Cause::WantsToken)
+            }
+            cause => cause,
+        };
+        Err(Refused { cause, ..refused })
+    }
+
+    async fn session(&self, relay: &Relay, deadline: Instant) -> Result<Greeted<Box<dyn Stream>>, Refused> {
+        #[cfg(test)]
+        if let Some(simulated) = super::simulation::connect(relay.port()) {
+            return self.greeted(Box::new(simulated) as Box<dyn Stream>, deadline).await;
         }
-        Ok(connection)
+        let tcp = self.connect(relay, deadline).await.map_err(|reason| Refused::new(Step::Connect, reason, None))?;
+        match relay.security() {
+            Security::Implicit => self.greeted(self.secure(relay, tcp, deadline).await?, deadline).await,
+            Security::StartTls => self.start_tls(relay, tcp, deadline).await,
+            Security::Plain => self.greeted(Box::new(tcp) as Box<dyn Stream>, deadline).await,
+        }
     }
 
     async fn connect(&self, relay: &Relay, deadline: Instant) -> Result<TcpStream, Reason> {
@@ -94,35 +111,34 @@ impl Opener {
         dial(&addresses, deadline).await
     }
 
-    async fn secure(&self, relay: &Relay, tcp: TcpStream, deadline: Instant) -> Result<Box<dyn Stream>, Reason> {
-        let (Some(connector), Some(name)) = (&self.connector, relay.server_name()) else { return Err(Reason::Tls) };
-        Ok(Box::new(within(deadline, self.stages.tls, handshake(connector, &name, tcp)).await?))
+    async fn secure(&self, relay: &Relay, tcp: TcpStream, deadline: Instant) -> Result<Box<dyn Stream>, Refused> {
+        let secured = match (&self.connector, relay.server_name()) {
+            (Some(connector), Some(name)) => within(deadline, self.stages.tls, handshake(connector, &name, tcp)).await,
+            _ => Err(Reason::Tls),
+        };
+        match secured {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(Reason::Tls) => Err(Refused { cause: last_cause(), ..Refused::new(Step::Greeting, Reason::Tls, None) }),
+            Err(reason) => Err(Refused::new(Step::Greeting, reason, None)),
+        }
     }
 
     /// Reads the greeting of a new connection and says EHLO.
-    pub(super) async fn greeted<S: Stream>(
-        &self,
-        stream: S,
-        deadline: Instant,
-    ) -> Result<(Client<S>, EhloResponse<String>), Reason> {
+    pub(super) async fn greeted<S: Stream>(&self, stream: S, deadline: Instant) -> Result<Greeted<S>, Refused> {
         let mut client = client(Guarded::awaiting_greeting(stream));
         within(deadline, self.stages.reply, async {
             let greeting = client.read().await.map_err(|error| reason_of(&error))?;
             if greeting.is_positive_completion() { Ok(()) } else { Err(unexpected(greeting.code)) }
         })
         .await
-        .map_err(|reason| client.stream.with_limit(reason))?;
-        let offers = self.say_ehlo(&mut client, deadline).await?;
-        Ok((client, offers))
+        .map_err(|reason| client.stream.refused(Step::Greeting, reason))?;
+        self.say_ehlo(client, deadline).await
     }
 
-    async fn say_ehlo<S: Stream>(
-        &self,
-        client: &mut Client<S>,
-        deadline: Instant,
-    ) -> Result<EhloResponse<String>, Reason> {
+    async fn say_ehlo<S: Stream>(&self, mut client: Client<S>, deadline: Instant) -> Result<Greeted<S>, Refused> {
         let ehlo = async { client.ehlo(&self.helo).await.map_err(|error| reason_of(&error)) };
-        within(deadline, self.stages.reply, ehlo).await.map_err(|reason| client.stream.with_limit(reason))
+        let offers = within(deadline, self.stages.reply, ehlo).await;
+        offers.map_err(|reason| client.stream.refused(Step::Greeting, reason)).map(|offers| (client, offers))
     }
 
     /// Switches to TLS. The offers made in clear are forgotten, and bytes in clear after the reply end the session (RFC
@@ -132,17 +148,16 @@ impl Opener {
         relay: &Relay,
         tcp: TcpStream,
         deadline: Instant,
-    ) -> Result<(Client<Box<dyn Stream>>, EhloResponse<String>), Reason> {
-        let (mut client_in_clear, offers_in_clear) = self.greeted(tcp, deadline).await?;
+    ) -> Result<Greeted<Box<dyn Stream>>, Refused> {
+        let (mut in_clear, offers_in_clear) = self.greeted(tcp, deadline).await?;
+        let failed = |reason| Refused::new(Step::Greeting, reason, None);
         if !offers_in_clear.has_capability(EXT_START_TLS) {
-            note_tls_fault(Some(TlsFault::NoStartTls));
-            return Err(Reason::Tls);
+            return Err(Refused { cause: Some(Cause::NoStartTls), ..failed(Reason::Tls) });
         }
-        within(deadline, self.stages.reply, command(&mut client_in_clear, "STARTTLS\r\n")).await?;
-        let tcp = client_in_clear.stream.into_inner().map_err(Fault::reason)?;
-        let mut client = client(Guarded::after_start_tls(self.secure(relay, tcp, deadline).await?));
-        let offers = self.say_ehlo(&mut client, deadline).await?;
-        Ok((client, offers))
+        let agreed = within(deadline, self.stages.reply, command(&mut in_clear, "STARTTLS\r\n")).await;
+        agreed.map_err(|reason| in_clear.stream.refused(Step::Greeting, reason))?;
+        let tcp = in_clear.stream.into_inner().map_err(|fault| failed(fault.reason()))?;
+        self.say_ehlo(client(Guarded::after_start_tls(self.secure(relay, tcp, deadline).await?)), deadline).await
     }
 
     /// Logs in by XOAUTH2 with a token. With a password, uses AUTH PLAIN if it is offered, and otherwise LOGIN (RFC 4954
@@ -191,7 +206,7 @@ impl Connection {
 /// Sends a command that the relay must answer with 2xx.
 async fn command<S: Stream>(client: &mut Client<S>, line: &str) -> Result<(), Reason> {
     let reply = client.cmd(line).await.map_err(|error| reason_of(&error))?;
-    if reply.is_positive_completion() { Ok(()) } else { Err(client.stream.with_limit(unexpected(reply.code))) }
+    if reply.is_positive_completion() { Ok(()) } else { Err(unexpected(reply.code)) }
 }
 
 /// Logs in with a token. Relays explain a refusal in a challenge, which wants an empty answer before the 535

@@ -4,11 +4,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use postrider_actors::{Reason, ReplyCode};
 use tokio::io::AsyncWriteExt;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 use super::connection::Connection;
 use super::judge::{reason_of, reason_of_io, unexpected};
-use super::patience::{Patience, Wait};
+use super::patience::Wait;
+use super::term::Term;
 use crate::outbound::note_code;
 
 /// The fraction of the time left that passes before the client asks for more time: one in so many.
@@ -19,18 +20,13 @@ const BLOCK: usize = 64 * 1024;
 impl Connection {
     /// Sends the message with its final dot. Asks for more time as long as the relay takes further blocks. Returns the
     /// deadline as it is afterwards.
-    pub(super) async fn write_data(
-        &mut self,
-        bytes: &[u8],
-        mut deadline: Instant,
-        patience: &dyn Patience,
-    ) -> Result<Instant, Reason> {
-        let has_moved = AtomicBool::new(true);
+    pub(super) async fn write_data(&mut self, bytes: &[u8], term: &Term<'_>) -> Result<Instant, Reason> {
+        let (has_moved, mut deadline) = (AtomicBool::new(true), term.ends());
         let out_of_time = async {
             while Instant::now() < deadline {
                 sleep_until(time_to_ask(deadline)).await;
                 if has_moved.swap(false, Ordering::Relaxed) {
-                    let Ok(Some(later)) = timeout_at(deadline, patience.more_time(Wait::Blocks)).await else { break };
+                    let Some(later) = term.more_time(Wait::Blocks).await else { break };
                     deadline = later;
                 }
             }
@@ -66,11 +62,10 @@ impl Connection {
 
     /// Waits for the answer to the final dot. Any 2xx accepts the message (RFC 5321 4.2.1). If the answer does not come
     /// soon, asks for more time while there is enough left to get it.
-    pub(super) async fn answer(&mut self, deadline: Instant, patience: &dyn Patience) -> Result<(), Reason> {
+    pub(super) async fn answer(&mut self, deadline: Instant, term: &Term<'_>) -> Result<(), Reason> {
         let out_of_time = async {
             sleep_until(time_to_ask(deadline)).await;
-            let later = timeout_at(deadline, patience.more_time(Wait::Answer)).await.ok().flatten();
-            sleep_until(later.unwrap_or(deadline)).await;
+            sleep_until(term.more_time(Wait::Answer).await.unwrap_or(deadline)).await;
         };
         tokio::select! {
             biased;
@@ -109,7 +104,7 @@ mod tests {
 
     use super::*;
     use crate::channels::mail::smtp::connection::over;
-    use crate::channels::mail::smtp::patience::{FixedTime, Pace};
+    use crate::channels::mail::smtp::patience::{FixedTime, Patience};
 
     const FIRST_LIMIT: Duration = Duration::from_secs(9);
     const MORE: Duration = Duration::from_secs(180);
@@ -121,8 +116,6 @@ mod tests {
         async fn more_time(&self, _: Wait) -> Option<Instant> {
             Some(Instant::now() + MORE)
         }
-
-        fn set_pace(&self, _: Pace) {}
     }
 
     /// Sends to a relay that reads a block in each `pause`, and falls silent after `most` bytes. Returns what it heard.
@@ -141,8 +134,9 @@ mod tests {
             std::future::pending().await
         };
         let client = async {
-            let deadline = connection.write_data(bytes, Instant::now() + FIRST_LIMIT, patience).await?;
-            connection.answer(deadline, patience).await
+            let term = Term::begin(patience, FIRST_LIMIT);
+            let deadline = connection.write_data(bytes, &term).await?;
+            connection.answer(deadline, &term).await
         };
         let end = tokio::select! { end = client => end, end = relay => end };
         end.map(|()| heard)

@@ -10,7 +10,8 @@ use smtp_proto::EXT_PIPELINING;
 use tokio::time::Instant;
 
 use super::connection::{Connection, State, within};
-use super::judge::{Cause, Refused, Stage, is_of_the_session, reason_of, unexpected};
+use super::hint::Hint;
+use super::judge::{Refused, Step, is_of_the_session, reason_of, unexpected};
 
 /// The only reply to DATA that allows the message (RFC 5321 4.1.1.4).
 const GO_AHEAD: u16 = 354;
@@ -27,11 +28,20 @@ impl Verb {
     fn is_accepted_by(self, code: u16) -> bool {
         if self == Self::Data { code == GO_AHEAD } else { code / 100 == 2 }
     }
+
+    fn step(self) -> Step {
+        match self {
+            Self::Rset | Self::Mail => Step::Mail,
+            Self::Rcpt => Step::Rcpt,
+            Self::Data => Step::Data,
+        }
+    }
 }
 
-/// The time for the commands: a limit for each reply, and one for all.
+/// The time for the commands: a limit for the first reply, one for each other, and one for all.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
+    pub(super) first_reply: Duration,
     pub(super) reply: Duration,
     pub(super) begin_by: Instant,
 }
@@ -39,22 +49,40 @@ pub(super) struct Limits {
 impl Connection {
     /// Gets the relay to ask for the message. `mail` and `rcpt` are whole lines. The first refusal counts.
     pub(super) async fn send_envelope(&mut self, mail: &str, rcpt: &str, limits: Limits) -> Result<(), Refused> {
-        let all = [(Verb::Rset, "RSET\r\n"), (Verb::Mail, mail), (Verb::Rcpt, rcpt), (Verb::Data, "DATA\r\n")];
+        self.send_commands(&[(Verb::Mail, mail), (Verb::Rcpt, rcpt), (Verb::Data, "DATA\r\n")], limits).await
+    }
+
+    /// Asks whether the relay would take mail for a `known` address, or else for the sender's own, and sends none. If not, the
+    /// refusals before it may not be those of their recipients.
+    pub(super) async fn accepts_another(&mut self, sender: &str, known: Option<String>, limits: Limits) -> bool {
+        let to = known.as_deref().filter(|known| known.is_ascii()).unwrap_or(sender);
+        let (mail, rcpt) = (format!("MAIL FROM:<{sender}>\r\n"), format!("RCPT TO:<{to}>\r\n"));
+        match self.send_commands(&[(Verb::Mail, &mail), (Verb::Rcpt, &rcpt)], limits).await {
+            Ok(()) => {
+                self.state = State::Refused;
+                true
+            }
+            Err(refused) => refused.hint == Some(Hint::NoMailbox),
+        }
+    }
+
+    async fn send_commands(&mut self, commands: &[(Verb, &str)], limits: Limits) -> Result<(), Refused> {
         let needs_reset = std::mem::replace(&mut self.state, State::Busy) == State::Refused;
-        let commands = &all[usize::from(!needs_reset)..];
+        let commands = [&[(Verb::Rset, "RSET\r\n")][..usize::from(needs_reset)], commands].concat();
         let is_pipelined = self.offers.has_capability(EXT_PIPELINING);
         let group: String = commands.iter().map(|(_, line)| *line).collect();
         for (index, (verb, line)) in commands.iter().enumerate() {
             let unsent = if is_pipelined { (index == 0).then_some(group.as_str()) } else { Some(*line) };
-            let reason = match self.reply(unsent, limits).await {
+            let reply = if index == 0 { limits.first_reply } else { limits.reply };
+            let reason = match self.reply(unsent, Limits { reply, ..limits }).await {
                 Ok(code) if verb.is_accepted_by(code) => continue,
                 Ok(code) => unexpected(code),
                 Err(reason) => reason,
             };
-            let refused = Refused { is_at_rcpt: *verb == Verb::Rcpt, ..self.refused(Stage::Envelope, reason) };
+            let refused = self.client.stream.refused(verb.step(), reason);
             if *verb == Verb::Rset || is_of_the_session(reason) {
-                let is_stale = index == 0 && refused.limit().is_none();
-                return Err(if is_stale { Refused { cause: Cause::Stale, ..refused } } else { refused });
+                let is_stale = refused.limit().is_none() && (index == 0 || reason != Reason::Timeout);
+                return Err(Refused { is_stale, ..refused });
             }
             let unanswered = if is_pipelined { &commands[index + 1..] } else { &[] };
             return Err(self.end_group(refused, unanswered, limits).await);
@@ -75,7 +103,7 @@ impl Connection {
                     }
                 }
                 // DATA never gets a 2xx. The replies are out of step, so the refusal may not be of this message.
-                (Verb::Data, Ok(200..300)) => return Refused::new(Stage::Envelope, Reason::Protocol, None),
+                (Verb::Data, Ok(200..300)) => return Refused::new(Step::Data, Reason::Protocol, None),
                 (_, Ok(200..300)) => has_recipient = true,
                 (_, Ok(code)) if !is_of_the_session(unexpected(code)) => {}
                 // This includes a 354 with a recipient, who would get an empty message if a dot followed.

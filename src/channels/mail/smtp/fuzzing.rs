@@ -10,10 +10,12 @@ use tokio::time::Instant;
 
 use super::config::StageTimeouts;
 use super::connection::{Connection, Opener, State, Stream};
-use super::judge::{Stage, judge};
+use super::envelope::Limits;
+use super::judge::Ruling;
 pub use super::model::check_matching;
 use super::patience::FixedTime;
 use super::resolver::Resolver;
+use super::term::Term;
 use crate::channels::mail::Message;
 use crate::outbound::NameFiles;
 
@@ -44,17 +46,21 @@ impl Session {
         let stream: Box<dyn Stream> = Box::new(stream);
         let (client, mut offers) = match self.0.greeted(stream, deadline).await {
             Ok(greeted) => greeted,
-            Err(reason) => return judge(Stage::Session, reason),
+            Err(refused) => return Outcome::retry(refused.reason),
         };
         offers.capabilities &= !EXT_PIPELINING;
         let mut connection = Connection { client, offers, state: State::Ready };
         let login = Credentials::Plain { username: "mailer".into(), secret: "secret".into() };
         if let Err(reason) = self.0.log_in(&mut connection, &login, deadline).await {
-            return judge(Stage::Session, reason);
+            return Outcome::retry(reason);
         }
-        match connection.transact(message, deadline, deadline, &self.0.stages, &FixedTime).await {
+        let (reply, term) = (self.0.stages.reply, Term::begin(&FixedTime, Duration::from_secs(10)));
+        match connection.transact(message, Limits { first_reply: reply, reply, begin_by: deadline }, &term).await {
             Ok(()) => Outcome::Succeeded,
-            Err(refused) => refused.outcome(),
+            Err(refused) => match refused.ruling(false) {
+                Ruling::Bounce | Ruling::Unwanted => Outcome::failed(refused.reason),
+                Ruling::Elsewhere | Ruling::Retry => Outcome::retry(refused.reason),
+            },
         }
     }
 }

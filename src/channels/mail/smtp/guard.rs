@@ -7,8 +7,9 @@ use std::task::{Context, Poll, ready};
 use postrider_actors::{Reason, ReplyCode};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::hint::Hint;
+use super::judge::{Refused, Step};
 use super::reply::{Malformed, ReplyReader};
-use super::status::Passing;
 
 /// The fault that ended the session. It is the inner error of the I/O error that the guard returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -65,15 +66,15 @@ pub(super) struct Guarded<S> {
     input: Vec<u8>,
     /// The part of a whole reply that has not been handed out yet.
     output: Vec<u8>,
-    /// The kind of the last reply, if it is a refusal that may pass.
-    passing: Option<Passing>,
+    /// The hint of the last reply.
+    hint: Option<Hint>,
 }
 
 impl<S> Guarded<S> {
     /// A new connection, on which the relay speaks first.
     pub(super) fn awaiting_greeting(stream: S) -> Self {
         let (reader, input, output) = (ReplyReader::default(), Vec::new(), Vec::new());
-        Self { stream, turn: Turn::Relay, reader, input, output, passing: None }
+        Self { stream, turn: Turn::Relay, reader, input, output, hint: None }
     }
 
     /// A connection whose TLS has just been set up after STARTTLS, on which the client speaks first.
@@ -88,20 +89,12 @@ impl<S> Guarded<S> {
 
     /// Lets the next read take the reply to the next command of a group that was written at once.
     pub(super) fn expect_next_reply(&mut self) {
-        (self.turn, self.passing) = (Turn::Relay, None);
+        (self.turn, self.hint) = (Turn::Relay, None);
     }
 
-    /// The kind of the reply to the last command, if it is a refusal that may pass.
-    pub(super) fn passing(&self) -> Option<Passing> {
-        self.passing
-    }
-
-    /// Adds to `reason` the limit that the last reply named, if any.
-    pub(super) fn with_limit(&self, reason: Reason) -> Reason {
-        match (reason, self.passing) {
-            (Reason::Code(code), Some(Passing::Limit(limit))) => Reason::Code(code.with_kind(limit.kind())),
-            _ => reason,
-        }
+    /// The failure of `step`, with the hint of the reply to the last command.
+    pub(super) fn refused(&self, step: Step, reason: Reason) -> Refused {
+        Refused::new(step, reason, self.hint)
     }
 
     /// The inner stream, for a TLS handshake.
@@ -118,7 +111,7 @@ impl<S> Guarded<S> {
         for byte in &self.input {
             taken += 1;
             if let Some(reply) = self.reader.push(*byte)? {
-                (self.output, self.passing) = (reply.wire, reply.passing);
+                (self.output, self.hint) = (reply.wire, reply.hint);
                 break;
             }
         }
@@ -181,7 +174,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
         let this = self.get_mut();
         if this.turn == Turn::Client {
             this.check_quiet(cx)?;
-            (this.turn, this.passing) = (Turn::Relay, None);
+            (this.turn, this.hint) = (Turn::Relay, None);
         }
         Pin::new(&mut this.stream).poll_write(cx, bytes)
     }

@@ -1,12 +1,12 @@
-//! Turns the end of a session into an outcome: one table for everything that a relay says or does.
+//! Decides whose a refusal is. The step says it, unless evidence shows that the relay refuses all mail.
 
 use mail_send::Error;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
 use super::guard::Fault;
+use super::hint::Hint;
 use super::limit::Limit;
-use super::patience::Pace;
-use super::status::Passing;
+use crate::model::cause::Cause;
 use crate::outbound::connect::is_tls;
 
 /// The point that an attempt had reached.
@@ -14,84 +14,133 @@ use crate::outbound::connect::is_tls;
 pub enum Stage {
     /// Before MAIL. A reply is about the relay or this client, never about the message.
     Session,
-    /// MAIL, RCPT and DATA. A reply is about the message, and nothing of the message has been sent.
+    /// MAIL, RCPT and DATA. Nothing of the message has been sent.
     Envelope,
     /// From the 354 on. The relay may have the message, whatever its reply was.
     Data,
 }
 
-/// Why a relay did not accept a message, and the stage that the attempt had reached.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Refused {
-    /// At [`Stage::Session`], this relay can never accept the message.
-    pub(super) stage: Stage,
-    pub(super) reason: Reason,
-    pub(super) cause: Cause,
-    /// It answers RCPT, so it is most likely about the recipient.
-    pub(super) is_at_rcpt: bool,
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Step {
+    Connect,
+    /// The greeting, EHLO and TLS.
+    Greeting,
+    Login,
+    Mail,
+    Rcpt,
+    /// DATA and the message.
+    Data,
+    /// The answer to the whole message.
+    Dot,
 }
 
-/// The part of a refusal that decides about the next attempt.
+/// Why a relay did not accept a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
-    /// The basic code and the stage decide.
-    Usual,
-    /// It may pass, whatever the basic code is.
-    Passing(Passing),
-    /// The relay has the whole message and did not answer.
-    Unanswered,
-    /// The first command failed in a way that says nothing about the message. A kept connection may have ended while
-    /// it was idle.
-    Stale,
+pub(super) struct Refused {
+    pub(super) step: Step,
+    pub(super) reason: Reason,
+    pub(super) hint: Option<Hint>,
+    /// An operator sees this beside the reason.
+    pub(super) cause: Option<Cause>,
+    /// The session ended before the message. A kept connection may only have been idle for too long, or have carried enough.
+    pub(super) is_stale: bool,
+}
+
+/// The fate of a refused message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ruling {
+    /// It goes to the next relay, or else is retried.
+    Elsewhere,
+    /// It goes to the next relay, and fails if none wants it.
+    Unwanted,
+    /// It is retried, and no other relay gets it now.
+    Retry,
+    /// It fails at once.
+    Bounce,
 }
 
 impl Refused {
-    /// A refusal by a reply, which may be `passing`, or a failure without one.
-    pub(super) fn new(stage: Stage, reason: Reason, passing: Option<Passing>) -> Self {
-        let usual = Self { stage, reason, cause: Cause::Usual, is_at_rcpt: false };
-        let Reason::Code(code) = reason else { return usual };
-        match passing {
-            Some(passing) if matches!(passing, Passing::Limit(_)) || !is_of_the_login(code) => {
-                Self { reason: Reason::Code(code.with_kind(passing.kind())), cause: Cause::Passing(passing), ..usual }
+    pub(super) fn new(step: Step, reason: Reason, hint: Option<Hint>) -> Self {
+        let hint = hint.filter(|_| matches!(reason, Reason::Code(_)));
+        let reason = match (reason, hint.and_then(|hint| hint.kind(step))) {
+            (Reason::Code(code), Some(kind)) if !is_of_the_login(code) || matches!(hint, Some(Hint::Limit(_))) => {
+                Reason::Code(code.with_kind(kind))
             }
-            _ => usual,
-        }
-    }
-
-    /// Whether another relay may accept the message: this one refuses the sender, and says so in a reply.
-    pub(super) fn is_of_the_sender(&self) -> bool {
-        self.cause == Cause::Passing(Passing::SenderRefused)
+            _ => reason,
+        };
+        let cause = match (step, reason) {
+            (_, Reason::Code(code)) if code.kind().is_some() => None,
+            (Step::Login, Reason::Code(code)) if code.get() >= 500 => Some(Cause::LoginRefused),
+            (Step::Greeting | Step::Login, Reason::Code(_)) => Some(Cause::SessionRefused),
+            (_, Reason::Code(code)) if is_of_the_login(code) => Some(Cause::LoginRefused),
+            (Step::Mail, Reason::Code(code)) if code.get() != 552 => Some(Cause::MailRefused),
+            (_, Reason::Code(_)) => None,
+            (Step::Dot, _) => Some(Cause::Unanswered),
+            (Step::Greeting, Reason::Timeout) => Some(Cause::SlowGreeting),
+            (Step::Login | Step::Mail | Step::Rcpt | Step::Data, Reason::Timeout) => Some(Cause::SlowAnswer),
+            _ => None,
+        };
+        Self { step, reason, hint, cause, is_stale: false }
     }
 
     pub(super) fn limit(&self) -> Option<Limit> {
-        if let Cause::Passing(Passing::Limit(limit)) = self.cause { Some(limit) } else { None }
+        if let Some(Hint::Limit(limit)) = self.hint { Some(limit) } else { None }
     }
 
-    pub(super) fn outcome(&self) -> Outcome {
-        match self.cause {
-            Cause::Usual | Cause::Stale => judge(self.stage, self.reason),
-            Cause::Passing(_) | Cause::Unanswered => Outcome::retry(self.reason),
-        }
+    /// Whether the relay named a limit before it knew a recipient.
+    pub(super) fn is_limit_for_all(&self) -> bool {
+        self.step <= Step::Mail && self.limit().is_some()
     }
 
-    pub(super) fn pace(&self) -> Pace {
-        match self.cause {
-            Cause::Usual | Cause::Stale => Pace::Usual,
-            Cause::Passing(_) => Pace::Late,
-            Cause::Unanswered => Pace::Unanswered,
+    pub(super) fn code(&self) -> Option<u16> {
+        if let Reason::Code(code) = self.reason { Some(code.get()) } else { None }
+    }
+
+    pub(super) fn is_final(&self) -> bool {
+        matches!(self.reason, Reason::Code(code) if is_final(code))
+    }
+
+    /// Whether the fault lasts until an operator fixes it: the login or its file, or the relay's certificate.
+    pub(super) fn wants_mending(&self) -> bool {
+        matches!(self.reason, Reason::Tls | Reason::Secret)
+            || matches!(self.cause, Some(Cause::LoginRefused | Cause::WantsToken))
+    }
+
+    /// Whether this 5xx is retried only after a long wait. Urgent mail cannot wait that long for a fault of the relay.
+    pub(super) fn is_late(&self, ruling: Ruling, is_bulk: bool) -> bool {
+        self.is_final() && self.step >= Step::Mail && (is_bulk || ruling == Ruling::Retry)
+    }
+
+    /// Whether it is a reply that other mail may get as well.
+    pub(super) fn may_be_of_all(&self) -> bool {
+        self.code().is_some() && !matches!(self.hint, Some(Hint::NoMailbox | Hint::Unfit))
+    }
+
+    /// `is_of_all`: the relay refuses one recipient after another at this step.
+    pub(super) fn ruling(&self, is_of_all: bool) -> Ruling {
+        match (self.step, self.hint) {
+            (_, Some(Hint::Unfit)) => Ruling::Unwanted,
+            (Step::Dot, _) if self.code().is_none() => Ruling::Retry,
+            // The size is a parameter of MAIL (RFC 1870 6.1).
+            (Step::Mail, None) if self.code() == Some(552) => Ruling::Unwanted,
+            _ if self.step <= Step::Mail || is_of_all => Ruling::Elsewhere,
+            (_, Some(Hint::MailboxFull)) => Ruling::Retry,
+            _ if !self.is_final() => Ruling::Elsewhere,
+            (_, Some(Hint::NoMailbox)) | (Step::Rcpt, None) => Ruling::Bounce,
+            (_, None) => Ruling::Unwanted,
+            (_, Some(_)) => Ruling::Elsewhere,
         }
     }
 }
 
-/// Judges a refusal or a failure without an enhanced status code (RFC 5321 4.2.1, 4.2.4.2; RFC 4954 6 for 530, 534 and
-/// 535, which are about the login).
+/// Judges a refusal or a failure by its basic code alone (RFC 5321 4.2.1, 4.2.4.2; RFC 4954 6 for 530, 534 and 535, which
+/// are about the login). [`Smtp`](super::Smtp) also weighs the step, and the replies to other mail.
 ///
 /// A 5xx at MAIL or later fails, except for those three codes. Everything else may pass by itself and is retried: a
 /// 4xx, a timeout, a connection, TLS or protocol error, and any refusal before MAIL.
 pub const fn judge(stage: Stage, reason: Reason) -> Outcome {
     match (stage, reason) {
-        (Stage::Session, _) => Outcome::retry(reason),
-        (_, Reason::Code(code)) if is_final(code) => Outcome::failed(reason),
+        (Stage::Envelope | Stage::Data, Reason::Code(code)) if is_final(code) => Outcome::failed(reason),
         _ => Outcome::retry(reason),
     }
 }
@@ -100,7 +149,7 @@ const fn is_final(code: ReplyCode) -> bool {
     matches!(code.get(), 500..=599) && !is_of_the_login(code)
 }
 
-pub(super) const fn is_of_the_login(code: ReplyCode) -> bool {
+const fn is_of_the_login(code: ReplyCode) -> bool {
     matches!(code.get(), 530 | 534 | 535)
 }
 
@@ -110,15 +159,6 @@ pub(super) const fn is_of_the_session(reason: Reason) -> bool {
     match reason {
         Reason::Code(code) => code.get() == 421 || is_of_the_login(code),
         _ => true,
-    }
-}
-
-/// Whether the fault lasts until an operator fixes it: the login or its file, or the relay's certificate.
-pub(super) const fn wants_mending(reason: Reason) -> bool {
-    match reason {
-        Reason::Code(code) => is_of_the_login(code),
-        Reason::Tls | Reason::Secret => true,
-        _ => false,
     }
 }
 

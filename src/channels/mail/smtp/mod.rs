@@ -1,18 +1,18 @@
 //! Hands messages to relays by SMTP (RFC 5321) and judges their answers. The mailer calls it for each attempt.
 //!
 //! One attempt passes through these steps: `wire` (a last check of the message) -> `standing` (the order of the relays)
-//! -> `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up, connect, TLS, EHLO, AUTH,
-//! through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) -> `judge`. `guard` sits
-//! between mail-send and the relay and lets only whole, bounded, well-formed replies through.
+//! -> for each relay a `visit`: `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up, connect,
+//! TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) ->
+//! `judge`. `guard` sits between mail-send and the relay and lets only whole, bounded, well-formed replies through.
 //!
 //! Guarantees:
 //!
-//! - A relay accepts a message at most once in an attempt. Until the relay answers DATA, a relay that cannot be used, or that
-//!   ends or breaks off the session, is skipped for the next one. From the 354 on, only a relay that refuses the sender
-//!   or names a limit in a reply is. If the result is unknown, the queue makes another attempt, late and with the same bytes and
-//!   Message-ID. So a relay whose answer is lost may get the message twice.
-//! - A limit slows the relay for all messages, and fails none. The message that met it is offered again.
-//! - The e-mail channels give a relay ten minutes to answer the final dot (RFC 5321 4.5.3.2.6). Meanwhile, other
+//! - A relay accepts a message at most once in an attempt. The next relay gets it only if this one surely does not have
+//!   it. If that is unknown, the queue makes another attempt, with the same bytes and Message-ID. So a relay whose answer is
+//!   lost may get the message twice.
+//! - The step says whose a refusal is, and no wording does. A refusal of all mail does not fail the queue, and a refusal of one
+//!   recipient holds up no other. `simulation` checks this against a sender that only retries.
+//! - The e-mail channels give a relay up to ten minutes to answer the final dot (RFC 5321 4.5.3.2.6). Meanwhile, other
 //!   messages try it last.
 //! - A relay that is set up with TLS is used only with TLS: no fallback, no login and no message in clear.
 //! - A connection carries one transaction at a time, in two round trips if the relay offers PIPELINING. It is
@@ -31,6 +31,7 @@ mod envelope;
 #[cfg(fuzzing)]
 pub mod fuzzing;
 mod guard;
+mod hint;
 mod judge;
 mod limit;
 mod login;
@@ -44,15 +45,18 @@ mod reply;
 mod resolver;
 mod send;
 mod sharing;
+#[cfg(test)]
+mod simulation;
 mod standing;
-mod status;
+mod term;
 mod transaction;
+mod visit;
 mod wire;
 
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
+pub(crate) use self::hint::{ERRORS, NO_RELAY};
 pub use self::judge::{Stage, judge};
-pub(crate) use self::patience::{Pace, Patience, Priority, Wait};
+pub(crate) use self::patience::{Facts, LARGE, Pace, Patience, Wait};
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
 pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
 pub use self::send::Smtp;
-pub(crate) use self::status::{ERRORS, NO_RELAY};

@@ -8,13 +8,14 @@ use std::time::Duration;
 use postrider_actors::{DeliveryId, Reason};
 use smtp_proto::EXT_PIPELINING;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
-use tokio::time::Instant;
 
-use super::config::StageTimeouts;
 use super::connection::over;
-use super::judge::{Cause, unexpected};
+use super::envelope::Limits;
+use super::judge::unexpected;
 use super::patience::FixedTime;
+use super::term::Term;
 use crate::channels::mail::{Draft, EmailAddress, Mailbox, Message, compose};
+use crate::model::cause::Cause;
 
 const MESSAGES: usize = 6;
 
@@ -54,13 +55,13 @@ pub async fn check_matching(choices: &[u8]) {
             let mut connection = over(ours, if is_pipelined { EXT_PIPELINING } else { 0 });
             loop {
                 fate.take();
-                let (message, deadline) = (message(current.get()), Instant::now() + Duration::from_secs(60));
-                let end =
-                    connection.transact(&message, deadline, deadline, &StageTimeouts::default(), &FixedTime).await;
+                let (reply, term) = (Duration::from_secs(4), Term::begin(&FixedTime, Duration::from_secs(60)));
+                let limits = Limits { first_reply: reply, reply, begin_by: term.begin_by() };
+                let end = connection.transact(&message(current.get()), limits, &term).await;
                 let expected = fate.get();
                 assert_eq!(Some(end.map_err(|refused| refused.reason)), expected.end);
                 let is_open = expected.has_the_message && end.is_err_and(|end| !matches!(end.reason, Reason::Code(_)));
-                assert_eq!(end.is_err_and(|refused| refused.cause == Cause::Unanswered), is_open);
+                assert_eq!(end.is_err_and(|refused| refused.cause == Some(Cause::Unanswered)), is_open);
                 if !connection.can_go_on() || current.get() + 1 == MESSAGES {
                     break;
                 }
@@ -83,8 +84,8 @@ pub async fn check_matching(choices: &[u8]) {
     }
 }
 
-fn message(number: usize) -> Message {
-    let address = |name: &str| EmailAddress::parse(&format!("{name}{number}@mail.example")).unwrap();
+pub(super) fn message(number: usize) -> Message {
+    let address = |name: &str| EmailAddress::parse(&format!("{name}-{number}@mail.example")).unwrap();
     let draft = Draft {
         delivery: DeliveryId::from_uuid(uuid::Uuid::nil()),
         date: chrono::DateTime::UNIX_EPOCH,
@@ -117,12 +118,12 @@ impl Relay<'_, '_> {
                     }
                 }
                 _ if line.starts_with("MAIL") => {
-                    assert_eq!(line, format!("MAIL FROM:<from{number}@mail.example>\r\n"));
+                    assert_eq!(line, format!("MAIL FROM:<from-{number}@mail.example>\r\n"));
                     assert!(!self.has_sender && !self.has_recipient, "MAIL inside a transaction");
                     self.has_sender = self.reply(250, true).await?;
                 }
                 _ => {
-                    assert_eq!(line, format!("RCPT TO:<to{number}@mail.example>\r\n"));
+                    assert_eq!(line, format!("RCPT TO:<to-{number}@mail.example>\r\n"));
                     self.has_recipient = self.reply(250, self.has_sender).await?;
                 }
             }

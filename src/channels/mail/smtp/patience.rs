@@ -1,4 +1,4 @@
-//! Lets an attempt wait for a slow relay, and says how urgent it is and how late the next one should come.
+//! The times of one attempt: how urgent it is, how long a relay may take, and how late the next one comes.
 
 use std::time::Duration;
 
@@ -6,6 +6,17 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 
 use crate::queue::Reads;
+
+/// A message with more bytes keeps a connection busy for long.
+pub(crate) const LARGE: usize = 1024 * 1024;
+const FRESH: Duration = Duration::from_secs(2);
+const RECENT: Duration = Duration::from_secs(15);
+/// The shortest and the longest wait of a mail that has met a relay's limit.
+const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(60));
+/// The time that a message gets again and again while the relay takes it (RFC 5321 4.5.3.2.5).
+const FOR_BLOCKS: Duration = Duration::from_secs(180);
+/// No pause holds back a mail that has less time left, and no relay gets less for its answer.
+const LAST_CHANCE: Duration = Duration::from_secs(15);
 
 /// A message's rank at a relay with limits. The least goes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +27,6 @@ pub(crate) enum Priority {
     Recent,
     /// Older mail. It may be an unmarked batch.
     Backlog,
-    /// Mail that keeps a connection busy for long.
     Large,
     Bulk,
     LargeBulk,
@@ -37,38 +47,94 @@ impl Priority {
 pub(crate) enum Pace {
     /// After the usual backoff.
     Usual,
-    /// Not soon, because the cause lasts for hours.
+    /// Not soon, because the relay has said no for good and only Postrider doubts that.
     Late,
-    /// Late and seldom: the relay has the whole message and may have accepted it, so each attempt may be a repeat.
+    /// The relay has the whole message and may have accepted it, so the next attempt may be a repeat.
     Unanswered,
 }
 
 /// The reason why an attempt needs more time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wait {
+    /// The steps before the message need this much.
+    Steps(Duration),
     /// The relay is still taking the message, block by block.
     Blocks,
     /// The relay has the whole message.
     Answer,
 }
 
-/// The attempt that sends a message, as the SMTP client needs it.
+/// The queue's knowledge of a message.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Facts {
+    pub(crate) is_bulk: bool,
+    /// `None` outside a channel.
+    pub(crate) age: Option<Duration>,
+    pub(crate) expires: Option<Instant>,
+    /// An earlier attempt got no answer to the whole message.
+    pub(crate) was_unanswered: bool,
+    pub(crate) can_extend: bool,
+}
+
+impl Facts {
+    pub(super) fn priority(&self, bytes: usize) -> Priority {
+        match (self.is_bulk, bytes > LARGE, self.age) {
+            (true, true, _) => Priority::LargeBulk,
+            (true, false, _) => Priority::Bulk,
+            (false, true, _) => Priority::Large,
+            (false, false, Some(age)) if age <= FRESH => Priority::Fresh,
+            (false, false, Some(age)) if age > RECENT => Priority::Backlog,
+            (false, false, _) => Priority::Recent,
+        }
+    }
+
+    fn left(&self) -> Duration {
+        self.expires.map_or(Duration::MAX, |expires| expires - Instant::now())
+    }
+
+    pub(super) fn is_last_chance(&self) -> bool {
+        self.left() < LAST_CHANCE
+    }
+
+    pub(super) fn wait_at_limit(&self) -> Duration {
+        self.age.map_or(AT_A_LIMIT.1, |age| (age / 4).clamp(AT_A_LIMIT.0, AT_A_LIMIT.1))
+    }
+
+    /// The least wait before a retry. A long one doubles the age, but leaves time for another attempt. Each attempt may be a
+    /// repeat, so only one comes in the last third of the mail's life: just before its end.
+    pub(crate) fn least_wait(&self, pace: Pace, longest_backoff: Duration) -> Duration {
+        let is_long = pace == Pace::Late || (pace == Pace::Unanswered && (self.is_bulk || self.was_unanswered));
+        let (age, left) = (self.age.unwrap_or_default(), self.left());
+        match longest_backoff.max(age) {
+            _ if !is_long => Duration::ZERO,
+            long if self.is_last_chance() => long,
+            long => long.min(if left > age / 2 { left / 2 } else { left - LAST_CHANCE * 2 / 3 }),
+        }
+    }
+
+    /// The wait for an answer leaves half of the message's time to another attempt.
+    pub(crate) fn time_for(&self, wait: Wait, answer_timeout: Duration) -> Duration {
+        match wait {
+            Wait::Steps(time) => time,
+            Wait::Blocks => FOR_BLOCKS,
+            Wait::Answer => answer_timeout.min(LAST_CHANCE.max(self.left() / 2)),
+        }
+    }
+}
+
+/// The attempt that sends a message, as the SMTP client needs it. The defaults are those of a call outside a channel.
 #[async_trait]
 pub(crate) trait Patience: Send + Sync {
     /// Asks for time to wait for a relay. Returns when the wait must end; `None` if the old time limit stays.
-    async fn more_time(&self, wait: Wait) -> Option<Instant>;
-
-    /// Sets how soon the next attempt may follow, if this one ends now without success.
-    fn set_pace(&self, pace: Pace);
-
-    /// The place in line of a message with so many bytes.
-    fn priority(&self, _bytes: usize) -> Priority {
-        Priority::Fresh
+    async fn more_time(&self, _wait: Wait) -> Option<Instant> {
+        None
     }
 
-    /// How long the message is deferred after it has met a limit.
-    fn wait_at_limit(&self) -> Duration {
-        Duration::from_secs(60)
+    /// Sets how soon the next attempt may follow, if this one ends now without success.
+    fn set_pace(&self, _pace: Pace) {}
+
+    fn facts(&self) -> Facts {
+        Facts { is_bulk: false, age: None, expires: None, was_unanswered: false, can_extend: false }
     }
 
     /// The database through which replicas share the relays.
@@ -80,11 +146,4 @@ pub(crate) trait Patience: Send + Sync {
 /// An attempt with a fixed time limit, whose caller decides about the next one.
 pub(super) struct FixedTime;
 
-#[async_trait]
-impl Patience for FixedTime {
-    async fn more_time(&self, _: Wait) -> Option<Instant> {
-        None
-    }
-
-    fn set_pace(&self, _: Pace) {}
-}
+impl Patience for FixedTime {}

@@ -2,8 +2,8 @@
 
 use postrider_actors::ReplyCode;
 
+use super::hint::{EnhancedStatus, Hint};
 use super::limit::Limit;
-use super::status::{EnhancedStatus, Passing};
 
 /// The most bytes of one reply, line ends included. A longer reply is malformed.
 pub const MAX_REPLY_BYTES: usize = 128 * 1024;
@@ -27,8 +27,8 @@ pub(super) struct Malformed;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Reply {
     pub(super) code: ReplyCode,
-    /// The kind of refusal, by its words or else by its first enhanced status code.
-    pub(super) passing: Option<Passing>,
+    /// By its words, or else by its first enhanced status code. A dead address stays dead, whatever words it has.
+    pub(super) hint: Option<Hint>,
     /// The reply in the form that mail-send reads: CRLF after each line, a space after the last code, only printable
     /// ASCII. The text is dropped unless a client must read it.
     pub(super) wire: Vec<u8>,
@@ -84,8 +84,9 @@ impl ReplyReader {
             return Ok(None);
         }
         let (code, wire) = (ReplyCode::new(code).ok_or(Malformed)?, std::mem::take(&mut self.wire));
-        let passing = self.limit.map(Passing::Limit).or_else(|| self.status?.passing());
-        let reply = Reply { code, passing, wire };
+        let by_status = self.status.and_then(EnhancedStatus::hint);
+        let hint = self.limit.filter(|_| by_status != Some(Hint::NoMailbox)).map(Hint::Limit).or(by_status);
+        let reply = Reply { code, hint, wire };
         *self = Self::default();
         Ok(Some(reply))
     }

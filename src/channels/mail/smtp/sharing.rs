@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::budget::{Budget, LOOK_EVERY, SharedBudget};
 use super::closing::Closing;
@@ -56,12 +56,13 @@ impl Sharing {
     /// Returns whether there is a reason to look again.
     async fn look(&self, relay: usize, reads: &Reads) -> bool {
         let (budget, pool) = (&self.budgets[relay], &self.pool);
-        let own = budget.requests();
-        if !budget.is_in_use() && pool.idle(relay) == 0 && own == Default::default() {
+        let own = budget.law().requests(Instant::now());
+        if !budget.law().is_in_use() && pool.idle(relay) == 0 && own == Default::default() {
             return false;
         }
-        let Ok(requests) = self.shared[relay].exchange(reads, own).await else { return budget.is_in_use() };
-        let spare = budget.hear(requests, pool.idle(relay), pool.idle_for(relay, UNUSED_AFTER));
+        let Ok(requests) = self.shared[relay].exchange(reads, own).await else { return budget.law().is_in_use() };
+        let spare =
+            budget.change(|law, now| law.hear(requests, pool.idle(relay), pool.idle_for(relay, UNUSED_AFTER), now));
         for connection in pool.shed(relay, spare) {
             connection.quit().await;
         }

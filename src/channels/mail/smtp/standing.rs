@@ -1,52 +1,94 @@
-//! Orders the relays for an attempt.
+//! Remembers for each relay whether it has failed, and whether it refuses all mail.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::judge::{Refused, Step};
+
 /// How long a relay is tried last after it could not be used.
 pub(super) const TRIED_LAST: Duration = Duration::from_secs(30);
+/// A refusal is of all mail once so many recipients have met it, with no success between.
+const WITNESSES: usize = 3;
 
-/// The time of each relay's last failure, by this process's monotonic clock. A restart forgets it.
-pub(super) struct Standing {
-    failed_at: Mutex<Vec<Option<Instant>>>,
+/// By this process's monotonic clock. A restart forgets it.
+pub(super) struct Standing(Mutex<Vec<Record>>);
+
+#[derive(Clone, Default)]
+struct Record {
+    /// The last failure, unless the relay has worked since.
+    failed_at: Option<Instant>,
+    witnesses: Vec<Witness>,
+    /// The address of the last accepted message.
+    welcome: Option<String>,
+}
+
+#[derive(Clone)]
+struct Witness {
+    /// The step, and whether the refusal was final.
+    met: (Step, bool),
+    /// A hash of the address.
+    recipient: u64,
+    at: Instant,
 }
 
 impl Standing {
     pub(super) fn new(relays: usize) -> Self {
-        Self { failed_at: Mutex::new(vec![None; relays]) }
+        Self(Mutex::new(vec![Record::default(); relays]))
     }
 
     /// The relays in order of preference, but those that failed recently come last.
     pub(super) fn order(&self) -> Vec<usize> {
-        let failed_at = self.lock();
-        let mut order: Vec<usize> = (0..failed_at.len()).collect();
-        order.sort_by_key(|relay| failed_at[*relay].is_some_and(is_recent)); // stable
+        let records = self.lock();
+        let mut order: Vec<usize> = (0..records.len()).collect();
+        order.sort_by_key(|relay| records[*relay].failed_at.filter(is_recent)); // stable
         order
     }
 
     pub(super) fn has_failed(&self, relay: usize) -> bool {
-        self.lock()[relay].is_some_and(is_recent)
+        self.lock()[relay].failed_at.is_some()
     }
 
     /// Notes that a relay could not be used. Returns whether this is news: it had not failed recently.
     pub(super) fn failed(&self, relay: usize) -> bool {
-        let before = self.lock()[relay].replace(Instant::now());
-        !before.is_some_and(is_recent)
+        self.lock()[relay].failed_at.replace(Instant::now()).filter(is_recent).is_none()
     }
 
-    /// Notes that a relay took part in a transaction.
-    pub(super) fn worked(&self, relay: usize) {
-        self.lock()[relay] = None;
+    /// Notes a refusal, and returns whether it is of all mail.
+    pub(super) fn refused(&self, relay: usize, refused: &Refused, recipient: u64) -> bool {
+        let (witnesses, met) = (&mut self.lock()[relay].witnesses, (refused.step, refused.is_final()));
+        witnesses.retain(|one| (one.met, one.recipient) != (met, recipient));
+        let others = witnesses.iter().filter(|one| one.met == met).count();
+        if let Some(oldest) = witnesses.iter().position(|one| one.met == met).filter(|_| others == WITNESSES) {
+            witnesses.remove(oldest);
+        }
+        witnesses.push(Witness { met, recipient, at: Instant::now() });
+        others + 1 >= WITNESSES
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Option<Instant>>> {
-        self.failed_at.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Notes that mail has passed all steps up to `step`. That refutes the refusals from before it `began`.
+    pub(super) fn passed(&self, relay: usize, step: Step, began: Instant) {
+        self.lock()[relay].witnesses.retain(|one| one.met.0 > step || one.at > began);
+    }
+
+    pub(super) fn accepted(&self, relay: usize, recipient: String, began: Instant) {
+        self.passed(relay, Step::Dot, began);
+        let record = &mut self.lock()[relay];
+        (record.failed_at, record.welcome) = (None, Some(recipient));
+    }
+
+    /// An address that the relay is known to accept.
+    pub(super) fn welcome(&self, relay: usize) -> Option<String> {
+        self.lock()[relay].welcome.clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Record>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn is_recent(failed_at: Instant) -> bool {
+fn is_recent(failed_at: &Instant) -> bool {
     failed_at.elapsed() < TRIED_LAST
 }
 
@@ -69,7 +111,7 @@ mod tests {
         advance(TRIED_LAST).await;
         assert_eq!(standing.order(), [0, 1, 2]);
         assert!(standing.failed(0));
-        standing.worked(0);
+        standing.accepted(0, "ada@rcpt.example".into(), Instant::now());
         assert_eq!(standing.order(), [0, 1, 2]);
     }
 }

@@ -5,51 +5,39 @@ use postrider_actors::{Reason, ReplyCode};
 use smtp_proto::{EXT_8BIT_MIME, EXT_SIZE, EXT_SMTP_UTF8};
 use tokio::time::Instant;
 
-use super::config::StageTimeouts;
 use super::connection::{Connection, State};
 use super::data;
 use super::envelope::Limits;
-use super::judge::{Cause, Refused, Stage, is_of_the_session};
-use super::patience::{Pace, Patience};
-use super::status::{NO_8BITMIME, TOO_LARGE};
+use super::hint::{Hint, NO_8BITMIME, TOO_LARGE};
+use super::judge::{Refused, Step, is_of_the_session};
+use super::patience::Pace;
+use super::term::Term;
 use super::wire::written;
 use crate::channels::mail::Message;
 
 impl Connection {
-    /// Sends a message once, and not at all if the relay does not ask for it by `begin_by`. After that the relay has
-    /// all the time up to the deadline, and then what `patience` gives it, because a message whose answer comes too late
-    /// is sent again.
-    pub(super) async fn transact(
-        &mut self,
-        message: &Message,
-        begin_by: Instant,
-        deadline: Instant,
-        stages: &StageTimeouts,
-        patience: &dyn Patience,
-    ) -> Result<(), Refused> {
+    /// Sends a message once, and not at all if the relay does not ask for it in time. After that the relay has the rest of the
+    /// term, and then what can be added to it, because a message whose answer comes too late is sent again.
+    pub(super) async fn transact(&mut self, message: &Message, limits: Limits, term: &Term<'_>) -> Result<(), Refused> {
         let encoded = self.lacks_for(message).and_then(|_| message.seven_bit());
         let message = encoded.as_ref().unwrap_or(message);
-        let parameters = self.parameters(message).map_err(|reason| Refused::new(Stage::Session, reason, None))?;
-        let mail = format!("MAIL FROM:<{}>{parameters}\r\n", written(message.from()));
+        let unfit =
+            |reason| Refused { step: Step::Mail, reason, hint: Some(Hint::Unfit), cause: None, is_stale: false };
+        let mail = format!("MAIL FROM:<{}>{}\r\n", written(message.from()), self.parameters(message).map_err(unfit)?);
         let rcpt = format!("RCPT TO:<{}>\r\n", written(message.to()));
-        self.send_envelope(&mail, &rcpt, Limits { reply: stages.reply, begin_by }).await?;
-        let written = self.write_data(message.bytes(), deadline, patience).await;
-        let deadline = written.map_err(|reason| self.refused(Stage::Data, reason))?;
-        patience.set_pace(Pace::Unanswered);
-        let answer = self.answer(deadline, patience).await;
+        self.send_envelope(&mail, &rcpt, limits).await?;
+        let is_in_time = Instant::now() <= term.begin_by();
+        let written = if is_in_time { self.write_data(message.bytes(), term).await } else { Err(Reason::Timeout) };
+        let deadline = written.map_err(|reason| Refused::new(Step::Data, reason, None))?;
+        term.patience.set_pace(Pace::Unanswered);
+        let answer = self.answer(deadline, term).await;
         match answer {
             Ok(()) => self.state = State::Ready,
             Err(reason) if !is_of_the_session(reason) => self.state = State::Refused,
             Err(_) => {}
         }
-        answer.map_err(|reason| match reason {
-            Reason::Code(_) => self.refused(Stage::Data, reason),
-            _ => Refused { stage: Stage::Data, reason, cause: Cause::Unanswered, is_at_rcpt: false },
-        })
-    }
-
-    pub(super) fn refused(&self, stage: Stage, reason: Reason) -> Refused {
-        Refused::new(stage, reason, self.client.stream.passing())
+        term.patience.set_pace(Pace::Usual);
+        answer.map_err(|reason| self.client.stream.refused(Step::Dot, reason))
     }
 
     /// Names the extension that the message needs and the relay does not offer.

@@ -105,39 +105,55 @@ async fn a_relay_that_answers_after_the_lease_gets_one_copy() {
 }
 
 #[tokio::test]
-async fn a_message_whose_answer_never_came_is_sent_again_late_and_seldom() {
+async fn a_message_whose_answer_never_came_is_sent_again_once_soon_and_then_seldom() {
     let idp = Idp::new().await;
     let delivery = notify(&idp).await;
     idp.mailbox.answer_after(Duration::from_secs(600));
     let subsystem = start(&idp, Some(Duration::from_millis(1))).await;
     keep_waiting(&idp, 1).await;
-    let (row, wait) = wait_after(&idp, delivery, 1).await;
+    keep_waiting(&idp, 2).await;
+    let (row, wait) = wait_after(&idp, delivery, 2).await;
     assert_eq!((row.status.as_str(), row.last_error.as_deref()), ("pending", Some("timeout")));
     assert!((3500..=3600).contains(&wait), "{wait} s instead of an hour");
     let later = "due_at = now(), ready_at = now(), status_since = status_since - interval '3 hours'";
     idp.execute(format!("update postrider.deliveries set {later}")).await;
-    keep_waiting(&idp, 2).await;
-    let (_, wait) = wait_after(&idp, delivery, 2).await;
+    keep_waiting(&idp, 3).await;
+    let (_, wait) = wait_after(&idp, delivery, 3).await;
     assert!((10_700..=11_100).contains(&wait), "{wait} s instead of three hours, its age");
     let received = idp.mailbox.received();
-    assert!(received.len() == 2 && received[0].bytes == received[1].bytes, "the same message, with its Message-ID");
+    assert!(received.len() == 3 && received[0].bytes == received[2].bytes, "the same message, with its Message-ID");
     subsystem.shut_down().await;
 }
 
 #[tokio::test]
-async fn an_unanswered_message_whose_sender_dies_waits_as_after_a_broken_connection() {
+async fn an_unanswered_message_whose_sender_dies_is_sent_again_soon_only_once() {
     let idp = Idp::new().await;
     let delivery = notify(&idp).await;
     idp.mailbox.answer_after(Duration::from_secs(600));
     let subsystem = start(&idp, None).await;
-    keep_waiting(&idp, 1).await;
-    until(&idp, "select due_at > now() + interval '300 s' from postrider.deliveries").await;
-    for index in SenderIndex::BOTH {
-        subsystem.kill(&ChildId::Sender("email".parse().unwrap(), index));
+    for messages in 1..=2 {
+        keep_waiting(&idp, messages).await;
+        until(&idp, "select due_at > now() + interval '300 s' from postrider.deliveries").await;
+        for index in SenderIndex::BOTH {
+            subsystem.kill(&ChildId::Sender("email".parse().unwrap(), index));
+        }
     }
-    let (row, wait) = wait_after(&idp, delivery, 1).await;
+    let (row, wait) = wait_after(&idp, delivery, 2).await;
     assert_eq!((row.leased_until, row.last_error.as_deref()), (None, Some("sender_died")));
     assert!((3500..=3600).contains(&wait), "{wait} s instead of an hour");
+    subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_long_wait_leaves_a_code_half_of_its_time() {
+    let idp = Idp::new().await;
+    let delivery = notify(&idp).await;
+    idp.execute("update postrider.deliveries set expires_at = now() + interval '10 minutes'").await;
+    idp.mailbox.refuse_saying("ada@rcpt.example", "552 5.2.2 The email account that you tried to reach is over quota.");
+    let subsystem = start(&idp, None).await;
+    let (row, wait) = wait_after(&idp, delivery, 1).await;
+    assert_eq!(row.status, "pending");
+    assert!((200..=300).contains(&wait), "{wait} s instead of five minutes");
     subsystem.shut_down().await;
 }
 

@@ -186,7 +186,7 @@ async fn smtp_message_41_a_refusal_leaves_the_connection_usable() {
     for point in [Point::Mail, Point::Rcpt, Point::Data, Point::DataEnd] {
         let server = Server::like(Script::clear().nth(point, 0, say("550 no"))).await;
         let smtp = Smtp::new(server.config()).unwrap();
-        let refused = Outcome::failed(code(550));
+        let refused = if point == Point::Mail { Outcome::retry(code(550)) } else { Outcome::failed(code(550)) };
         assert_eq!(smtp.send(&message()).await, refused, "{point:?}");
         assert_eq!(smtp.send(&message()).await, Outcome::Succeeded, "{point:?}");
         let verbs = server.log().only().verbs();

@@ -1,7 +1,5 @@
 //! The rows of tests/data/smtp_limits.csv against scripted relays.
 
-use std::time::Duration;
-
 use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider_actors::Outcome;
 
@@ -33,7 +31,7 @@ async fn saying(point: Point, reply: &str) -> (Server, Relay) {
 }
 
 #[tokio::test]
-async fn a_limit_defers_the_mail_at_every_step_and_a_refusal_that_looks_alike_does_not() {
+async fn a_limit_defers_the_mail_at_every_step_but_rcpt_and_a_refusal_that_looks_alike_does_not() {
     // With another relay to try, an attempt does not wait at a limit. So no time limit has to end it.
     let too_small = Server::like(Script::clear().offering(&["SIZE 10"])).await;
     for row in rows("smtp_limits.csv") {
@@ -50,7 +48,8 @@ async fn a_limit_defers_the_mail_at_every_step_and_a_refusal_that_looks_alike_do
                 Outcome::Deferred { reason, .. } => Some(reason.to_string()),
                 _ => None,
             };
-            assert_eq!(deferred.as_deref(), expected, "{} at {step}", row["id"]);
+            // At RCPT, the words may be about one mailbox.
+            assert_eq!(deferred.as_deref(), expected.filter(|_| point != Point::Rcpt), "{} at {step}", row["id"]);
         }
     }
 }
@@ -91,15 +90,13 @@ async fn a_quota_that_only_one_recipient_meets_does_not_stop_the_relay() {
 }
 
 #[tokio::test]
-async fn a_recipient_who_is_always_busy_is_tried_once_in_each_later_attempt() {
+async fn a_recipient_who_is_busy_is_tried_once_in_each_attempt() {
     let (server, relay) = saying(Point::Rcpt, "451 4.7.500 Server busy. Please try again later").await;
-    let smtp = Smtp::new(SmtpConfig { total_timeout: Duration::from_secs(2), ..config(vec![relay]) }).unwrap();
-    let tries =
-        || server.log().connections().iter().flat_map(|seen| seen.verbs()).filter(|verb| verb == "RCPT").count();
-    smtp.send(&message()).await;
-    let first = tries();
-    smtp.send(&message()).await;
-    assert!(first > 0 && tries() <= first + 1, "{first} tries, then {}", tries() - first);
+    let smtp = Smtp::new(config(vec![relay])).unwrap();
+    for _ in 0..4 {
+        assert!(matches!(smtp.send(&message()).await, Outcome::Retry { .. }));
+    }
+    assert_eq!(server.log().only().verbs().iter().filter(|verb| *verb == "RCPT").count(), 4);
 }
 
 #[tokio::test]
@@ -110,4 +107,14 @@ async fn after_too_many_logins_no_clone_logs_in() {
         assert!(matches!(smtp.send(&message()).await, Outcome::Deferred { .. }));
     }
     assert_eq!(server.log().connections().len(), 1);
+}
+
+#[tokio::test]
+async fn any_refusal_of_the_login_pauses_logins() {
+    let (server, relay) = saying(Point::Auth, "550 5.7.30 Basic authentication is not supported").await;
+    let smtp = Smtp::new(config(vec![relay])).unwrap();
+    for _ in 0..10 {
+        smtp.send(&message()).await;
+    }
+    assert_eq!(server.log().connections().len(), 2);
 }

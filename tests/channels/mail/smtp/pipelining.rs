@@ -50,7 +50,7 @@ async fn a_354_after_the_recipient_was_refused_gets_a_single_dot_whose_answer_de
 #[tokio::test]
 async fn a_recipient_that_is_accepted_after_the_sender_was_refused_gets_no_empty_message() {
     let (first, server) = first_of_two(Script::clear().lax().on(Point::Mail, say("550 no"))).await;
-    assert_eq!(first, Outcome::failed(code(550)));
+    assert_eq!(first, Outcome::retry(code(550)));
     server.log().until("the client is gone", |all| all[0].gone).await;
     assert!(server.log().connections()[0].clear.ends_with(b"DATA\r\n"));
 }

@@ -45,32 +45,69 @@ async fn a_relay_that_cannot_be_used_is_passed_over_within_the_attempt() {
     }
 }
 
-/// A relay's answer about the message is final, and no other relay is asked.
+/// The relay has bounced the recipient, keeps her full mailbox, or may have the message.
 #[tokio::test]
-async fn a_relay_that_took_part_in_a_transaction_is_the_only_one() {
-    for (point, reply, expected) in [
-        (Point::Mail, "550 no", Outcome::failed(code(550))),
-        (Point::Mail, "450 later", Outcome::retry(code(450))),
-        (Point::Rcpt, "550 no", Outcome::failed(code(550))),
-        (Point::Data, "451 later", Outcome::retry(code(451))),
-        (Point::Data, "554 no", Outcome::failed(code(554))),
-        (Point::DataEnd, "535 odd", Outcome::retry(code(535))),
-        (Point::DataEnd, "421 busy", Outcome::retry(code(421))),
-        (Point::DataEnd, "554 no", Outcome::failed(code(554))),
+async fn a_hard_bounce_a_full_mailbox_and_an_unanswered_message_go_to_no_other_relay() {
+    for (point, acts, expected) in [
+        (Point::Rcpt, say("550 no"), "failed 550"),
+        (Point::DataEnd, say("550 5.1.1 nobody"), "failed 550"),
+        (Point::Rcpt, say("452 4.2.2 full"), "retry mailbox_full"),
+        (Point::DataEnd, vec![Act::Close], "retry connection"),
     ] {
         let (first, second) =
-            (Server::like(Script::clear().on(point, say(reply))).await, Server::like(Script::clear()).await);
+            (Server::like(Script::clear().on(point, acts)).await, Server::like(Script::clear()).await);
         let smtp = Smtp::new(config(vec![first.relay(), second.relay()])).unwrap();
-        assert_eq!(smtp.send(&message()).await, expected, "{reply} at {point:?}");
-        assert_eq!(second.log().connections().len(), 0, "{reply} at {point:?}");
+        assert_eq!(words(smtp.send(&message()).await), expected);
+        assert_eq!(second.log().connections().len(), 0, "{expected}");
     }
 }
 
-/// A relay that refuses the sender says nothing about the message, even after the final dot: Google reports its daily
-/// limit there.
+fn words(outcome: Outcome) -> String {
+    match outcome {
+        Outcome::Retry { reason, .. } => format!("retry {reason}"),
+        Outcome::Failed { reason } => format!("failed {reason}"),
+        other => format!("{other:?}"),
+    }
+}
+
+async fn to_five(smtp: &Smtp) -> Vec<String> {
+    let mut outcomes = Vec::new();
+    for number in 0..5 {
+        outcomes.push(words(smtp.send(&message_to(&format!("user{number}@rcpt.example"))).await));
+    }
+    outcomes
+}
+
 #[tokio::test]
-async fn where_one_relay_refuses_the_sender_the_next_one_gets_the_message() {
+async fn a_5xx_for_one_recipient_after_another_is_the_relays_and_no_longer_fails_mail() {
+    for point in [Point::Rcpt, Point::Data, Point::DataEnd] {
+        let server = Server::like(Script::clear().on(point, say("554 that is enough for this hour"))).await;
+        let outcomes = to_five(&Smtp::new(server.config()).unwrap()).await;
+        assert_eq!(outcomes, ["failed 554", "failed 554", "retry 554", "retry 554", "retry 554"], "{point:?}");
+    }
+}
+
+/// The fourth RCPT asks for the sender's own address, because no mail has been accepted yet.
+#[tokio::test]
+async fn dead_addresses_in_a_row_fail_if_the_relay_accepts_another_address() {
+    let dead =
+        [0, 1, 2, 4, 5].into_iter().fold(Script::clear(), |script, nth| script.nth(Point::Rcpt, nth, say("550 no")));
+    let (first, spare) = (Server::like(dead).await, Server::like(Script::clear()).await);
+    let outcomes = to_five(&Smtp::new(config(vec![first.relay(), spare.relay()])).unwrap()).await;
+    assert_eq!(outcomes, ["failed 550"; 5]);
+    assert_eq!((first.log().messages().len(), spare.log().connections().len()), (0, 0));
+}
+
+/// No words decide that: the next relay gets whatever this one surely does not have, except for a hard bounce.
+#[tokio::test]
+async fn where_one_relay_refuses_the_next_one_gets_the_message() {
     for (point, reply) in [
+        (Point::Mail, "550 no"),
+        (Point::Mail, "452 4.3.1 Insufficient system storage"),
+        (Point::Rcpt, "451 later"),
+        (Point::Data, "554 no"),
+        (Point::DataEnd, "421 busy"),
+        (Point::DataEnd, "554 Message rejected: Sending paused for this account."),
         (Point::Mail, "550 5.1.8 Access denied, bad outbound sender"),
         (Point::DataEnd, "550 5.4.5 Daily user sending limit exceeded."),
     ] {

@@ -7,7 +7,8 @@ use tokio::time::Instant;
 
 use super::LOOK_EVERY;
 use super::law::{Decision, Law, Requests, Ticket};
-use super::pacer::Pacer;
+use crate::channels::mail::smtp::hint::Hint;
+use crate::channels::mail::smtp::judge::{Refused, Step, unexpected};
 use crate::channels::mail::smtp::limit::Limit;
 use crate::channels::mail::smtp::patience::Priority;
 
@@ -60,6 +61,27 @@ impl Relay {
     }
 }
 
+fn named(step: Step, limit: Limit) -> Refused {
+    Refused::new(step, unexpected(454), Some(Hint::Limit(limit)))
+}
+
+/// Lets a mail of this priority meet a limit, and returns its ticket.
+fn meet(law: &mut Law, priority: Priority, why: Refused, now: Instant) -> Ticket {
+    let mut ticket = law.ticket(priority, 0, false, false, now);
+    assert!(turn(law, &mut ticket, now) && law.refused(&mut ticket, why, false, 0, now));
+    law.leave(&mut ticket);
+    ticket
+}
+
+/// Asks for a turn over a kept connection.
+fn turn(law: &mut Law, ticket: &mut Ticket, now: Instant) -> bool {
+    let goes = law.ask(ticket, 1, now) == Decision::Go;
+    if goes {
+        law.connected(ticket, false);
+    }
+    goes
+}
+
 #[derive(Default)]
 struct Replica {
     law: Law,
@@ -71,49 +93,52 @@ struct Replica {
 
 impl Replica {
     fn add(&mut self, priority: Priority, now: Instant) {
-        self.waiting.push(self.law.ticket(priority, priority as u64, now));
+        self.waiting.push(self.law.ticket(priority, priority as u64, false, false, now));
     }
 
     fn begin(&mut self, now: Instant) {
-        self.waiting.retain(|ticket| {
-            let goes = self.law.ask(*ticket, self.idle, now) == Decision::Go;
-            if goes {
-                self.running.push_back((*ticket, now, self.idle > 0));
-            }
-            if goes && self.idle > 0 {
+        self.waiting.retain_mut(|ticket| {
+            let goes = self.law.ask(ticket, self.idle, now) == Decision::Go;
+            let is_connected = goes && self.idle > 0;
+            if is_connected {
                 self.idle -= 1;
-                self.law.connected(false);
+                self.law.connected(ticket, false);
             }
+            self.running.extend(goes.then_some((*ticket, now, is_connected)));
             !goes
         });
     }
 
     fn end(&mut self, relay: &mut Relay, now: Instant) {
-        while let Some((ticket, began, is_connected)) = self.running.front().copied().filter(|one| now - one.1 >= STEP)
+        while let Some((mut ticket, _, is_connected)) = self.running.front().copied().filter(|one| now - one.1 >= STEP)
         {
             self.running.pop_front();
             if !is_connected && relay.connects() {
-                self.law.connected(true);
+                self.law.connected(&mut ticket, true);
                 self.running.push_back((ticket, now, true));
                 continue;
             }
-            if is_connected && relay.accepts(ticket, now) {
-                self.law.accepted(ticket, began, now);
+            let is_accepted = is_connected && relay.accepts(ticket, now);
+            if is_accepted {
+                self.law.accepted(&ticket, now);
                 if ticket.priority != Priority::Fresh {
                     self.add(ticket.priority, now);
                 }
             } else {
-                if is_connected || !self.law.was_one_too_many(false, self.idle, now) {
-                    self.law.stop(if is_connected { Limit::Rate } else { Limit::Connections }, ticket.priority, now);
-                }
-                self.waiting.push(ticket);
+                let why = if is_connected {
+                    named(Step::Dot, Limit::Rate)
+                } else {
+                    named(Step::Greeting, Limit::Connections)
+                };
+                self.law.refused(&mut ticket, why, false, self.idle, now);
             }
             match is_connected {
                 true if self.law.surplus(self.idle) > 0 => relay.open -= 1,
                 true => self.idle += 1,
                 false => {}
             }
-            self.law.ended(ticket.priority, is_connected);
+            self.law.leave(&mut ticket);
+            self.waiting.extend((!is_accepted).then_some(ticket));
         }
     }
 }
@@ -152,12 +177,15 @@ fn run(allows: Allows, batch: Priority, slots: usize) -> Relay {
 
 /// `cases` has each relay with the messages that it can accept in a second.
 fn check(batch: Priority, slots: usize, least_used: f64, cases: &[(Allows, u32)]) {
+    // Urgent mail outgrows a rate sooner, to find out whether it still holds.
+    let most_refused = if batch.is_urgent() { 0.15 } else { 0.1 };
     let results = cases.iter().map(|(allows, capacity)| {
         let Relay { accepted, refused, resets, .. } = run(*allows, batch, slots);
         let used = f64::from(accepted) / f64::from(capacity * SECONDS);
         let refused = f64::from(refused) / f64::from(refused + accepted);
         let slowest = resets.iter().max().copied().unwrap_or_default();
-        let is_good = used >= least_used && refused < 0.1 && resets.len() == 55 && slowest <= Duration::from_secs(2);
+        let is_good =
+            used >= least_used && refused < most_refused && resets.len() == 55 && slowest <= Duration::from_secs(2);
         (is_good, format!("{allows:?}: {used:.2} used, {refused:.2} refused, {} resets in {slowest:?}\n", resets.len()))
     });
     let (verdicts, table): (Vec<bool>, String) = results.unzip();
@@ -189,15 +217,15 @@ fn a_relay_without_limits_keeps_every_slot_busy() {
 #[test]
 fn a_reset_takes_the_earlier_mail_of_its_person_along_past_a_batch() {
     let (mut law, mut now) = (Law::default(), Instant::now());
-    law.stop(Limit::Rate, Priority::Bulk, now);
+    meet(&mut law, Priority::Bulk, named(Step::Mail, Limit::Rate), now);
     let [batch, earlier, reset] = [(Priority::Backlog, 1), (Priority::Backlog, 2), (Priority::Fresh, 2)]
-        .map(|(priority, recipient)| law.ticket(priority, recipient, now));
-    for ticket in [batch, earlier, reset] {
-        assert_ne!(law.ask(ticket, 3, now), Decision::Go);
+        .map(|(priority, recipient)| law.ticket(priority, recipient, false, false, now));
+    for mut ticket in [batch, earlier, reset] {
+        assert_ne!(law.ask(&mut ticket, 3, now), Decision::Go);
     }
-    let goes = [reset, batch, earlier, batch, reset, batch].map(|ticket| {
+    let goes = [reset, batch, earlier, batch, reset, batch].map(|mut ticket| {
         now += STEP * 2;
-        law.ask(ticket, 3, now) == Decision::Go
+        law.ask(&mut ticket, 3, now) == Decision::Go
     });
     assert_eq!(goes, [false, false, true, false, true, true]);
 }
@@ -214,45 +242,32 @@ fn large_mails_leave_one_of_few_connections_to_a_reset() {
 }
 
 #[test]
-fn a_rate_that_was_measured_far_too_low_is_gone_within_a_minute() {
-    let (mut pacer, start) = (Pacer::default(), Instant::now());
-    pacer.accepted(start, start);
-    pacer.refused(Limit::Rate, start);
-    pacer.accepted(start + STEP, start + STEP);
-    // Nothing was sent for long, so the next measurement finds two messages in 30 s.
-    let mut now = start + Duration::from_secs(30);
-    pacer.refused(Limit::Rate, now);
-    let (end, mut sent) = (now + Duration::from_secs(60), 0);
-    while now < end {
-        now = pacer.next().unwrap_or(now).max(now + TICK);
-        pacer.begin(now);
-        pacer.accepted(now, now);
-        sent += 1;
-    }
-    assert!(sent > 200, "{sent}");
-}
-
-#[test]
-fn urgent_mail_keeps_to_a_rate_only_after_a_second_limit() {
-    let (mut replica, mut now) = (Replica { idle: 99, ..Replica::default() }, Instant::now());
-    let sent = replica.law.ticket(Priority::Fresh, 0, now);
-    for is_paced in [false, true] {
-        // Little was sent before the relay refused everything for 20 s.
-        replica.law.accepted(sent, now, now);
-        replica.law.stop(Limit::Rate, Priority::Fresh, now);
-        (0..16).for_each(|_| replica.add(Priority::Backlog, now));
-        replica.begin(now);
-        now += Duration::from_secs(20);
-        replica.law.accepted(sent, now, now);
-        replica.begin(now);
-        assert_eq!(!replica.waiting.is_empty(), is_paced);
-    }
+fn a_rate_binds_urgent_mail_for_four_seconds_and_a_new_mail_never() {
+    let (mut law, start) = (Law::default(), Instant::now());
+    let at = |millis| start + Duration::from_millis(millis);
+    let mut sent = law.ticket(Priority::Bulk, 0, false, false, start);
+    assert!(turn(&mut law, &mut sent, start));
+    law.accepted(&sent, start);
+    // One message in ten seconds is the slowest rate.
+    let mut refused = meet(&mut law, Priority::Bulk, named(Step::Dot, Limit::Rate), at(1_000));
+    assert!(turn(&mut law, &mut refused, at(10_000)));
+    law.accepted(&refused, at(10_000));
+    let mut goes = |priority, millis| {
+        let mut ticket = law.ticket(priority, millis, false, false, at(millis));
+        let goes = turn(&mut law, &mut ticket, at(millis));
+        law.leave(&mut ticket);
+        goes
+    };
+    assert!(goes(Priority::Bulk, 10_000) && goes(Priority::Fresh, 10_000));
+    assert!(!goes(Priority::Backlog, 11_000) && !goes(Priority::Backlog, 12_500));
+    assert!(goes(Priority::Backlog, 14_000) && !goes(Priority::Bulk, 14_001));
 }
 
 #[test]
 fn urgent_mail_at_a_quota_pauses_the_bulk_mail_of_another_replica() {
     let (mut here, mut there, now) = (Law::default(), Law::default(), Instant::now());
-    here.stop(Limit::Quota, Priority::Fresh, now);
+    meet(&mut here, Priority::Bulk, named(Step::Dot, Limit::Quota), now);
+    meet(&mut here, Priority::Fresh, named(Step::Dot, Limit::Quota), now);
     there.hear(here.requests(now), 0, 0, now);
     let soon = now + Duration::from_secs(3);
     for law in [here, there] {

@@ -1,23 +1,29 @@
-//! Enhanced status codes (RFC 3463). They tell refusals that pass from those that do not, where the basic code is 5xx
-//! for both.
+//! Reads a hint from the enhanced status code of a reply (RFC 3463). A hint lets Postrider react at the first
+//! refusal. Without one, the step and the evidence decide.
 
 use std::ops::RangeInclusive;
 
 use postrider_actors::ErrorKind;
 
+use super::judge::Step;
 use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY, SENDING_LIMIT, TOO_MANY_LOGINS};
 use crate::channels::mail::unsent;
 use crate::model::not_sent;
 
-/// A refusal that may pass by itself or through an operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Passing {
+pub(super) enum Hint {
     /// The recipient's mailbox takes no message at the moment.
     MailboxFull,
     /// This sender has used up what the relay lets it send.
     Limit(Limit),
     /// The relay does not let this login, address or machine send.
     SenderRefused,
+    /// The relay has no space left.
+    NoSpace,
+    /// The address is dead, however many others are too.
+    NoMailbox,
+    /// The relay's offers rule this message out.
+    Unfit,
 }
 
 const MAILBOX_FULL: ErrorKind =
@@ -64,52 +70,55 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
     not_sent::NOT_A_RECIPIENT,
 ];
 
-impl Passing {
-    pub(super) const fn kind(self) -> &'static ErrorKind {
+impl Hint {
+    /// The error that is recorded in place of the code.
+    pub(super) fn kind(self, step: Step) -> Option<&'static ErrorKind> {
         match self {
-            Self::MailboxFull => &MAILBOX_FULL,
-            Self::Limit(limit) => limit.kind(),
-            Self::SenderRefused => &SENDER_REFUSED,
+            Self::MailboxFull if step >= Step::Rcpt => Some(&MAILBOX_FULL),
+            Self::Limit(limit) => Some(limit.kind()),
+            Self::SenderRefused if step >= Step::Mail => Some(&SENDER_REFUSED),
+            _ => None,
         }
     }
 }
 
-/// The refusals that may pass: subject, details and kind. All others are final if the basic code is.
+/// Subject, details and hint.
 ///
 /// Sources: RFC 3463 3; "Gmail SMTP errors and codes" (support.google.com/a/answer/3726730); "Email non-delivery
 /// reports in Exchange Online" and "Continuous Error Throttling for SMTP AUTH Submissions" (Microsoft Learn).
 ///
 /// 5.7.1 is not here. Google uses it for a daily limit too, but everyone uses it for spam, so its words decide.
-const PASSING: [(u16, RangeInclusive<u16>, Passing); 16] = [
+const HINTS: [(u16, RangeInclusive<u16>, Hint); 18] = [
+    (1, 1..=3, Hint::NoMailbox),
+    (1, 10..=10, Hint::NoMailbox),
     // Sender address or domain not accepted. At Microsoft 365, 5.1.8 also blocks an account that sent spam.
-    (1, 7..=8, Passing::SenderRefused),
+    (1, 7..=8, Hint::SenderRefused),
     // Microsoft 365: recipients in a day.
-    (1, 90..=90, Passing::Limit(Limit::Quota)),
+    (1, 90..=90, Hint::Limit(Limit::Quota)),
     // Mailbox full.
-    (2, 2..=2, Passing::MailboxFull),
+    (2, 2..=2, Hint::MailboxFull),
     // Microsoft 365: the recipient gets too many messages in this hour.
-    (2, 121..=122, Passing::MailboxFull),
+    (2, 121..=122, Hint::MailboxFull),
     // Microsoft 365: the login may not send as this address, or is slowed down after too many other refusals.
-    (2, 252..=252, Passing::SenderRefused),
-    (2, 251..=255, Passing::Limit(Limit::Quota)),
-    // The mail system has no space left.
-    (3, 1..=1, Passing::MailboxFull),
+    (2, 252..=252, Hint::SenderRefused),
+    (2, 251..=255, Hint::Limit(Limit::Quota)),
+    (3, 1..=1, Hint::NoSpace),
     // Google: the daily limit of the account. In RFC 3463, a congestion.
-    (4, 5..=5, Passing::Limit(Limit::Quota)),
+    (4, 5..=5, Hint::Limit(Limit::Quota)),
     // Microsoft 365: may not send as this address; no connector fits this machine.
-    (7, 60..=60, Passing::SenderRefused),
-    (7, 64..=64, Passing::SenderRefused),
+    (7, 60..=60, Hint::SenderRefused),
+    (7, 64..=64, Hint::SenderRefused),
     // Microsoft 365: the organization's recipients in a day.
-    (7, 232..=233, Passing::Limit(Limit::Quota)),
+    (7, 232..=233, Hint::Limit(Limit::Quota)),
     // Microsoft 365: the account is banned.
-    (7, 501..=503, Passing::SenderRefused),
+    (7, 501..=503, Hint::SenderRefused),
     // Microsoft 365: too many messages from this network; the account is banned.
-    (7, 508..=508, Passing::Limit(Limit::Quota)),
-    (7, 511..=511, Passing::SenderRefused),
+    (7, 508..=508, Hint::Limit(Limit::Quota)),
+    (7, 511..=511, Hint::SenderRefused),
     // Microsoft 365: the address of this machine is banned.
-    (7, 606..=649, Passing::SenderRefused),
+    (7, 606..=649, Hint::SenderRefused),
     // Microsoft 365: the organization sends too much, or from a domain that is not registered.
-    (7, 700..=750, Passing::SenderRefused),
+    (7, 700..=750, Hint::SenderRefused),
 ];
 
 /// An enhanced status code without its class, which the basic code says too.
@@ -129,12 +138,11 @@ impl EnhancedStatus {
         (parts.next().is_none() && class == code / 100).then_some(Self { subject, detail })
     }
 
-    /// The kind of refusal, if it may pass.
-    pub(super) fn passing(self) -> Option<Passing> {
-        let is_it = |(subject, details, _): &&(u16, RangeInclusive<u16>, Passing)| {
+    pub(super) fn hint(self) -> Option<Hint> {
+        let is_it = |(subject, details, _): &&(u16, RangeInclusive<u16>, Hint)| {
             *subject == self.subject && details.contains(&self.detail)
         };
-        PASSING.iter().find(is_it).map(|(.., passing)| *passing)
+        HINTS.iter().find(is_it).map(|(.., hint)| *hint)
     }
 }
 
@@ -148,16 +156,16 @@ fn number(text: &str) -> Option<u16> {
 mod tests {
     use super::*;
 
-    fn passing(code: u16, text: &str) -> Option<Passing> {
-        EnhancedStatus::read(code, text.as_bytes())?.passing()
+    fn hint(code: u16, text: &str) -> Option<Hint> {
+        EnhancedStatus::read(code, text.as_bytes())?.hint()
     }
 
     #[test]
     fn a_code_counts_only_at_the_start_whole_and_with_the_class_of_the_reply() {
-        assert_eq!(passing(552, "5.2.2 The account is over quota"), Some(Passing::MailboxFull));
-        assert_eq!(passing(552, "5.2.2"), Some(Passing::MailboxFull));
-        assert_eq!(passing(452, "4.2.2 The account is over quota"), Some(Passing::MailboxFull));
-        assert_eq!(passing(550, "5.7.705 Access denied, tenant has exceeded threshold"), Some(Passing::SenderRefused));
+        assert_eq!(hint(552, "5.2.2 The account is over quota"), Some(Hint::MailboxFull));
+        assert_eq!(hint(552, "5.2.2"), Some(Hint::MailboxFull));
+        assert_eq!(hint(452, "4.2.2 The account is over quota"), Some(Hint::MailboxFull));
+        assert_eq!(hint(550, "5.7.705 Access denied, tenant has exceeded threshold"), Some(Hint::SenderRefused));
         for text in [
             "",
             "full",
@@ -170,15 +178,18 @@ mod tests {
             "5..2 full",
             "5.2.+2 full",
         ] {
-            assert_eq!(passing(552, text), None, "{text}");
+            assert_eq!(hint(552, text), None, "{text}");
         }
     }
 
     #[test]
     fn what_says_that_the_mailbox_is_not_there_or_the_message_unwanted_does_not_pass() {
-        for text in ["5.1.1", "5.1.2", "5.1.10", "5.2.1", "5.2.3", "5.4.1", "5.7.1", "5.7.26", "5.7.504", "5.7.509"] {
+        for text in ["5.1.1", "5.1.2", "5.1.10"] {
+            assert_eq!(hint(550, text), Some(Hint::NoMailbox), "{text}");
+        }
+        for text in ["5.2.1", "5.2.3", "5.4.1", "5.7.1", "5.7.26", "5.7.504", "5.7.509"] {
             assert!(EnhancedStatus::read(550, text.as_bytes()).is_some(), "{text}");
-            assert_eq!(passing(550, text), None, "{text}");
+            assert_eq!(hint(550, text), None, "{text}");
         }
     }
 }

@@ -1,0 +1,241 @@
+//! Checks that Postrider is never worse than the plain rule, which only attempts each due mail and retries after the usual
+//! backoff. Both meet the same seeded world, on a simulated clock.
+//!
+//! `RELAY_SEEDS=0..10000` chooses other seeds.
+#![allow(clippy::unwrap_used)]
+
+mod queue;
+mod relays;
+mod world;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use postrider_actors::Outcome;
+
+use self::queue::{Run, Tried};
+pub(super) use self::relays::connect;
+use self::world::{Act, Fate, Fault, Kind, Mail, Relay, Step, World};
+
+/// A reset may arrive so much later than under the plain rule.
+const LATER: Duration = Duration::from_secs(5);
+/// An attempt may share the failure of a connection that was begun this long before it.
+const SHARED: Duration = Duration::from_secs(10);
+/// A relay that never answers gets so many copies at most.
+const MOST_COPIES: usize = 9;
+const LONGEST_PAUSE_OF_LOGINS: Duration = Duration::from_secs(120);
+
+impl World {
+    fn has_fault(&self, from: Duration, until: Duration, is_it: impl Fn(&Fault) -> bool) -> bool {
+        let mut faults = self.relays.iter().flat_map(|relay| &relay.faults);
+        faults.any(|fault| fault.during.start <= until && fault.during.end >= from && is_it(fault))
+    }
+
+    /// Whether the plain rule could have failed at this time too.
+    fn hindered(&self, tried: &Tried) -> bool {
+        let for_all = self.relays.iter().any(|relay| relay.rate.is_some_and(|(_, step, _)| step == Step::Mail));
+        tried.was_hindered
+            || self.has_fault(tried.began.saturating_sub(SHARED), tried.ended, |fault| fault.step <= Step::Mail)
+            || (for_all && tried.outcome != Outcome::Succeeded)
+    }
+
+    fn paused_logins(&self, tried: &Tried) -> bool {
+        let is_it = |fault: &Fault| fault.step == Step::Login && matches!(fault.act, Act::Refuse(_));
+        self.has_fault(tried.began.saturating_sub(LONGEST_PAUSE_OF_LOGINS), tried.ended, is_it)
+    }
+
+    /// The time at which a mail is due at the latest, if the plain rule delivers it at `plain`. Chance decides which
+    /// attempts meet a fault, so each that did may be followed by a whole backoff.
+    fn due(&self, mail: &Mail, attempts: &[Tried], plain: Duration) -> Duration {
+        let (mut unanswered, greeting) = (0, self.relays.iter().map(|relay| relay.greets_after).max().unwrap());
+        let after = |tried: &Tried| {
+            unanswered += u32::from(tried.was_unanswered);
+            match tried.outcome {
+                _ if tried.was_unanswered && unanswered > 1 => mail.recorded + mail.max_age,
+                Outcome::Deferred { wait, .. } if self.paused_logins(tried) => tried.ended + wait,
+                _ if !self.hindered(tried) => Duration::ZERO,
+                Outcome::Succeeded => tried.ended.min(tried.began + SHARED * (self.relays.len() as u32 + 1) + greeting),
+                // A deferral does not lengthen the backoff, but the plain rule's attempts would have.
+                _ => tried.ended + tried.backoff.max((tried.ended - mail.recorded) / 4) + greeting,
+            }
+        };
+        // Postrider moves on to the spare sooner than the plain rule, and cannot know that it is slow to greet.
+        attempts
+            .iter()
+            .map(after)
+            .fold(plain + self.relays.get(1).map_or(Duration::ZERO, |spare| spare.greets_after), Duration::max)
+    }
+
+    /// The promise that Postrider has broken for this mail.
+    fn violation(&self, index: usize, ours: &Run, plain: &Run) -> Option<&'static str> {
+        let (mail, attempts, seen) = (&self.mails[index], &ours.attempts[index], &ours.seen[index]);
+        let last = attempts.last().unwrap();
+        let is_sound = self.relays.iter().all(|relay| relay.faults.is_empty() && relay.rate.is_none());
+        let last_word = || {
+            self.has_fault(
+                last.began,
+                last.ended,
+                |fault| matches!(fault.act, Act::Refuse(reply) if reply.starts_with('5')),
+            )
+        };
+        match (seen.arrived, plain.seen[index].arrived) {
+            _ if attempts.iter().filter(|tried| tried.was_unanswered).count() > MOST_COPIES => {
+                Some("a mail is repeated too often")
+            }
+            _ if matches!(mail.fate, Fate::Unwanted(Step::Dot, _)) => {
+                (is_sound && mail.kind == Kind::Newsletter && seen.bounces as usize > MOST_COPIES * self.relays.len())
+                    .then_some("a newsletter that is spam is offered too often")
+            }
+            _ if matches!(mail.fate, Fate::Unwanted(Step::Rcpt, _)) && is_sound && seen.bounces != 1 => {
+                Some("a hard bounce is tried again")
+            }
+            // Chance also decides which mail meets a 5xx before there is evidence. `refused_for_all` bounds their number.
+            (None, Some(_)) if matches!(last.outcome, Outcome::Failed { .. }) && last_word() => None,
+            // And whether an attempt hits a short gap between two faults, when the second outlasts the mail.
+            (None, Some(_)) if self.hindered(last) && last.ended + SHARED + LATER >= mail.recorded + mail.max_age => {
+                None
+            }
+            (None, Some(_)) => Some("a mail is lost"),
+            (Some(at), Some(plain)) if at > self.due(mail, attempts, plain) + LATER => match mail.kind {
+                Kind::Reset => Some("a reset is late"),
+                _ if mail.fate != Fate::Welcome || !self.is_free(mail.recorded, at) => None,
+                Kind::Batch => Some("a burst is slowed although the relay would accept it"),
+                Kind::Newsletter => {
+                    // After the dot, only further mail can show whose a limit is. That costs bulk mail some pauses.
+                    let is_late_limit =
+                        |relay: &Relay| relay.for_some.as_ref().is_some_and(|limit| limit.step == Step::Dot);
+                    let pauses = Duration::from_secs(if self.relays.iter().any(is_late_limit) { 120 } else { 10 });
+                    (at > plain + pauses + LATER).then_some("a newsletter is slowed although the relay would accept it")
+                }
+            },
+            _ => None,
+        }
+    }
+
+    fn is_free(&self, from: Duration, until: Duration) -> bool {
+        !self.has_fault(from, until, |_| true)
+            && self.relays.iter().all(|relay| relay.rate.is_none() && relay.greets_after.is_zero())
+    }
+
+    /// Counts the welcome mails that failed for good. Each refusal of all mail may cost two, before it is known as that.
+    fn refused_for_all(&self, ours: &Run) -> (usize, usize) {
+        let has_failed = |(mail, attempts): &(&Mail, &Vec<Tried>)| {
+            !matches!(mail.fate, Fate::Unwanted(..))
+                && matches!(attempts.last().unwrap().outcome, Outcome::Failed { .. })
+        };
+        let faults = self.relays.iter().flat_map(|relay| &relay.faults);
+        let for_good = faults.filter(|fault| matches!(fault.act, Act::Refuse(reply) if reply.starts_with('5')));
+        (self.mails.iter().zip(&ours.attempts).filter(has_failed).count(), 2 * for_good.count())
+    }
+}
+
+/// Checks the worlds, prints what both rules lost, and fails with an example of each broken promise.
+fn check(worlds: impl Iterator<Item = World>) {
+    let mut broken = BTreeMap::<&str, (Vec<u64>, String)>::new();
+    let (mut mails, mut missed, mut unlucky) = (0, [0, 0], 0);
+    for world in worlds {
+        let (ours, plain) = (queue::run(&world, false), queue::run(&world, true));
+        let mut note = |promise, example: &dyn Fn() -> String| {
+            let (seeds, _) = broken.entry(promise).or_insert_with(|| (Vec::new(), example()));
+            seeds.extend((seeds.last() != Some(&world.seed)).then_some(world.seed));
+        };
+        for (index, mail) in world.mails.iter().enumerate() {
+            let arrived = [&ours, &plain].map(|run| run.seen[index].arrived);
+            if let Some(promise) = world.violation(index, &ours, &plain) {
+                let attempts: String =
+                    ours.attempts[index].iter().take(30).map(|tried| format!("{tried:?}\n")).collect();
+                note(promise, &|| format!("{:?}\n{mail:?} arrived {arrived:?}\n{attempts}", world.relays));
+            }
+            if !matches!(mail.fate, Fate::Unwanted(..)) {
+                mails += 1;
+                missed = [0, 1].map(|rule| missed[rule] + u32::from(arrived[rule].is_none()));
+                unlucky += u32::from(matches!(arrived, [None, Some(_)]));
+            }
+        }
+        let (failed, most) = world.refused_for_all(&ours);
+        if failed > most {
+            note("a refusal of all mail fails the queue", &|| format!("{:?}\n{failed} failed", world.relays));
+        }
+    }
+    println!(
+        "Of {mails} mails, the plain rule missed {} and Postrider {}; {unlucky} only Postrider.",
+        missed[1], missed[0]
+    );
+    let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
+        format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(12)])
+    };
+    assert!(broken.is_empty(), "{}", broken.iter().map(told).collect::<String>());
+    assert!(missed[0] <= missed[1] && unlucky * 500 <= mails, "that is more than chance");
+}
+
+#[test]
+fn no_world_makes_postrider_worse_than_the_plain_rule() {
+    let seeds = std::env::var("RELAY_SEEDS").unwrap_or_else(|_| "0..60".to_owned());
+    let (first, end) = seeds.split_once("..").expect("RELAY_SEEDS is a range, such as 7..8");
+    check((first.parse().unwrap()..end.parse().unwrap()).map(World::of));
+}
+
+/// A code meets a relay that hangs up before it answers, and one that is short of disk space for a moment.
+#[test]
+fn a_short_fault_costs_no_code() {
+    let world = |(step, act)| {
+        let faults = vec![Fault { during: Duration::ZERO..Duration::from_secs(1), step, act }];
+        let code = Mail {
+            recorded: Duration::ZERO,
+            max_age: Duration::from_secs(600),
+            kind: Kind::Reset,
+            fate: Fate::Welcome,
+        };
+        World { seed: step as u64, relays: vec![Relay { faults, ..Relay::default() }], mails: vec![code] }
+    };
+    check(
+        [(Step::Dot, Act::HangUp), (Step::Mail, Act::Refuse("452 4.3.1 Insufficient system storage"))]
+            .into_iter()
+            .map(world),
+    );
+}
+
+/// A burst and a reset, after two short throttles have met a trickle of mail. Few seeds draw that.
+#[test]
+fn a_throttle_that_has_ended_slows_no_burst() {
+    let seconds = Duration::from_secs;
+    let mail = |at, kind| Mail { recorded: seconds(at), max_age: seconds(3600), kind, fate: Fate::Welcome };
+    let act = Act::Refuse("454 Throttling failure: Maximum sending rate exceeded");
+    let world = |(length, kind)| {
+        let throttle = |from| Fault { during: seconds(from)..seconds(from + length), step: Step::Dot, act };
+        let (relay, end) =
+            (Relay { faults: vec![throttle(6), throttle(12 + length)], ..Relay::default() }, 14 + 2 * length);
+        let trickle = (0..end / 2).map(|nth| mail(2 * nth, Kind::Reset));
+        let burst = std::iter::repeat_n(mail(end + 6, kind), 300).chain([mail(end + 11, Kind::Reset)]);
+        World { seed: length, relays: vec![relay], mails: trickle.chain(burst).collect() }
+    };
+    check([(4, Kind::Batch), (14, Kind::Batch), (14, Kind::Newsletter)].into_iter().map(world));
+}
+
+#[test]
+fn a_newsletter_that_has_waited_through_two_throttles_goes_out_at_full_speed() {
+    let seconds = Duration::from_secs;
+    let mail = |at, kind| Mail { recorded: seconds(at), max_age: seconds(3600), kind, fate: Fate::Welcome };
+    let act = Act::Refuse("454 Throttling failure: Maximum sending rate exceeded");
+    let faults =
+        [10, 30].map(|from| Fault { during: seconds(from)..seconds(from + 14), step: Step::Dot, act }).to_vec();
+    let mails = (0..5).map(|nth| mail(2 * nth, Kind::Reset)).chain([mail(11, Kind::Newsletter); 300]).collect();
+    let ours = queue::run(&World { seed: 0, relays: vec![Relay { faults, ..Relay::default() }], mails }, false);
+    let last = ours.seen.iter().map(|seen| seen.arrived.unwrap()).max().unwrap();
+    assert!(last < seconds(90), "{last:?}");
+}
+
+#[test]
+fn a_relay_that_never_answers_gets_few_copies() {
+    let faults = vec![Fault { during: Duration::ZERO..Duration::MAX, step: Step::Dot, act: Act::HangUp }];
+    let mail = |seconds| Mail {
+        recorded: Duration::ZERO,
+        max_age: Duration::from_secs(seconds),
+        kind: Kind::Reset,
+        fate: Fate::Welcome,
+    };
+    check(
+        [World { seed: 0, relays: vec![Relay { faults, ..Relay::default() }], mails: vec![mail(600), mail(86_400)] }]
+            .into_iter(),
+    );
+}

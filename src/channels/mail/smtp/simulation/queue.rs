@@ -1,0 +1,233 @@
+//! A model of the two mail channels with their default slots and backoff. Postrider or the plain rule makes the attempts.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use postrider_actors::{Backoff, Outcome, Reason};
+use tokio::sync::{Notify, oneshot};
+use tokio::task::{JoinSet, LocalSet};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::relays::{Relays, Seen};
+use super::world::{Dice, Kind, Step, World};
+use crate::channels::mail::Message;
+use crate::channels::mail::smtp::patience::{Facts, Pace, Patience, Wait};
+use crate::channels::mail::smtp::{Relay, Smtp, SmtpConfig, model};
+
+/// The plain rule's time for each relay, up to the message.
+const SEND_TIMEOUT: Duration = Duration::from_millis(9500);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
+const CLAIM: Duration = Duration::from_millis(5);
+
+/// One attempt, for the checks and for the report of a violation.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tried {
+    pub(super) began: Duration,
+    pub(super) ended: Duration,
+    pub(super) outcome: Outcome,
+    /// A relay refused, dropped or delayed this very mail.
+    pub(super) was_hindered: bool,
+    pub(super) was_unanswered: bool,
+    /// The largest wait that the usual backoff could have drawn.
+    pub(super) backoff: Duration,
+}
+
+pub(super) struct Run {
+    pub(super) seen: Vec<Seen>,
+    pub(super) attempts: Vec<Vec<Tried>>,
+}
+
+/// Every second claim in a backlog serves the mail that came last.
+#[derive(Default)]
+struct Channel {
+    free: usize,
+    ready: BTreeSet<(Duration, usize)>,
+    prefers_latest: bool,
+}
+
+struct Queue {
+    relays: Rc<Relays>,
+    /// `None` for the plain rule.
+    smtp: Option<Smtp>,
+    channels: [(RefCell<Channel>, Notify); 2],
+    claims: RefCell<Vec<Option<oneshot::Sender<()>>>>,
+}
+
+struct Attempt {
+    facts: Facts,
+    pace: Mutex<Pace>,
+    /// The attempt has got more time, so it gives its slot away.
+    extended: Notify,
+}
+
+#[async_trait]
+impl Patience for Attempt {
+    async fn more_time(&self, wait: Wait) -> Option<Instant> {
+        self.extended.notify_one();
+        Some(Instant::now() + self.facts.time_for(wait, ANSWER_TIMEOUT))
+    }
+
+    fn set_pace(&self, pace: Pace) {
+        *self.pace.lock().unwrap() = pace;
+    }
+
+    fn facts(&self) -> Facts {
+        self.facts
+    }
+}
+
+pub(super) fn run(world: &World, is_plain: bool) -> Run {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    LocalSet::new().block_on(&runtime, async {
+        let url = |index| Relay::parse(&format!("smtp+plain://mill:rye@127.0.0.1:{}", index + 1)).unwrap();
+        let config = SmtpConfig::new((0..world.relays.len()).map(url).collect(), "client.example");
+        let queue = Rc::new(Queue {
+            relays: Relays::start(world),
+            smtp: (!is_plain).then(|| Smtp::new(config).unwrap()),
+            channels: [32, 4].map(|free| (Channel { free, ..Channel::default() }.into(), Notify::new())),
+            claims: world.mails.iter().map(|_| None).collect::<Vec<_>>().into(),
+        });
+        let mut deliveries = JoinSet::new();
+        for channel in 0..2 {
+            tokio::task::spawn_local(Rc::clone(&queue).claim(channel));
+        }
+        for mail in 0..world.mails.len() {
+            let queue = Rc::clone(&queue);
+            deliveries.spawn_local(async move { (mail, queue.deliver(mail).await) });
+        }
+        let mut attempts = deliveries.join_all().await;
+        attempts.sort_by_key(|(mail, _)| *mail);
+        Run { seen: queue.relays.stop(), attempts: attempts.into_iter().map(|(_, tried)| tried).collect() }
+    })
+}
+
+impl Queue {
+    async fn claim(self: Rc<Self>, channel: usize) {
+        let (channel, changed) = &self.channels[channel];
+        loop {
+            changed.notified().await;
+            sleep(CLAIM).await;
+            let Channel { free, ready, prefers_latest } = &mut *channel.borrow_mut();
+            if *free == 0 {
+                continue;
+            }
+            while *free > 0
+                && let Some((_, mail)) = if *prefers_latest { ready.pop_last() } else { ready.pop_first() }
+            {
+                *free -= 1;
+                self.claims.borrow_mut()[mail].take().unwrap().send(()).unwrap();
+            }
+            *prefers_latest = !*prefers_latest && *free == 0;
+        }
+    }
+
+    async fn deliver(&self, mail: usize) -> Vec<Tried> {
+        let (relays, backoff) = (&self.relays, Backoff::default());
+        let plan = relays.world.mails[mail];
+        let (is_bulk, last_at) = (plan.kind == Kind::Newsletter, plan.recorded + plan.max_age);
+        let (channel, changed) = &self.channels[usize::from(is_bulk)];
+        let message = self.smtp.as_ref().map(|_| model::message(mail));
+        // Both rules draw the same backoffs for this mail.
+        let mut jitter = Dice(relays.world.seed << 16 | mail as u64);
+        let (mut attempts, mut retries, mut wait) = (Vec::<Tried>::new(), 0, plan.recorded);
+        sleep(wait).await;
+        let ends = Instant::now() + plan.max_age;
+        loop {
+            let (claimed, is_claimed) = oneshot::channel();
+            self.claims.borrow_mut()[mail] = Some(claimed);
+            channel.borrow_mut().ready.insert((relays.now(), mail));
+            changed.notify_one();
+            is_claimed.await.unwrap();
+            let (began, was_unanswered) = (relays.now(), attempts.iter().any(|tried| tried.was_unanswered));
+            let facts = Facts {
+                is_bulk,
+                age: Some(began - plan.recorded),
+                expires: Some(ends),
+                was_unanswered,
+                can_extend: true,
+            };
+            let attempt = Attempt { facts, pace: Mutex::new(Pace::Usual), extended: Notify::new() };
+            let mut sending = std::pin::pin!(self.attempt(mail, message.as_ref(), &attempt));
+            let ended = tokio::select! {
+                biased;
+                () = async {}, if began > last_at => Some(Outcome::failed(Reason::Expired)),
+                outcome = &mut sending => Some(outcome),
+                () = attempt.extended.notified() => None,
+            };
+            channel.borrow_mut().free += 1;
+            changed.notify_one();
+            let outcome = if let Some(outcome) = ended { outcome } else { sending.await };
+            let (ended, pace) = (relays.now(), *attempt.pace.lock().unwrap());
+            let was_hindered = relays.seen.borrow()[mail].hindered.is_some_and(|at| at >= began);
+            let was_unanswered = pace == Pace::Unanswered && matches!(outcome, Outcome::Retry { .. });
+            attempts.push(Tried {
+                began,
+                ended,
+                outcome,
+                was_hindered,
+                was_unanswered,
+                backoff: backoff.bound(retries + 1),
+            });
+            let left = if self.smtp.is_some() { last_at.saturating_sub(ended) } else { Duration::MAX };
+            let in_time = |wait| postrider_actors::internal::in_time(wait, left);
+            wait = match outcome {
+                Outcome::Deferred { wait, .. } => in_time(wait),
+                Outcome::Retry { .. } => {
+                    retries += 1;
+                    in_time(backoff.wait(retries, jitter.fraction())).max(facts.least_wait(pace, backoff.cap))
+                }
+                _ => return attempts,
+            };
+            if ended + wait > last_at {
+                return attempts;
+            }
+            sleep(wait).await;
+        }
+    }
+
+    async fn attempt(&self, mail: usize, message: Option<&Message>, attempt: &Attempt) -> Outcome {
+        match self.smtp.as_ref().zip(message) {
+            Some((smtp, message)) => smtp.send_with(message, attempt).await,
+            None => self.plain(mail, attempt).await,
+        }
+    }
+
+    /// The plain rule: a connection of its own to the first relay that opens a session. A 5xx from MAIL on fails the mail, and
+    /// all else is retried. It waits as long as Postrider for the answer to the dot.
+    async fn plain(&self, mail: usize, attempt: &Attempt) -> Outcome {
+        let (relays, retry) = (&self.relays, Outcome::retry(Reason::Connection));
+        let judged = |reply: Option<&str>| match reply {
+            Some(reply) if reply.starts_with('5') => Outcome::failed(Reason::Protocol),
+            _ => retry,
+        };
+        for relay in 0..relays.world.relays.len() {
+            let mut reached = Step::Greeting;
+            let envelope = async {
+                for step in [Step::Greeting, Step::Login, Step::Mail, Step::Rcpt, Step::Data] {
+                    reached = step;
+                    relays.answer(relay, step, (step >= Step::Mail).then_some(mail)).await?;
+                }
+                Ok(())
+            };
+            match timeout(SEND_TIMEOUT, envelope).await.unwrap_or(Err(None)) {
+                Err(_) if reached < Step::Mail => continue,
+                Err(reply) => return judged(reply),
+                Ok(()) => {}
+            }
+            let out_of_time = async {
+                sleep(SEND_TIMEOUT / 3).await;
+                tokio::time::sleep_until(attempt.more_time(Wait::Answer).await.unwrap()).await;
+            };
+            return tokio::select! {
+                biased;
+                answer = relays.answer(relay, Step::Dot, Some(mail)) => answer.map_or_else(judged, |()| Outcome::Succeeded),
+                () = out_of_time => retry,
+            };
+        }
+        retry
+    }
+}

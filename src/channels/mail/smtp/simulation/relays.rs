@@ -1,0 +1,153 @@
+//! The relays of a world while it runs. Postrider speaks SMTP with them, and the plain rule asks them step by step.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
+use tokio::time::{Instant, sleep};
+
+use super::world::{Act, Fate, Step, World};
+
+/// The time for the greeting, the login and the answer to the dot, each.
+const ROUND_TRIP: Duration = Duration::from_millis(50);
+
+thread_local! {
+    static RUNNING: RefCell<Option<Rc<Relays>>> = const { RefCell::new(None) };
+}
+
+/// The relays' record of one mail.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Seen {
+    pub(super) arrived: Option<Duration>,
+    /// The last time that a relay did not accept it at once.
+    pub(super) hindered: Option<Duration>,
+    /// How often a relay has refused it for good, for its own sake.
+    pub(super) bounces: u32,
+}
+
+pub(super) struct Relays {
+    pub(super) world: World,
+    start: Instant,
+    pub(super) seen: RefCell<Vec<Seen>>,
+    /// For each relay, the time at which its rate has paid for all messages so far.
+    paid: RefCell<Vec<f64>>,
+}
+
+/// A connection to the relay with this port in the world that runs on this thread, if one does.
+pub(in crate::channels::mail::smtp) fn connect(port: u16) -> Option<DuplexStream> {
+    let relays = RUNNING.with_borrow(Clone::clone)?;
+    let (ours, theirs) = duplex(8192);
+    tokio::task::spawn_local(async move { relays.talk(usize::from(port) - 1, BufReader::new(theirs)).await });
+    Some(ours)
+}
+
+impl Relays {
+    pub(super) fn start(world: &World) -> Rc<Self> {
+        let (seen, paid) = (vec![Seen::default(); world.mails.len()].into(), vec![0.0; world.relays.len()].into());
+        let relays = Rc::new(Self { world: world.clone(), start: Instant::now(), seen, paid });
+        RUNNING.set(Some(Rc::clone(&relays)));
+        relays
+    }
+
+    pub(super) fn stop(&self) -> Vec<Seen> {
+        RUNNING.set(None);
+        self.seen.take()
+    }
+
+    pub(super) fn now(&self) -> Duration {
+        self.start.elapsed()
+    }
+
+    fn act(&self, relay: usize, step: Step, mail: Option<usize>) -> Act {
+        let (now, plan) = (self.now(), &self.world.relays[relay]);
+        let fate = mail.map_or(Fate::Welcome, |mail| self.world.mails[mail].fate);
+        let mut faults = plan.faults.iter().chain(plan.for_some.iter().filter(|_| fate == Fate::Limited));
+        let fault = faults.find(|fault| fault.step == step && fault.during.contains(&now)).map(|fault| fault.act);
+        if let Some(act) = fault.filter(|act| !matches!(act, Act::AcceptAfter(_))) {
+            return act;
+        }
+        if let (Some(mail), Fate::Unwanted(at, reply)) = (mail, fate)
+            && at == step
+        {
+            self.seen.borrow_mut()[mail].bounces += 1;
+            return Act::Refuse(reply);
+        }
+        if let Some((rate, _, reply)) = plan.rate.filter(|(_, at, _)| *at == step) {
+            let paid = self.paid.borrow()[relay].max(now.as_secs_f64()) + 1.0 / rate;
+            if paid > now.as_secs_f64() + 1.001 {
+                return Act::Refuse(reply);
+            }
+            self.paid.borrow_mut()[relay] = paid;
+        }
+        fault.unwrap_or(Act::Accept)
+    }
+
+    /// Waits for the relay's answer to one step. `Err(None)` if it hangs up. `mail` is `None` for a step that names none.
+    pub(super) async fn answer(&self, relay: usize, step: Step, mail: Option<usize>) -> Result<(), Option<&str>> {
+        match step {
+            Step::Greeting => sleep(ROUND_TRIP + self.world.relays[relay].greets_after).await,
+            Step::Login | Step::Dot => sleep(ROUND_TRIP).await,
+            _ => {}
+        }
+        let act = self.act(relay, step, mail);
+        if let Some(mail) = mail.filter(|_| act != Act::Accept) {
+            self.seen.borrow_mut()[mail].hindered = Some(self.now());
+        }
+        match act {
+            Act::Accept => {}
+            Act::AcceptAfter(pause) => sleep(pause).await,
+            Act::Refuse(reply) => return Err(Some(reply)),
+            Act::HangUp => return Err(None),
+            Act::FallSilent => std::future::pending().await,
+        }
+        if let Some(mail) = mail.filter(|_| step == Step::Dot) {
+            self.seen.borrow_mut()[mail].arrived.get_or_insert(self.now());
+        }
+        Ok(())
+    }
+
+    /// Serves one connection. The sender's address names the mail too, and its own mailbox is always there.
+    async fn talk(&self, relay: usize, mut stream: BufReader<DuplexStream>) -> Option<()> {
+        let (mut step, mut mail, mut reached) = (Step::Greeting, None, Step::Login);
+        let mut line = String::new();
+        loop {
+            let is_in_order = step <= Step::Mail || step as u8 == reached as u8 + 1;
+            let about = mail.filter(|_| step >= Step::Mail);
+            let answer =
+                if is_in_order { self.answer(relay, step, about).await } else { Err(Some("503 Out of order")) };
+            let accepting = ["220 Hello", "235 Welcome", "250 Ok", "250 Ok", "354 Go on", "250 Queued"][step as usize];
+            let reply = answer.err().unwrap_or(Some(accepting))?;
+            stream.write_all(format!("{reply}\r\n").as_bytes()).await.ok()?;
+            if reply.starts_with("421") {
+                return None;
+            }
+            reached = if answer.is_ok() { step } else { reached };
+            let is_in_message = step == Step::Data && answer.is_ok();
+            step = loop {
+                line.clear();
+                stream.read_line(&mut line).await.ok().filter(|bytes| *bytes > 0)?;
+                let reply = match line.get(..4) {
+                    _ if is_in_message && line == ".\r\n" => break Step::Dot,
+                    _ if is_in_message => continue,
+                    Some("AUTH") => break Step::Login,
+                    Some("MAIL") => {
+                        (mail, reached) = (line.split(['-', '@']).nth(1)?.parse().ok(), Step::Login);
+                        break Step::Mail;
+                    }
+                    Some("RCPT") => {
+                        mail = line.strip_prefix("RCPT TO:<to-").and_then(|rest| rest.split('@').next()?.parse().ok());
+                        break Step::Rcpt;
+                    }
+                    Some("DATA") => break Step::Data,
+                    Some("EHLO") if self.world.relays[relay].is_pipelined => {
+                        "250-r\r\n250-PIPELINING\r\n250 AUTH PLAIN\r\n"
+                    }
+                    Some("EHLO") => "250-r\r\n250 AUTH PLAIN\r\n",
+                    _ => "250 Ok\r\n",
+                };
+                stream.write_all(reply.as_bytes()).await.ok()?;
+            };
+        }
+    }
+}

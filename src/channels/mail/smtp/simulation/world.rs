@@ -1,0 +1,177 @@
+//! Draws a world from a seed: the mail, and the faults of its relays.
+
+use std::ops::Range;
+use std::time::Duration;
+
+/// Refusals in words that no table has.
+const FOR_NOW: [&str; 4] =
+    ["451 4.7.1 The filter is asleep", "452 4.3.1 No room in the loft", "450 Come back after tea", "421 Closing up"];
+const FOR_GOOD: [&str; 3] = ["554 5.7.0 That is enough for this hour", "550 The account is resting", "554 Not today"];
+/// A rate and a quota in words that Postrider knows. A relay may use them for one mailbox too.
+const KNOWN: [&str; 2] = ["452 4.4.5 Rate limit exceeded", "454 Daily message quota exceeded"];
+const STEPS: [Step; 6] = [Step::Greeting, Step::Login, Step::Mail, Step::Rcpt, Step::Data, Step::Dot];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Step {
+    Greeting,
+    Login,
+    Mail,
+    Rcpt,
+    Data,
+    Dot,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Act {
+    Accept,
+    AcceptAfter(Duration),
+    Refuse(&'static str),
+    HangUp,
+    FallSilent,
+}
+
+/// A relay does this to all mail for a time.
+#[derive(Debug, Clone)]
+pub(super) struct Fault {
+    pub(super) during: Range<Duration>,
+    pub(super) step: Step,
+    pub(super) act: Act,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Relay {
+    pub(super) greets_after: Duration,
+    pub(super) is_pipelined: bool,
+    pub(super) faults: Vec<Fault>,
+    /// Messages a second, and the refusal of further ones.
+    pub(super) rate: Option<(f64, Step, &'static str)>,
+    /// Only mail with [`Fate::Limited`] meets this.
+    pub(super) for_some: Option<Fault>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// A person has asked for it, and waits.
+    Reset,
+    /// Part of a burst that is not marked as bulk mail.
+    Batch,
+    Newsletter,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Welcome,
+    /// The recipient's mailbox or domain has a limit.
+    Limited,
+    /// Every relay refuses it with this reply: a dead address at RCPT, or spam after the dot.
+    Unwanted(Step, &'static str),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Mail {
+    pub(super) recorded: Duration,
+    pub(super) max_age: Duration,
+    pub(super) kind: Kind,
+    pub(super) fate: Fate,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct World {
+    pub(super) seed: u64,
+    pub(super) relays: Vec<Relay>,
+    pub(super) mails: Vec<Mail>,
+}
+
+/// SplitMix64.
+pub(super) struct Dice(pub(super) u64);
+
+impl Dice {
+    pub(super) fn fraction(&mut self) -> f64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        ((mixed ^ (mixed >> 31)) >> 11) as f64 / (1u64 << 53) as f64
+    }
+
+    fn one_in(&mut self, so_many: u32) -> bool {
+        self.fraction() * f64::from(so_many) < 1.0
+    }
+
+    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+        all[(self.fraction() * all.len() as f64) as usize]
+    }
+
+    fn seconds(&mut self, most: f64) -> Duration {
+        Duration::from_millis((self.fraction() * most * 1000.0) as u64)
+    }
+
+    fn limit(&mut self) -> &'static str {
+        if self.one_in(2) { self.pick(&KNOWN) } else { self.pick(&FOR_NOW[..3]) }
+    }
+
+    fn fault(&mut self) -> Fault {
+        let (from, longest) = (self.seconds(50.0), self.pick(&[1.0, 5.0, 20.0, 20.0, 120.0, 900.0]));
+        let acts = [
+            Act::Refuse(self.pick(&FOR_NOW)),
+            Act::Refuse(self.pick(&FOR_GOOD)),
+            Act::Refuse(KNOWN[0]),
+            Act::Refuse(self.limit()),
+            Act::HangUp,
+            Act::FallSilent,
+            Act::AcceptAfter(self.seconds(8.0)),
+        ];
+        Fault { during: from..from + self.seconds(longest), step: self.pick(&STEPS), act: self.pick(&acts) }
+    }
+
+    fn relay(&mut self) -> Relay {
+        let mut faults: Vec<Fault> = (0..self.pick(&[0, 1, 1, 2])).map(|_| self.fault()).collect();
+        // Faults tend to come back.
+        for again in faults.clone().into_iter().filter(|_| self.one_in(3)).collect::<Vec<_>>() {
+            let later = again.during.end - again.during.start + self.seconds(10.0);
+            faults.push(Fault { during: again.during.start + later..again.during.end + later, ..again });
+        }
+        let (step, act) = (self.pick(&[Step::Rcpt, Step::Rcpt, Step::Dot]), Act::Refuse(self.limit()));
+        let for_some = Some(Fault { during: Duration::ZERO..self.seconds(200.0), step, act });
+        let rate = (self.pick(&[1.0, 5.0, 14.0]), self.pick(&[Step::Mail, Step::Rcpt, Step::Dot]), self.limit());
+        Relay {
+            greets_after: if self.one_in(8) { self.seconds(8.0) } else { Duration::ZERO },
+            is_pipelined: !self.one_in(4),
+            faults,
+            rate: self.one_in(6).then_some(rate),
+            for_some,
+        }
+    }
+}
+
+impl World {
+    pub(super) fn of(seed: u64) -> Self {
+        let dice = &mut Dice(seed.wrapping_mul(0x2545_f491_4f6c_dd1d));
+        let relays = (0..dice.pick(&[1, 1, 2])).map(|_| dice.relay()).collect();
+        let mut mails = Vec::new();
+        let limited = dice.pick(&[0.0, 0.0, 0.1, 0.7]);
+        let mut add = |dice: &mut Dice, recorded, kind, fate| {
+            let fate = if fate == Fate::Welcome && dice.fraction() < limited { Fate::Limited } else { fate };
+            let max_age = Duration::from_secs(if kind == Kind::Reset { dice.pick(&[600, 3600]) } else { 86_400 });
+            mails.push(Mail { recorded, max_age, kind, fate });
+        };
+        for _ in 0..dice.pick(&[2, 8, 8, 30]) {
+            let recorded = dice.seconds(70.0);
+            add(dice, recorded, Kind::Reset, Fate::Welcome);
+        }
+        for kind in [Kind::Batch, Kind::Newsletter] {
+            let (recorded, count) = (dice.seconds(60.0), dice.pick(&[0, 0, 0, 0, 10, 10, 40, 120]));
+            let dead = Fate::Unwanted(Step::Rcpt, dice.pick(&["550 5.1.1 Nobody here", "550 Nobody here"]));
+            let spam = Fate::Unwanted(Step::Dot, "554 5.7.1 This looks like spam");
+            let (share, fate) = dice.pick(&[(0.0, dead), (0.0, dead), (0.2, dead), (0.9, dead), (1.0, spam)]);
+            for _ in 0..count {
+                let fate = if dice.fraction() < share { fate } else { Fate::Welcome };
+                add(dice, recorded, kind, fate);
+            }
+            if count > 0 {
+                let behind = recorded + dice.seconds(6.0);
+                add(dice, behind, Kind::Reset, Fate::Welcome);
+            }
+        }
+        Self { seed, relays, mails }
+    }
+}

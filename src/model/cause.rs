@@ -1,0 +1,136 @@
+//! The causes of errors that have several. They stand beside the error in the history of attempts, so `last_error` and metrics
+//! keep its word.
+
+/// Why there was no secure connection, or at which step a mail relay failed. The list is closed, so it holds no text from a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Expired,
+    NotYetValid,
+    Untrusted,
+    WrongName,
+    NoCommonCipher,
+    NoStartTls,
+    SlowGreeting,
+    SlowAnswer,
+    SessionRefused,
+    NoLogin,
+    LoginRefused,
+    WantsToken,
+    MailRefused,
+    RefusesAll,
+    Unanswered,
+}
+
+/// Each cause in the order of its declaration, with the word that is stored, and with the next step.
+const ALL: [(Cause, &str, &str); 15] = [
+    (Cause::Expired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
+    (
+        Cause::NotYetValid,
+        "tls_not_yet_valid",
+        "the receiver's certificate is not valid yet; check the clock of this machine",
+    ),
+    (
+        Cause::Untrusted,
+        "tls_untrusted",
+        "the receiver's certificate is not trusted; pass it or its authority to `serve` with --extra-roots, or have \
+         the receiver send its whole chain; in Rust, the setting is extra_roots",
+    ),
+    (
+        Cause::WrongName,
+        "tls_wrong_name",
+        "the receiver's certificate is for another name; correct the host in the URL, or have its owner add the name",
+    ),
+    (
+        Cause::NoCommonCipher,
+        "tls_no_common_cipher",
+        "the receiver broke off the TLS handshake, most likely for lack of a common cipher; its owner must enable TLS 1.3, \
+         or TLS 1.2 with ECDHE and AES-GCM or ChaCha20",
+    ),
+    (
+        Cause::NoStartTls,
+        "tls_no_starttls",
+        "the relay does not offer STARTTLS; use its smtps:// port in --smtp-url (Settings.smtp_urls), or \
+         smtp+plain:// on this machine",
+    ),
+    (
+        Cause::SlowGreeting,
+        "smtp_slow_greeting",
+        "the relay took the connection but did not greet in time; if it is slow, raise --send-timeout; otherwise check \
+         scheme and port in --smtp-url, because a port for smtps:// is silent to smtp://",
+    ),
+    (
+        Cause::SlowAnswer,
+        "smtp_slow_answer",
+        "the relay greeted, but was too slow with the login or a later command; raise --send-timeout",
+    ),
+    (
+        Cause::SessionRefused,
+        "smtp_session",
+        "the relay refuses the session, because it is busy or does not accept this machine; look into its log",
+    ),
+    (
+        Cause::NoLogin,
+        "smtp_no_login",
+        "the relay offers no login of this kind; check scheme and port in --smtp-url, or remove the login there",
+    ),
+    (
+        Cause::LoginRefused,
+        "smtp_login",
+        "the relay refuses the login; correct the user, password or token in --smtp-url",
+    ),
+    (
+        Cause::WantsToken,
+        "smtp_token",
+        "the relay does not accept the password; correct it in --smtp-url, or, if passwords are switched off, log in with \
+         an OAuth token: smtp://USER@HOST?token-file=PATH",
+    ),
+    (
+        Cause::MailRefused,
+        "smtp_mail",
+        "the relay refuses mail before it knows the recipient; look into its log for a full disk, a stopped filter, a \
+         limit, or a sender that this login may not use",
+    ),
+    (
+        Cause::RefusesAll,
+        "smtp_all",
+        "the relay refuses one mail after another; look into its log or your account there for a limit, a pause, a \
+         stopped filter or a spam verdict",
+    ),
+    (
+        Cause::Unanswered,
+        "smtp_unanswered",
+        "the relay got the whole message and did not answer, so the next attempt may be a repeat",
+    ),
+];
+
+impl Cause {
+    /// The word that is stored.
+    pub(crate) const fn as_str(self) -> &'static str {
+        ALL[self as usize].1
+    }
+
+    pub(crate) fn stored(word: &str) -> Option<Self> {
+        ALL.iter().find(|(_, stored, _)| *stored == word).map(|(cause, ..)| *cause)
+    }
+
+    /// The cause and the next step.
+    pub(crate) const fn words(self) -> &'static str {
+        ALL[self as usize].2
+    }
+
+    pub(crate) fn is_of_tls(self) -> bool {
+        self.as_str().starts_with("tls_")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_cause_reads_back_from_its_word() {
+        for (cause, ..) in ALL {
+            assert_eq!(Cause::stored(cause.as_str()), Some(cause));
+        }
+    }
+}
