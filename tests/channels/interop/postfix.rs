@@ -46,6 +46,10 @@ pub struct Ports {
     pub impatient: u16,
     /// Like `starttls`, but allows a client three connections, and ten messages in 2 s.
     pub limited: u16,
+    /// Like `starttls`, but wants more free disk space than there is.
+    pub full: u16,
+    /// Like `starttls`, but nothing listens at the socket of its filter.
+    pub unfiltered: u16,
 }
 
 impl Ports {
@@ -57,6 +61,8 @@ impl Ports {
             bare: free_port(),
             impatient: free_port(),
             limited: free_port(),
+            full: free_port(),
+            unfiltered: free_port(),
         }
     }
 }
@@ -246,7 +252,7 @@ smtpd_recipient_restrictions = check_recipient_access texthash:{folder}/conf/rec
 }
 
 fn master_cf(ports: Ports) -> String {
-    let Ports { starttls, implicit, small, bare, impatient, limited } = ports;
+    let Ports { starttls, implicit, small, bare, impatient, limited, full, unfiltered } = ports;
     format!(
         "127.0.0.1:{starttls} inet n - n - - smtpd -o smtpd_tls_security_level=encrypt
 127.0.0.1:{implicit} inet n - n - - smtpd -o smtpd_tls_security_level=encrypt -o smtpd_tls_wrappermode=yes -o smtpd_sasl_path=login
@@ -254,6 +260,8 @@ fn master_cf(ports: Ports) -> String {
 127.0.0.1:{bare} inet n - n - - smtpd -o smtpd_tls_security_level=encrypt -o message_size_limit={SMALL_BYTES} -o smtpd_discard_ehlo_keywords=size,smtputf8,8bitmime,pipelining
 127.0.0.1:{impatient} inet n - n - - smtpd -o smtpd_tls_security_level=encrypt -o smtpd_timeout=4s
 127.0.0.1:{limited} inet n - n - - smtpd -o smtpd_tls_security_level=encrypt -o smtpd_client_event_limit_exceptions= -o smtpd_client_connection_count_limit=3 -o smtpd_client_message_rate_limit=10
+127.0.0.1:{full} inet n - n - - smtpd -o smtpd_tls_security_level=encrypt -o message_size_limit=100000000000000
+127.0.0.1:{unfiltered} inet n - n - - smtpd -o smtpd_tls_security_level=encrypt -o smtpd_milters=unix:private/stopped -o milter_default_action=tempfail
 postlog unix-dgram n - n - 1 postlogd
 cleanup unix n - n - 0 cleanup
 qmgr unix n - n 300 1 qmgr

@@ -106,6 +106,21 @@ async fn recipients_that_postfix_refuses_fail_or_are_retried_by_the_reply_code()
 }
 
 #[tokio::test]
+async fn at_a_full_disk_or_a_stopped_filter_mail_is_retried_or_goes_to_the_next_relay() {
+    let relaying = Relaying::new().await;
+    let (ports, message) = (relaying.postfix.ports, to("someone@mail.test"));
+    // Without its filter, Postfix refuses even STARTTLS.
+    for (port, code) in [(ports.full, 452), (ports.unfiltered, 454)] {
+        assert_eq!(relaying.smtp_at(&relay("smtp", PASSWORD, port)).send(&message).await, retry(code));
+        let both = [port, ports.starttls].map(|port| Relay::parse(&relay("smtp", PASSWORD, port)).unwrap());
+        let extra_roots = Some(relaying.ca.path().to_owned());
+        let smtp = Smtp::new(SmtpConfig { extra_roots, ..SmtpConfig::new(both.to_vec(), "client.test") }).unwrap();
+        assert_eq!(smtp.send(&message).await, Outcome::Succeeded);
+    }
+    relaying.postfix.messages("someone@mail.test", 2).await;
+}
+
+#[tokio::test]
 async fn a_message_over_postfix_limit_fails_whether_size_is_announced_or_not() {
     let relaying = Relaying::new().await;
     let text = "All work and no play.\n".repeat(SMALL_BYTES / 20);
