@@ -2,7 +2,7 @@
 //! backoff. Both meet the same seeded world, on a simulated clock.
 //!
 //! `RELAY_SEEDS=0..10000` chooses other seeds.
-#![allow(clippy::unwrap_used)]
+#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod queue;
 mod relays;
