@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chrono::Utc;
+use chrono::{DateTime, Utc};
 use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt};
 use tokio::time::Instant;
 
@@ -54,7 +54,7 @@ pub(super) struct Attempt<'a> {
     pub(super) reads: &'a Reads,
     pub(super) mailer: &'a Mailer,
     /// The mail's link ends before the delivery does.
-    pub(super) link_ends: Option<Instant>,
+    pub(super) link_ends: Option<DateTime<Utc>>,
 }
 
 #[async_trait]
@@ -78,9 +78,9 @@ impl Patience for Attempt<'_> {
     }
 
     fn facts(&self) -> Facts {
-        let (expires, was_unanswered) = self.reads.prospects(self.lease);
+        let (expires, was_unanswered) = self.reads.prospects(self.lease, self.link_ends);
         let (is_bulk, age) = (self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT, Some(self.lease.age));
-        let expires = expires.map(Instant::from_std).into_iter().chain(self.link_ends).min();
+        let expires = expires.map(Instant::from_std);
         Facts { is_bulk, age, expires, was_unanswered, can_extend: self.running.is_some() }
     }
 
@@ -99,13 +99,9 @@ pub(super) async fn post(
     let prepare = async { if mailer.has_relay() { prepare.await } else { without_relay(&attempt).await } };
     let outcome = match prepare.await {
         Ok(Prepared::Letter(letter)) => {
-            // This machine's clock only shortens waits. The database says when the link has ended.
-            let left = if let Content::RecoveryLink(link) = &letter.content {
-                (link.expires_at - Utc::now()).to_std().ok()
-            } else {
-                None
-            };
-            let attempt = Attempt { link_ends: left.and_then(|left| Instant::now().checked_add(left)), ..attempt };
+            let link_ends =
+                if let Content::RecoveryLink(link) = &letter.content { Some(link.expires_at) } else { None };
+            let attempt = Attempt { link_ends, ..attempt };
             send(&attempt, mailer.message_in(lease.delivery.id, &letter, "").map_err(NoMessage::from)).await
         }
         Ok(Prepared::Message(message)) => send(&attempt, message).await,

@@ -71,9 +71,15 @@ impl ClaimedRow {
 
     pub(super) fn attempt(&self, lease_ends: Instant) -> (ClaimToken, Attempt) {
         let Self { ready_at, was_unanswered, .. } = *self;
-        let expires = self.left_micros.and_then(|left| Instant::now().checked_add(from_micros(left)));
-        let attempt =
-            Attempt { ready_at, body_bytes: self.body_bytes.unwrap_or(0), lease_ends, expires, was_unanswered };
+        let (claimed_at, left) = ((self.claimed_at, Instant::now()), self.left_micros.map(from_micros));
+        let attempt = Attempt {
+            ready_at,
+            body_bytes: self.body_bytes.unwrap_or(0),
+            lease_ends,
+            claimed_at,
+            left,
+            was_unanswered,
+        };
         (ClaimToken::from_uuid(self.claim_token), attempt)
     }
 

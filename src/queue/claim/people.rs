@@ -53,7 +53,10 @@ pub(super) struct Attempt {
     pub(super) body_bytes: i32,
     /// An attempt without an outcome counts until then.
     pub(super) lease_ends: Instant,
-    pub(super) expires: Option<Instant>,
+    /// The same moment by the database's clock and by this process's.
+    pub(super) claimed_at: (DateTime<Utc>, Instant),
+    /// The time from then until the delivery expires.
+    pub(super) left: Option<Duration>,
     pub(super) was_unanswered: bool,
 }
 
@@ -147,7 +150,8 @@ mod tests {
                     ready_at: DateTime::UNIX_EPOCH,
                     body_bytes,
                     lease_ends: now + LEASE,
-                    expires: None,
+                    claimed_at: (DateTime::UNIX_EPOCH, now),
+                    left: None,
                     was_unanswered: false,
                 },
             )));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use postrider_actors::{Lease, QueueError, RunningAttempt};
 use tokio::time::Instant;
 
@@ -10,10 +11,15 @@ use crate::queue::connection::reads::Reads;
 use crate::queue::rows::interval;
 
 impl Reads {
-    /// When a delivery to a person expires, and whether an earlier attempt may have reached the receiver.
-    pub(crate) fn prospects(&self, lease: &Lease) -> (Option<std::time::Instant>, bool) {
-        let of_attempt =
-            |line: &mut Line| line.attempt(lease.token).map(|attempt| (attempt.expires, attempt.was_unanswered));
+    /// When a delivery to a person expires, or `ends` if that is sooner, and whether an earlier attempt may have reached the
+    /// receiver.
+    pub(crate) fn prospects(&self, lease: &Lease, ends: Option<DateTime<Utc>>) -> (Option<std::time::Instant>, bool) {
+        let of_attempt = |line: &mut Line| {
+            let attempt = line.attempt(lease.token)?;
+            let ((by_database, here), left) = (attempt.claimed_at, attempt.left);
+            let left = ends.and_then(|ends| (ends - by_database).to_std().ok()).into_iter().chain(left).min();
+            Some((left.and_then(|left| here.checked_add(left)), attempt.was_unanswered))
+        };
         self.queue().people.line(&lease.delivery.channel, of_attempt).flatten().unwrap_or_default()
     }
 

@@ -157,6 +157,18 @@ async fn a_long_wait_leaves_a_code_half_of_its_time() {
     subsystem.shut_down().await;
 }
 
+#[tokio::test]
+async fn a_long_wait_leaves_a_recovery_link_half_of_its_hour() {
+    let idp = Idp::new().await;
+    idp.ask_to_recover(idp.account_with_address("ada").await.0).await;
+    let id = sqlx::query_scalar("select id from postrider.deliveries").fetch_one(idp.database.pool()).await.unwrap();
+    idp.mailbox.refuse_saying("ada@rcpt.example", "552 5.2.2 The email account that you tried to reach is over quota.");
+    let subsystem = start(&idp, None).await;
+    let (_, wait) = wait_after(&idp, DeliveryId::from_uuid(id), 1).await;
+    assert!((1700..=1800).contains(&wait), "{wait} s instead of half an hour");
+    subsystem.shut_down().await;
+}
+
 /// The reply is Google's ("Gmail SMTP errors and codes").
 #[tokio::test]
 async fn a_full_mailbox_is_tried_again_but_not_soon() {
