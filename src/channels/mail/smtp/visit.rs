@@ -1,5 +1,6 @@
 //! Offers a message to one relay, again and again while it meets limits that pass soon.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use postrider_actors::Reason;
@@ -96,6 +97,8 @@ impl Visit<'_> {
         let (budget, facts, now) = (&self.smtp.sharing.budgets[self.relay], self.term.patience.facts(), Instant::now());
         let ticket = budget.law().ticket(self.priority, self.recipient, facts.is_last_chance(), self.has_other, now);
         let (mut place, admit_by) = (Place { budget, ticket }, self.term.limit(self.a_moment()));
+        let age = facts.age.filter(|_| self.priority == Priority::Recent);
+        place.ticket.recorded = age.and_then(|age| now.checked_sub(age)).map(Reverse);
         let at_a_pause = if self.has_other { now } else { now + AT_A_PAUSE };
         // `met` is the last limit that the message has met.
         let (mut met, mut takes_kept, mut needs_turn) = (None::<Refused>, true, true);

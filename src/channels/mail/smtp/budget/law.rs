@@ -7,6 +7,7 @@
 //! A refusal that looks like a limit may be one recipient's. So it stops only bulk mail, and the refused message is offered
 //! again: that proves the limit or refutes it.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -42,11 +43,15 @@ const ASKED_FOR: Duration = Duration::from_millis(600);
 /// A replica gives up one connection in this time, so that one request does not cost it several.
 const BETWEEN_GIFTS: Duration = Duration::from_secs(2);
 
+type Rank = (Priority, Option<Reverse<Instant>>, u64);
+
 /// An attempt's place in line.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ticket {
     pub(crate) priority: Priority,
     number: u64,
+    /// Of recent mail the youngest goes first, because a reset may have waited for a slot behind a batch.
+    pub(crate) recorded: Option<Reverse<Instant>>,
     pub(super) since: Instant,
     /// The start of the turn, and whether the attempt has a connection. `None` while it has no turn.
     turn: Option<(Instant, bool)>,
@@ -88,7 +93,7 @@ pub(crate) enum Decision {
 #[derive(Default)]
 pub(crate) struct Law {
     /// The attempts that wait, the next one first, each with the time at which it last joined.
-    line: BTreeMap<(Priority, u64), (Ticket, Instant)>,
+    line: BTreeMap<Rank, (Ticket, Instant)>,
     tickets: u64,
     opening: usize,
     connected: usize,
@@ -138,6 +143,7 @@ impl Law {
         Ticket {
             priority,
             number: self.tickets,
+            recorded: None,
             since: now,
             recipient,
             turn: None,
@@ -176,7 +182,7 @@ impl Law {
 
     /// Puts the attempt in line until it [leaves](Self::leave). After [`Decision::Go`], it counts as opening a connection.
     pub(crate) fn ask(&mut self, ticket: &mut Ticket, idle: usize, now: Instant) -> Decision {
-        let (_, joined) = *self.line.entry((ticket.priority, ticket.number)).or_insert((*ticket, now));
+        let (_, joined) = *self.line.entry((ticket.priority, ticket.recorded, ticket.number)).or_insert((*ticket, now));
         self.ceiling.take_if(|ceiling| now - ceiling.found_at >= LIMITED_FOR);
         let no_login = self.no_login_until.filter(|(until, _)| *until > now && idle == 0);
         if let Some((until, refused)) = no_login.filter(|_| self.connected == 0) {
@@ -222,7 +228,7 @@ impl Law {
 
     /// Takes the attempt out of the line, or ends its turn.
     pub(crate) fn leave(&mut self, ticket: &mut Ticket) {
-        self.line.remove(&(ticket.priority, ticket.number));
+        self.line.remove(&(ticket.priority, ticket.recorded, ticket.number));
         if let Some((_, was_connected)) = ticket.turn.take() {
             self.large -= usize::from(ticket.priority.is_large());
             *(if was_connected { &mut self.connected } else { &mut self.opening }) -= 1;
@@ -306,7 +312,9 @@ impl Law {
             (self.doubts_until, self.quota_until) =
                 (None, (why.limit() == Some(Limit::Quota)).then(|| now + LIMITED_FOR));
         }
-        let is_in_force = self.has_ceiling() || self.pacer.next(false, now).is_some() || self.quota_until > Some(now);
+        let is_in_force = self.has_ceiling()
+            || self.pacer.next(false, now).is_some()
+            || (self.quota_until > Some(now) && why.step != Step::Rcpt);
         if why.is_limit_for_all() || (is_in_force && self.last_limit == Some((why.step, why.reason))) {
             return true;
         }

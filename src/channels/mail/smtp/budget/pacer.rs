@@ -72,7 +72,7 @@ impl Stop {
         let lasted = self.refused_at - self.since;
         let (pause, shortest, longest) = match (self.limit, is_urgent) {
             (_, true) => (lasted / 4, 150, 2_000),
-            (Limit::Quota, false) => (lasted, 300, 300_000),
+            (Limit::Quota, false) if self.why.is_limit_for_all() => (lasted, 300, 300_000),
             (_, false) => (lasted / 2, 300, 8_000),
         };
         self.tried_at + pause.clamp(Duration::from_millis(shortest), Duration::from_millis(longest))

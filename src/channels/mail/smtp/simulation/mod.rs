@@ -52,7 +52,7 @@ impl World {
             unanswered += u32::from(tried.was_unanswered);
             match tried.outcome {
                 _ if tried.was_unanswered && unanswered > 1 => mail.recorded + mail.max_age,
-                Outcome::Deferred { wait, .. } if self.paused_logins(tried) => tried.ended + wait,
+                Outcome::Deferred { wait, .. } if self.paused_logins(tried) => tried.ended + wait + greeting * 2,
                 _ if !self.hindered(tried) => Duration::ZERO,
                 Outcome::Succeeded => tried.ended.min(tried.began + SHARED * (self.relays.len() as u32 + 1) + greeting),
                 // A deferral does not lengthen the backoff, but the plain rule's attempts would have.
@@ -101,10 +101,10 @@ impl World {
                 _ if mail.fate != Fate::Welcome || !self.is_free(mail.recorded, at) => None,
                 Kind::Batch => Some("a burst is slowed although the relay would accept it"),
                 Kind::Newsletter => {
-                    // After the dot, only further mail can show whose a limit is. That costs bulk mail some pauses.
-                    let is_late_limit =
-                        |relay: &Relay| relay.for_some.as_ref().is_some_and(|limit| limit.step == Step::Dot);
-                    let pauses = Duration::from_secs(if self.relays.iter().any(is_late_limit) { 120 } else { 10 });
+                    // After the dot, a limit that most recipients meet looks like the relay's. Bulk mail may wait for its end.
+                    let limits =
+                        self.relays.iter().flat_map(|relay| &relay.for_some).filter(|limit| limit.step == Step::Dot);
+                    let pauses = limits.map(|limit| limit.during.end + 6 * SHARED).max().unwrap_or(SHARED);
                     (at > plain + pauses + LATER).then_some("a newsletter is slowed although the relay would accept it")
                 }
             },
