@@ -3,7 +3,7 @@
 
 usage: oldest.py SOURCE COPY [PACKAGE...]
 
-The copy consists of links, apart from its lock file. Only the named packages are lowered, or else all direct dependencies.
+The copy consists of links, apart from its lock file. It lowers the named packages, or else all direct dependencies.
 Cargo fails if another crate needs more than a declared minimum. Other crates keep their locked versions if they can.
 """
 

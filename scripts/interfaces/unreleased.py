@@ -3,8 +3,8 @@
 
 usage: unreleased.py FOLDER RELEASES UNRELEASED [--renew]
 
-FOLDER has today's lists, as `now.api`, `now.openapi`, `now.python` and `now.node`. The folder UNRELEASED must have exactly
-those lines that no list in RELEASES names, in a file for each kind. `--renew` writes these files.
+FOLDER has today's lists, as `now.api`, `now.openapi`, `now.python` and `now.node`. The folder UNRELEASED must have
+exactly those lines that no list in RELEASES names, in a file for each kind. `--renew` writes these files.
 """
 
 import difflib
@@ -61,7 +61,8 @@ def main(folder: str, releases: str, committed: str, *flags: str) -> None:
         print(*differences, sep="\n")
         sys.exit(
             "The public items differ from the committed lists, and every later release must keep a public item.\n"
-            "Make a new item private, or export it from `internal`. If hosts need it, run `make api RENEW=yes` and commit."
+            "Make a new item private, or export it from `internal`.\n"
+            "If hosts need it, run `make api RENEW=yes` and commit."
         )
 
 
