@@ -53,7 +53,7 @@ pub(super) struct Attempt {
     pub(super) body_bytes: i32,
     /// An attempt without an outcome counts until then.
     pub(super) lease_ends: Instant,
-    /// The same moment by the database's clock and by this process's.
+    /// The time of the claim, by the database's clock and by this process's.
     pub(super) claimed_at: (DateTime<Utc>, Instant),
     /// The time from then until the delivery expires.
     pub(super) left: Option<Duration>,
