@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::channels::left_for_newer;
 use crate::channels::mail::content::Content;
 use crate::channels::mail::mailer::{no_relay, unmade};
-use crate::channels::mail::smtp::{Facts, LARGE, NO_RELAY, Pace, Patience, Wait};
+use crate::channels::mail::smtp::{Facts, LARGE, NO_RELAY, Pace, Patience};
 use crate::channels::mail::unsent::NoMessage;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::model::boxed::Boxed;
@@ -59,8 +59,7 @@ pub(super) struct Attempt<'a> {
 
 #[async_trait]
 impl Patience for Attempt<'_> {
-    async fn more_time(&self, wait: Wait) -> Option<Instant> {
-        let time = self.facts().time_for(wait, self.mailer.answer_timeout());
+    async fn more_time(&self, time: Duration) -> Option<Instant> {
         let until = Instant::now() + time;
         match self.reads.extend(self.lease, self.running?, time).await {
             Ok(true) => Some(until),
@@ -80,8 +79,8 @@ impl Patience for Attempt<'_> {
     fn facts(&self) -> Facts {
         let (expires, was_unanswered) = self.reads.prospects(self.lease, self.link_ends);
         let (is_bulk, age) = (self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT, Some(self.lease.age));
-        let expires = expires.map(Instant::from_std);
-        Facts { is_bulk, age, expires, was_unanswered, can_extend: self.running.is_some() }
+        let (expires, answer_timeout) = (expires.map(Instant::from_std), self.mailer.answer_timeout());
+        Facts { is_bulk, age, expires, was_unanswered, can_extend: self.running.is_some(), answer_timeout }
     }
 
     fn database(&self) -> Option<&Reads> {

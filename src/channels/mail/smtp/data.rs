@@ -1,53 +1,27 @@
 //! Sends the bytes of a message after the 354, and waits for the relay's answer.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use postrider_actors::{Reason, ReplyCode};
 use tokio::io::AsyncWriteExt;
-use tokio::time::{Instant, sleep_until};
 
 use super::connection::Connection;
 use super::judge::{reason_of, reason_of_io, unexpected};
-use super::patience::Wait;
 use super::term::Term;
 use crate::outbound::note_code;
 
-/// The fraction of the time left that passes before the client asks for more time: one in so many.
-const ASK_AFTER: u32 = 3;
-/// The bytes that are copied for one write.
+/// The bytes that are copied for one write, and the time that the relay has to take them (RFC 5321 4.5.3.2.5).
 const BLOCK: usize = 64 * 1024;
+const FOR_A_BLOCK: Duration = Duration::from_secs(180);
 
 impl Connection {
-    /// Sends the message with its final dot. Asks for more time as long as the relay takes further blocks. Returns the
-    /// deadline as it is afterwards.
-    pub(super) async fn write_data(&mut self, bytes: &[u8], term: &Term<'_>) -> Result<Instant, Reason> {
-        let (has_moved, mut deadline) = (AtomicBool::new(true), term.ends());
-        let out_of_time = async {
-            while Instant::now() < deadline {
-                sleep_until(time_to_ask(deadline)).await;
-                if has_moved.swap(false, Ordering::Relaxed) {
-                    let Some(later) = term.more_time(Wait::Blocks).await else { break };
-                    deadline = later;
-                }
-            }
-            sleep_until(deadline).await;
-        };
-        let written = tokio::select! {
-            biased;
-            written = self.write_blocks(bytes, &has_moved) => written.map_err(|error| reason_of_io(&error)),
-            () = out_of_time => Err(Reason::Timeout),
-        };
-        written.map(|()| deadline)
-    }
-
-    /// Doubles each dot at the start of a line (RFC 5321 4.5.2). A message that fits one block goes out in one write.
-    async fn write_blocks(&mut self, bytes: &[u8], has_moved: &AtomicBool) -> std::io::Result<()> {
-        let stream = &mut self.client.stream;
+    /// Sends the message with its final dot, and doubles each dot at the start of a line (RFC 5321 4.5.2). A message that
+    /// fits one block goes out in one write.
+    pub(super) async fn write_data(&mut self, bytes: &[u8], term: &Term<'_>) -> Result<(), Reason> {
         let mut block = Vec::new();
         for line in without_last_line_end(bytes).split_inclusive(|byte| *byte == b'\n') {
             if block.len() >= BLOCK {
-                stream.write_all(&block).await?;
-                has_moved.store(true, Ordering::Relaxed);
+                self.write_block(&block, term).await?;
                 block.clear();
             }
             if line.starts_with(b".") {
@@ -56,32 +30,25 @@ impl Connection {
             block.extend_from_slice(line);
         }
         block.extend_from_slice(b"\r\n.\r\n");
-        stream.write_all(&block).await?;
-        stream.flush().await
+        self.write_block(&block, term).await
     }
 
-    /// Waits for the answer to the final dot. Any 2xx accepts the message (RFC 5321 4.2.1). If the answer does not come
-    /// soon, asks for more time while there is enough left to get it.
-    pub(super) async fn answer(&mut self, deadline: Instant, term: &Term<'_>) -> Result<(), Reason> {
-        let out_of_time = async {
-            sleep_until(time_to_ask(deadline)).await;
-            sleep_until(term.more_time(Wait::Answer).await.unwrap_or(deadline)).await;
+    async fn write_block(&mut self, block: &[u8], term: &Term<'_>) -> Result<(), Reason> {
+        let stream = &mut self.client.stream;
+        let writing = async {
+            stream.write_all(block).await?;
+            stream.flush().await
         };
-        tokio::select! {
-            biased;
-            reply = self.client.read() => {
-                let reply = reply.map_err(|error| reason_of(&error))?;
-                note_code(ReplyCode::new(reply.code));
-                if reply.is_positive_completion() { Ok(()) } else { Err(unexpected(reply.code)) }
-            }
-            () = out_of_time => Err(Reason::Timeout),
-        }
+        term.allow(FOR_A_BLOCK, writing).await?.map_err(|error| reason_of_io(&error))
     }
-}
 
-fn time_to_ask(deadline: Instant) -> Instant {
-    let now = Instant::now();
-    now + deadline.saturating_duration_since(now) / ASK_AFTER
+    /// Waits for the answer to the final dot. Any 2xx accepts the message (RFC 5321 4.2.1).
+    pub(super) async fn answer(&mut self, term: &Term<'_>) -> Result<(), Reason> {
+        let reply = term.allow(term.patience.facts().time_for_answer(), self.client.read()).await?;
+        let reply = reply.map_err(|error| reason_of(&error))?;
+        note_code(ReplyCode::new(reply.code));
+        if reply.is_positive_completion() { Ok(()) } else { Err(unexpected(reply.code)) }
+    }
 }
 
 /// The size of a message as SIZE counts it (RFC 1870 5).
@@ -97,10 +64,9 @@ fn without_last_line_end(bytes: &[u8]) -> &[u8] {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use std::time::Duration;
-
     use async_trait::async_trait;
     use tokio::io::{AsyncReadExt, duplex};
+    use tokio::time::Instant;
 
     use super::*;
     use crate::channels::mail::smtp::connection::over;
@@ -113,8 +79,8 @@ mod tests {
 
     #[async_trait]
     impl Patience for Patient {
-        async fn more_time(&self, _: Wait) -> Option<Instant> {
-            Some(Instant::now() + MORE)
+        async fn more_time(&self, time: Duration) -> Option<Instant> {
+            Some(Instant::now() + time)
         }
     }
 
@@ -133,12 +99,12 @@ mod tests {
             }
             std::future::pending().await
         };
+        let term = Term::begin(patience, FIRST_LIMIT);
         let client = async {
-            let term = Term::begin(patience, FIRST_LIMIT);
-            let deadline = connection.write_data(bytes, &term).await?;
-            connection.answer(deadline, &term).await
+            connection.write_data(bytes, &term).await?;
+            connection.answer(&term).await
         };
-        let end = tokio::select! { end = client => end, end = relay => end };
+        let end = tokio::select! { end = client => end, end = relay => end, never = term.keep_up() => never };
         end.map(|()| heard)
     }
 

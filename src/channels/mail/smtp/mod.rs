@@ -56,7 +56,7 @@ mod wire;
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
 pub(crate) use self::hint::{ERRORS, NO_RELAY};
 pub use self::judge::{Stage, judge};
-pub(crate) use self::patience::{Facts, LARGE, Pace, Patience, Wait};
+pub(crate) use self::patience::{Facts, LARGE, Pace, Patience};
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
 pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
 pub use self::send::Smtp;

@@ -13,8 +13,6 @@ const FRESH: Duration = Duration::from_secs(2);
 const RECENT: Duration = Duration::from_secs(15);
 /// The shortest and the longest wait of a mail that has met a relay's limit.
 const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(60));
-/// The time that a message gets again and again while the relay takes it (RFC 5321 4.5.3.2.5).
-const FOR_BLOCKS: Duration = Duration::from_secs(180);
 /// No pause holds back a mail that has less time left, and no relay gets less for its answer.
 const LAST_CHANCE: Duration = Duration::from_secs(15);
 
@@ -53,19 +51,8 @@ pub(crate) enum Pace {
     Unanswered,
 }
 
-/// The reason why an attempt needs more time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wait {
-    /// The steps before the message need this much.
-    Steps(Duration),
-    /// The relay is still taking the message, block by block.
-    Blocks,
-    /// The relay has the whole message.
-    Answer,
-}
-
 /// The queue's knowledge of a message.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Facts {
     pub(crate) is_bulk: bool,
     /// `None` outside a channel.
@@ -74,6 +61,7 @@ pub(crate) struct Facts {
     /// An earlier attempt got no answer to the whole message.
     pub(crate) was_unanswered: bool,
     pub(crate) can_extend: bool,
+    pub(crate) answer_timeout: Duration,
 }
 
 impl Facts {
@@ -113,12 +101,8 @@ impl Facts {
     }
 
     /// The wait for an answer leaves half of the message's time to another attempt.
-    pub(crate) fn time_for(&self, wait: Wait, answer_timeout: Duration) -> Duration {
-        match wait {
-            Wait::Steps(time) => time,
-            Wait::Blocks => FOR_BLOCKS,
-            Wait::Answer => answer_timeout.min(LAST_CHANCE.max(self.left() / 2)),
-        }
+    pub(crate) fn time_for_answer(&self) -> Duration {
+        self.answer_timeout.min(LAST_CHANCE.max(self.left() / 2))
     }
 }
 
@@ -126,7 +110,7 @@ impl Facts {
 #[async_trait]
 pub(crate) trait Patience: Send + Sync {
     /// Asks for time to wait for a relay. Returns when the wait must end; `None` if the old time limit stays.
-    async fn more_time(&self, _wait: Wait) -> Option<Instant> {
+    async fn more_time(&self, _time: Duration) -> Option<Instant> {
         None
     }
 
@@ -134,7 +118,7 @@ pub(crate) trait Patience: Send + Sync {
     fn set_pace(&self, _pace: Pace) {}
 
     fn facts(&self) -> Facts {
-        Facts { is_bulk: false, age: None, expires: None, was_unanswered: false, can_extend: false }
+        Facts { answer_timeout: Duration::from_secs(86_400), ..Facts::default() }
     }
 
     /// The database through which replicas share the relays.

@@ -1,30 +1,32 @@
 //! The time that an attempt has. It grows while a slow relay needs it.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until, timeout_at};
+use postrider_actors::Reason;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::patience::{Patience, Wait};
+use super::patience::Patience;
 
 pub(super) struct Term<'a> {
     pub(super) patience: &'a dyn Patience,
     pub(super) setting: Duration,
-    ends: Mutex<Instant>,
+    /// The end of the attempt, and the deadline that its present step would like.
+    times: Mutex<(Instant, Instant)>,
 }
 
 impl<'a> Term<'a> {
     pub(super) fn begin(patience: &'a dyn Patience, setting: Duration) -> Self {
-        Self { patience, setting, ends: Mutex::new(Instant::now() + setting) }
+        Self { patience, setting, times: Mutex::new((Instant::now() + setting, Instant::now())) }
     }
 
-    pub(super) fn ends(&self) -> Instant {
-        *self.ends.lock().unwrap_or_else(PoisonError::into_inner)
+    fn times(&self) -> MutexGuard<'_, (Instant, Instant)> {
+        self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// No message begins later, because one whose answer comes too late is sent again.
     pub(super) fn begin_by(&self) -> Instant {
-        self.ends() - self.setting / 4
+        self.times().0 - self.setting / 4
     }
 
     /// The deadline of steps before the message that may take `time`.
@@ -33,21 +35,29 @@ impl<'a> Term<'a> {
         if self.patience.facts().can_extend { until } else { until.min(self.begin_by()) }
     }
 
-    pub(super) async fn more_time(&self, wait: Wait) -> Option<Instant> {
-        let later = timeout_at(self.ends(), self.patience.more_time(wait)).await.ok()??;
-        let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
-        *ends = later.max(*ends);
-        Some(later)
+    /// Gives a step from the message on this `time`, as far as the attempt can be extended.
+    pub(super) async fn allow<T>(&self, time: Duration, step: impl Future<Output = T>) -> Result<T, Reason> {
+        self.times().1 = Instant::now() + time;
+        let (mut step, deadline) =
+            (std::pin::pin!(step), || Some(*self.times()).map(|(ends, wanted)| ends.min(wanted)));
+        while let Some(until) = deadline().filter(|until| *until > Instant::now()) {
+            if let Ok(end) = timeout_at(until, &mut step).await {
+                return Ok(end);
+            }
+        }
+        Err(Reason::Timeout)
     }
 
     /// Extends the attempt while it runs, so that no step loses its time to an earlier one. Each has its own limit.
     pub(super) async fn keep_up<T>(&self) -> T {
         loop {
-            let ends = self.ends();
             // Later than the longest wait in line, because an extended attempt gives its slot to another.
+            let ends = self.times().0;
             sleep_until(ends - self.setting * 3 / 5).await;
-            if self.ends() == ends && self.more_time(Wait::Steps(self.setting * 2)).await.is_none() {
-                return std::future::pending().await;
+            let time = (self.times().1 - Instant::now()).max(self.setting * 2);
+            match timeout_at(ends, self.patience.more_time(time)).await {
+                Ok(Some(later)) => self.times().0 = later,
+                _ => sleep(self.setting / 5).await,
             }
         }
     }

@@ -28,9 +28,9 @@ impl Connection {
         self.send_envelope(&mail, &rcpt, limits).await?;
         let is_in_time = Instant::now() <= term.begin_by();
         let written = if is_in_time { self.write_data(message.bytes(), term).await } else { Err(Reason::Timeout) };
-        let deadline = written.map_err(|reason| Refused::new(Step::Data, reason, None))?;
+        written.map_err(|reason| Refused::new(Step::Data, reason, None))?;
         term.patience.set_pace(Pace::Unanswered);
-        let answer = self.answer(deadline, term).await;
+        let answer = self.answer(term).await;
         match answer {
             Ok(()) => self.state = State::Ready,
             Err(reason) if !is_of_the_session(reason) => self.state = State::Refused,

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::relays::{Relays, Seen};
 use super::world::{Dice, Kind, Step, World};
 use crate::channels::mail::Message;
-use crate::channels::mail::smtp::patience::{Facts, Pace, Patience, Wait};
+use crate::channels::mail::smtp::patience::{Facts, Pace, Patience};
 use crate::channels::mail::smtp::{Relay, Smtp, SmtpConfig, model};
 
 /// The plain rule's time for each relay, up to the message.
@@ -66,9 +66,9 @@ struct Attempt {
 
 #[async_trait]
 impl Patience for Attempt {
-    async fn more_time(&self, wait: Wait) -> Option<Instant> {
+    async fn more_time(&self, time: Duration) -> Option<Instant> {
         self.extended.notify_one();
-        Some(Instant::now() + self.facts.time_for(wait, ANSWER_TIMEOUT))
+        Some(Instant::now() + time)
     }
 
     fn set_pace(&self, pace: Pace) {
@@ -144,6 +144,7 @@ impl Queue {
             is_claimed.await.unwrap();
             let (began, was_unanswered) = (relays.now(), attempts.iter().any(|tried| tried.was_unanswered));
             let facts = Facts {
+                answer_timeout: ANSWER_TIMEOUT,
                 is_bulk,
                 age: Some(began - plan.recorded),
                 expires: Some(ends),
@@ -220,7 +221,7 @@ impl Queue {
             }
             let out_of_time = async {
                 sleep(SEND_TIMEOUT / 3).await;
-                tokio::time::sleep_until(attempt.more_time(Wait::Answer).await.unwrap()).await;
+                tokio::time::sleep_until(attempt.more_time(attempt.facts.time_for_answer()).await.unwrap()).await;
             };
             return tokio::select! {
                 biased;
