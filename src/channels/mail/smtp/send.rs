@@ -129,7 +129,9 @@ impl Smtp {
     }
 
     async fn visit_all(&self, message: &Message, term: &Term<'_>) -> Tried {
-        let (facts, order) = (term.patience.facts(), self.standing.order());
+        let (facts, mut order) = (term.patience.facts(), self.standing.order());
+        let refuses_bulk = |relay: &usize| facts.is_bulk && self.standing.refuses_messages(*relay);
+        order.sort_by_key(refuses_bulk); // stable
         let priority = facts.priority(message.bytes().len());
         let recipient = self.hasher.hash_one(wire::written(message.to()));
         let is_paused = |relay: usize| self.sharing.budgets[relay].law().paused(priority, Instant::now()).is_some();
@@ -143,12 +145,15 @@ impl Smtp {
             Tried::Refused(_, Ruling::Elsewhere) => (4, Duration::ZERO),
             _ => (5, Duration::ZERO),
         };
-        let (mut all, mut unwanted) = (Vec::new(), None);
+        let mut all = Vec::new();
         for (nth, &relay) in order.iter().enumerate() {
-            let ready = order[nth + 1..]
-                .iter()
-                .filter(|other| !self.standing.has_failed(**other) && !is_paused(**other))
-                .count();
+            // Bulk mail that only waits for its turn is not offered again and again to a relay that refuses it.
+            if matches!(all[..], [Tried::Waits(..), ..]) && refuses_bulk(&relay) {
+                continue;
+            }
+            let is_ready =
+                |other: &&usize| !(self.standing.has_failed(**other) || is_paused(**other) || refuses_bulk(other));
+            let ready = order[nth + 1..].iter().filter(is_ready).count();
             // With a fixed time, even a relay that has failed needs a part of it.
             let (time, parts) = match facts.can_extend {
                 true => (self.total_timeout, ready + 1),
@@ -156,18 +161,24 @@ impl Smtp {
             };
             let (share, has_other) = (time / u32::try_from(parts).unwrap_or(u32::MAX), ready > 0);
             let tried = Visit { smtp: self, relay, message, term, priority, recipient, share, has_other }.run().await;
-            match tried {
+            all.push(match tried {
+                // A spare that is set up wrongly refuses every address, and the earlier relay may still accept this one.
+                Tried::Refused(why, Ruling::Bounce) if why.hint.is_none() && all.iter().any(Tried::has_reached) => {
+                    Tried::Refused(why, Ruling::Unwanted)
+                }
                 Tried::Accepted | Tried::Refused(_, Ruling::Bounce | Ruling::Retry) => return tried,
-                Tried::Refused(why, Ruling::Unwanted) if why.step > Step::Mail => unwanted = Some(why),
-                _ => {}
-            }
-            all.push(tried);
+                _ => tried,
+            });
         }
-        match (all.into_iter().min_by_key(rank), unwanted) {
-            (Some(tried), None) | (Some(tried @ Tried::Refused(_, Ruling::Unwanted)), _) => tried,
+        let best = all.iter().copied().min_by_key(rank);
+        match (
+            best,
+            all.iter().rfind(|tried| matches!(tried, Tried::Refused(why, Ruling::Unwanted) if why.step > Step::Mail)),
+        ) {
+            (Some(tried @ Tried::Refused(_, Ruling::Unwanted)), _) => tried,
             // Only another relay can still accept it. Each further attempt offers it here too, so it counts and backs off.
-            (_, Some(why)) => Tried::Refused(why, Ruling::Elsewhere),
-            (None, None) => Tried::Waits(Reason::Connection, None, Duration::ZERO),
+            (_, Some(Tried::Refused(why, _))) => Tried::Refused(*why, Ruling::Elsewhere),
+            _ => best.unwrap_or(Tried::Waits(Reason::Connection, None, Duration::ZERO)),
         }
     }
 

@@ -67,9 +67,17 @@ impl Standing {
         others + 1 >= WITNESSES
     }
 
-    /// Notes that mail has passed all steps up to `step`. That refutes the refusals from before it `began`.
+    /// Whether the relay has lately refused one whole message after another for good.
+    pub(super) fn refuses_messages(&self, relay: usize) -> bool {
+        self.lock()[relay].witnesses.iter().filter(|one| one.met == (Step::Dot, true) && is_recent(&one.at)).count()
+            >= WITNESSES
+    }
+
+    /// Notes that mail has passed all steps up to `step`. That refutes the refusals from before it `began`. Final ones after the
+    /// dot stay for a while once they are proved, because a limit that slides lets single messages through.
     pub(super) fn passed(&self, relay: usize, step: Step, began: Instant) {
-        self.lock()[relay].witnesses.retain(|one| one.met.0 > step || one.at > began);
+        let proved = self.refuses_messages(relay).then_some((Step::Dot, true));
+        self.lock()[relay].witnesses.retain(|one| one.met.0 > step || one.at > began || Some(one.met) == proved);
     }
 
     pub(super) fn accepted(&self, relay: usize, recipient: String, began: Instant) {

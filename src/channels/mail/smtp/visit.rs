@@ -54,6 +54,14 @@ pub(super) enum Tried {
     Waits(Reason, Option<Cause>, Duration),
 }
 
+impl Tried {
+    /// Whether the relay works, and has only put the message off.
+    pub(super) fn has_reached(&self) -> bool {
+        matches!(self, Self::Waits(_, None, _))
+            || matches!(self, Self::Refused(why, _) if why.step >= Step::Mail && !why.is_final())
+    }
+}
+
 impl Visit<'_> {
     /// Tries the relay, unless bulk mail has reached its limit for a day there.
     pub(super) async fn run(&self) -> Tried {
@@ -104,7 +112,7 @@ impl Visit<'_> {
         let (mut met, mut takes_kept, mut needs_turn) = (None::<Refused>, true, true);
         loop {
             if needs_turn && let Err(tried) = self.turn(admit_by).await {
-                return tried;
+                return met.map_or(tried, |met| self.given_up(met, true));
             }
             let idle = move || if takes_kept { self.smtp.sharing.pool.idle(self.relay) } else { 0 };
             match (place.admit(admit_by, at_a_pause, idle).await, met) {

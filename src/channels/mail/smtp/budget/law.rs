@@ -166,11 +166,9 @@ impl Law {
 
     /// The attempt whose turn is next. An earlier urgent message to the same recipient takes the place of a later one.
     fn first(&self, now: Instant) -> Option<&Ticket> {
-        let ready = self.waiting().filter(|ticket| ticket.keeps_turn || self.held_until(ticket, now) <= now);
+        let is_ready = |ticket: &&Ticket| ticket.keeps_turn || self.held_until(ticket, now) <= now;
         let hers = |recipient| self.urgent().filter(move |one| one.recipient == recipient).min_by_key(|one| one.number);
-        ready
-            .map(|least| hers(least.recipient).unwrap_or(least))
-            .find(|ticket| ticket.keeps_turn || ticket.rests_until <= now)
+        self.waiting().filter(is_ready).map(|least| hers(least.recipient).unwrap_or(least)).find(is_ready)
     }
 
     /// The end of the message's own rest, and of the pause and the rate that bind it.
@@ -342,7 +340,7 @@ impl Law {
         ticket.keeps_turn = ticket.refusals == 0 && !is_one_too_many && self.pacer.stop(false).is_none();
         (ticket.refusals, ticket.refused_at, ticket.rests_until) = (ticket.refusals + 1, now, now + rest);
         if !is_one_too_many {
-            self.pacer.refused(limit, why, is_urgent, now);
+            self.pacer.refused(why, is_urgent, now);
             if is_urgent && ticket.refusals <= 2 {
                 // Other mail has met the quota before this one, so it is hardly one recipient's.
                 let is_scarce = limit == Limit::Quota && ticket.insists && !ticket.keeps_turn;
@@ -386,7 +384,9 @@ impl Law {
         }
         let least = if refused.limit().is_some() { 2 } else { 1 };
         self.refused_logins = self.refused_logins.saturating_add(1).max(least);
-        let pause = self.refused_logins.checked_sub(2).map(|more| FIRST_PAUSE * (1 << more.min(8)));
+        // A 4xx that names no limit locks no account, and must not outlast a code.
+        let doublings = if refused.code() < Some(500) && refused.limit().is_none() { 1 } else { 8 };
+        let pause = self.refused_logins.checked_sub(2).map(|more| FIRST_PAUSE * (1 << more.min(doublings)));
         self.no_login_until = pause.map(|pause| (now + pause.min(LONGEST_PAUSE), refused));
     }
 

@@ -47,7 +47,6 @@ pub(super) struct Pacer {
 
 #[derive(Clone, Copy)]
 pub(super) struct Stop {
-    limit: Limit,
     pub(super) why: Refused,
     since: Instant,
     refused_at: Instant,
@@ -67,12 +66,16 @@ struct Rate {
 }
 
 impl Stop {
+    fn binds(&self, is_urgent: bool) -> bool {
+        self.why.is_limit_for_all() || !is_urgent
+    }
+
     /// The time of the next probe.
     pub(super) fn until(&self, is_urgent: bool) -> Instant {
         let lasted = self.refused_at - self.since;
-        let (pause, shortest, longest) = match (self.limit, is_urgent) {
+        let (pause, shortest, longest) = match (self.why.limit(), is_urgent) {
             (_, true) => (lasted / 4, 150, 2_000),
-            (Limit::Quota, false) if self.why.is_limit_for_all() => (lasted, 300, 300_000),
+            (Some(Limit::Quota), false) if self.why.is_limit_for_all() => (lasted, 300, 300_000),
             (_, false) => (lasted / 2, 300, 8_000),
         };
         self.tried_at + pause.clamp(Duration::from_millis(shortest), Duration::from_millis(longest))
@@ -81,7 +84,7 @@ impl Stop {
 
 impl Pacer {
     pub(super) fn stop(&self, is_urgent: bool) -> Option<Stop> {
-        self.stop.filter(|stop| stop.why.is_limit_for_all() || !is_urgent)
+        self.stop.filter(|stop| stop.binds(is_urgent))
     }
 
     /// The time of the next message, if the relay has shown a rate.
@@ -97,10 +100,7 @@ impl Pacer {
     }
 
     pub(super) fn begin(&mut self, is_urgent: bool, now: Instant) {
-        self.stop
-            .iter_mut()
-            .filter(|stop| stop.why.is_limit_for_all() || !is_urgent)
-            .for_each(|stop| stop.tried_at = now);
+        self.stop.iter_mut().filter(|stop| stop.binds(is_urgent)).for_each(|stop| stop.tried_at = now);
         let Some(rate) = &mut self.rate else { return };
         let age = (now - rate.measured_at).as_secs_f64();
         let spans = age / rate.span.as_secs_f64();
@@ -111,13 +111,14 @@ impl Pacer {
         rate.next = ((rate.next + SLACK).clamp(now, now + rate.span) + interval) - SLACK;
     }
 
-    pub(super) fn refused(&mut self, limit: Limit, why: Refused, is_urgent: bool, now: Instant) {
-        let lasting = self.stop.filter(|stop| stop.limit == limit && now - stop.refused_at < FORGOTTEN_AFTER);
+    pub(super) fn refused(&mut self, why: Refused, is_urgent: bool, now: Instant) {
+        let limit = |why: Refused| why.limit().unwrap_or(Limit::Rate);
+        let lasting = self.stop.filter(|stop| limit(stop.why) == limit(why) && now - stop.refused_at < FORGOTTEN_AFTER);
         let since = lasting.map_or(now, |stop| stop.since);
         let tried_at = lasting.filter(|_| is_urgent && !why.is_limit_for_all()).map_or(now, |stop| stop.tried_at);
-        self.stop = Some(Stop { limit, why, since, refused_at: now, tried_at });
+        self.stop = Some(Stop { why, since, refused_at: now, tried_at });
         self.rate.iter_mut().for_each(|rate| rate.next = rate.next.max(now + AFTER_A_REFUSAL));
-        self.unproved = (limit == Limit::Rate).then_some(since);
+        self.unproved = (limit(why) == Limit::Rate).then_some(since);
     }
 
     /// Notes a refusal at `step`. A message that got past the limit ends the stop, and one that never reached it was no probe.

@@ -16,6 +16,7 @@ use postrider_actors::Outcome;
 use self::queue::{Run, Tried};
 pub(super) use self::relays::connect;
 use self::world::{Act, Fate, Fault, Kind, Mail, Relay, Step, World};
+use super::standing::TRIED_LAST;
 
 /// A reset may arrive so much later than under the plain rule.
 const LATER: Duration = Duration::from_secs(5);
@@ -83,7 +84,12 @@ impl World {
                 Some("a mail is repeated too often")
             }
             _ if matches!(mail.fate, Fate::Unwanted(Step::Dot, _)) => {
-                (is_sound && mail.kind == Kind::Newsletter && seen.bounces as usize > MOST_COPIES * self.relays.len())
+                // While one relay puts it off, the other is asked again whenever its refusals are no longer recent.
+                let put_off = attempts.iter().rfind(|tried| matches!(tried.outcome, Outcome::Deferred { .. }));
+                let asked_again =
+                    put_off.map_or(0, |tried| (tried.ended - mail.recorded).as_secs() / TRIED_LAST.as_secs());
+                let most = MOST_COPIES * self.relays.len() + asked_again as usize;
+                (is_sound && mail.kind == Kind::Newsletter && seen.bounces as usize > most)
                     .then_some("a newsletter that is spam is offered too often")
             }
             _ if matches!(mail.fate, Fate::Unwanted(Step::Rcpt, _)) && is_sound && seen.bounces != 1 => {
@@ -238,4 +244,46 @@ fn a_relay_that_never_answers_gets_few_copies() {
         [World { seed: 0, relays: vec![Relay { faults, ..Relay::default() }], mails: vec![mail(600), mail(86_400)] }]
             .into_iter(),
     );
+}
+
+fn code(recorded: u64) -> Mail {
+    let (recorded, max_age) = (Duration::from_secs(recorded), Duration::from_secs(600));
+    Mail { recorded, max_age, kind: Kind::Reset, fate: Fate::Welcome }
+}
+
+fn refusing(seconds: std::ops::Range<u64>, step: Step, reply: &'static str) -> Fault {
+    Fault {
+        during: Duration::from_secs(seconds.start)..Duration::from_secs(seconds.end),
+        step,
+        act: Act::Refuse(reply),
+    }
+}
+
+/// The mails that never arrive through relays with these faults.
+fn lost(faults: Vec<Vec<Fault>>, mails: Vec<Mail>) -> usize {
+    let relays = faults.into_iter().map(|faults| Relay { faults, ..Relay::default() }).collect();
+    queue::run(&World { seed: 0, relays, mails }, false).seen.iter().filter(|seen| seen.arrived.is_none()).count()
+}
+
+#[test]
+fn a_spare_that_refuses_every_address_fails_no_mail_that_the_first_relay_put_off() {
+    let faults = [refusing(0..5, Step::Dot, "451 Not now"), refusing(0..9999, Step::Rcpt, "554 Relay access denied")];
+    assert_eq!(lost(faults.map(|fault| vec![fault]).to_vec(), vec![code(0)]), 0);
+}
+
+#[test]
+fn a_code_arrives_if_logins_work_again_shortly_before_it_expires() {
+    for end in [530, 560, 585] {
+        assert_eq!(
+            lost(vec![vec![refusing(0..end, Step::Login, "454 The directory is away")]], vec![code(0)]),
+            0,
+            "{end}"
+        );
+    }
+}
+
+#[test]
+fn a_limit_that_lets_single_messages_through_fails_only_the_first_two() {
+    let faults = (0..5).map(|nth| refusing(10 * nth..10 * nth + 8, Step::Dot, "554 That is enough")).collect();
+    assert_eq!(lost(vec![faults], (0..25).map(|nth| code(2 * nth)).collect()), 2);
 }
