@@ -19,7 +19,7 @@ use super::resolver::Resolver;
 use super::sharing::Sharing;
 use super::standing::Standing;
 use super::term::Term;
-use super::visit::{Tried, Visit};
+use super::visit::{Tried, Visit, WHILE_CAPPED};
 use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::Cause;
@@ -148,7 +148,7 @@ impl Smtp {
         let mut all = Vec::new();
         for (nth, &relay) in order.iter().enumerate() {
             // Bulk mail that only waits for its turn is not offered again and again to a relay that refuses it.
-            if matches!(all[..], [Tried::Waits(..), ..]) && refuses_bulk(&relay) {
+            if matches!(all[..], [Tried::Waits(_, None, wait), ..] if wait < WHILE_CAPPED) && refuses_bulk(&relay) {
                 continue;
             }
             let is_ready =

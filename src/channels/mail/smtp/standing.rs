@@ -11,6 +11,8 @@ use super::judge::{Refused, Step};
 pub(super) const TRIED_LAST: Duration = Duration::from_secs(30);
 /// A refusal is of all mail once so many recipients have met it, with no success between.
 const WITNESSES: usize = 3;
+/// So many successes in a row refute any refusal.
+const REFUTED_BY: usize = 8;
 
 /// By this process's monotonic clock. A restart forgets it.
 pub(super) struct Standing(Mutex<Vec<Record>>);
@@ -20,6 +22,7 @@ struct Record {
     /// The last failure, unless the relay has worked since.
     failed_at: Option<Instant>,
     witnesses: Vec<Witness>,
+    accepted_in_a_row: usize,
     /// The address of the last accepted message.
     welcome: Option<String>,
 }
@@ -57,7 +60,9 @@ impl Standing {
 
     /// Notes a refusal, and returns whether it is of all mail.
     pub(super) fn refused(&self, relay: usize, refused: &Refused, recipient: u64) -> bool {
-        let (witnesses, met) = (&mut self.lock()[relay].witnesses, (refused.step, refused.is_final()));
+        let (Record { witnesses, accepted_in_a_row, .. }, met) =
+            (&mut self.lock()[relay], (refused.step, refused.is_final()));
+        *accepted_in_a_row = 0;
         witnesses.retain(|one| (one.met, one.recipient) != (met, recipient));
         let others = witnesses.iter().filter(|one| one.met == met).count();
         if let Some(oldest) = witnesses.iter().position(|one| one.met == met).filter(|_| others == WITNESSES) {
@@ -83,7 +88,11 @@ impl Standing {
     pub(super) fn accepted(&self, relay: usize, recipient: String, began: Instant) {
         self.passed(relay, Step::Dot, began);
         let record = &mut self.lock()[relay];
-        (record.failed_at, record.welcome) = (None, Some(recipient));
+        (record.failed_at, record.welcome, record.accepted_in_a_row) =
+            (None, Some(recipient), record.accepted_in_a_row + 1);
+        if record.accepted_in_a_row >= REFUTED_BY {
+            record.witnesses.clear();
+        }
     }
 
     /// An address that the relay is known to accept.

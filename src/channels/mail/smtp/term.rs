@@ -40,12 +40,15 @@ impl<'a> Term<'a> {
         self.times().1 = Instant::now() + time;
         let (mut step, deadline) =
             (std::pin::pin!(step), || Some(*self.times()).map(|(ends, wanted)| ends.min(wanted)));
+        let mut result = Err(Reason::Timeout);
         while let Some(until) = deadline().filter(|until| *until > Instant::now()) {
             if let Ok(end) = timeout_at(until, &mut step).await {
-                return Ok(end);
+                result = Ok(end);
+                break;
             }
         }
-        Err(Reason::Timeout)
+        self.times().1 = Instant::now();
+        result
     }
 
     /// Extends the attempt while it runs, so that no step loses its time to an earlier one. Each has its own limit.

@@ -29,7 +29,7 @@ const AT_A_PAUSE: Duration = Duration::from_secs(3);
 /// The wait of a message whose turn did not come.
 const WHILE_BUSY: Duration = Duration::from_secs(1);
 /// The wait of bulk mail above the day's limit, which is counted by the hour.
-const WHILE_CAPPED: Duration = Duration::from_secs(3600);
+pub(super) const WHILE_CAPPED: Duration = Duration::from_secs(3600);
 
 /// A message at one relay.
 pub(super) struct Visit<'a> {
