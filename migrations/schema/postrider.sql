@@ -317,6 +317,10 @@ CREATE TABLE postrider.delivery_lanes (
     probes               smallint NOT NULL DEFAULT 0,
     -- When the last hold of an operator ended.
     operator_released_at timestamptz,
+    -- While the owner's retries are paused: when the next one may go.
+    next_retry_at        timestamptz,
+    -- The hash of a destination that gets only probes, as of turn_at. Only explanations read it.
+    dead_destination     integer,
     PRIMARY KEY (channel, owner)
 ) WITH (fillfactor=50, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=1000);
 

@@ -88,7 +88,7 @@ impl Waker {
                 tokio::select! {
                     () = end.cancelled() => {}
                     () = self.0.something.notified() => {}
-                    () = queue.returned().news() => {}
+                    () = queue.returned().news.notified() => {}
                 }
                 self.notify(queue).await;
                 end.run_until_cancelled(sleep(BETWEEN_NOTIFICATIONS)).await;
@@ -221,7 +221,7 @@ impl Waker {
             let behind = word.strip_prefix(BEHIND);
             let Some(channel) = channels.iter().find(|one| one.as_str() == behind.unwrap_or(word)) else { continue };
             if behind.is_some() {
-                queue.returned().look_back(channel, None);
+                queue.look_back(channel, None);
             }
             engine.hint(channel);
         }

@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 11;
+pub(crate) const REVISION: i32 = 12;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type Function = (&'static str, &'static str);
@@ -23,6 +23,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "check_size",
         "deliveries_of",
         "draw_ordinals",
+        "earlier_mail",
         "end_hold",
         "enqueue",
         "erase_deliveries",
@@ -73,9 +74,11 @@ pub(crate) const QUEUE: &[Function] = functions! {
     "expressions": [
         "account_id",
         "address_keys",
+        "age_start",
         "built_in_channels",
         "built_in_max_age",
         "index_key",
+        "lane_state",
         "mail_owner",
         "make_delivery",
         "new_id",

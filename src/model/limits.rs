@@ -28,8 +28,8 @@ pub struct Limits {
     pub owner_per_second: Option<NonZeroU32>,
     /// The most attempts of the whole channel that begin in a second.
     pub channel_per_second: Option<NonZeroU32>,
-    /// Holds an owner automatically after this many attempts in a row that ended with a retry, whatever their
-    /// error. One delivery at a time then tests whether the receiver is well again, first after a minute, later
+    /// Holds an owner automatically after this many attempts in a row that ended with a retry. Faults of this
+    /// process, such as a missing key, do not count. One delivery at a time then tests whether the receiver is well again, first after a minute, later
     /// at most an hour apart. A success releases the owner. The held deliveries go on ageing.
     pub hold_after: Option<NonZeroU32>,
 }

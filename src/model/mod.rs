@@ -1,8 +1,11 @@
 //! The values that all other modules share: events, deliveries, and the policy and limits of a channel.
 
+pub(crate) mod answer;
 pub(crate) mod boxed;
 pub(crate) mod cause;
 pub mod delivery;
+#[cfg(test)]
+pub(crate) mod dice;
 pub mod event;
 pub(crate) mod functions;
 pub(crate) mod hold;

@@ -11,6 +11,7 @@
 //! the opposite order. PostgreSQL may then end that transaction to resolve a deadlock, as with any rows.
 
 mod bodies;
+mod channel_state;
 mod claim;
 mod connection;
 #[doc(hidden)]
@@ -25,6 +26,7 @@ pub mod pooler;
 pub(crate) mod record;
 mod replicas;
 mod rows;
+mod scheduler;
 mod sql;
 mod upkeep;
 mod watch;
@@ -40,21 +42,17 @@ use postrider_actors::internal::SupervisedTask;
 use postrider_actors::{
     AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DatabaseFault, DeliveryId, Ended, ErrorKind,
     FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, RestartIntensity, Retention, Search,
-    Settled, Successor,
+    Successor,
 };
 use sqlx::{PgConnection, PgPool};
 use uuid::Uuid;
 
 use crate::telemetry::observers::ObserverQueues;
 
+use self::channel_state::{ChannelState, ChannelStates};
 use self::claim::Claiming;
-use self::claim::attention::{self, Attention};
-use self::claim::cursors::ClaimCursors;
-use self::claim::give_back::{Mark, Unreturned};
-use self::claim::people::People;
-use self::claim::returned::Returned;
+use self::claim::give_back::{Mark, Returned};
 use self::claim::standby::Standby;
-use self::claim::suspects::Suspects;
 use self::connection::acquire::acquire;
 use self::connection::backend::Backend;
 pub use self::connection::by_channel::Connections;
@@ -137,19 +135,18 @@ pub use self::outcome::history::{Attempt, AttemptOutcome, attempt_log, attempt_l
 pub use self::outcome::history::{AttemptRow, attempts};
 use self::outcome::locked::LockedOutcomes;
 pub use self::outcome::prepare::Preparing;
-use self::owners::OwnerLimits;
 pub(crate) use self::owners::channel_holds::hold_channels;
 #[doc(hidden)]
 pub use self::owners::channel_holds::{HeldChannel, held_channels};
 pub use self::owners::channel_holds::{hold_channel, is_held, release_channel};
 pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
-pub(crate) use self::owners::failing::put_first;
 #[allow(deprecated)]
 pub use self::owners::holds::held_owners;
 #[cfg(feature = "http")]
 pub(crate) use self::owners::holds::lock_hold;
 pub use self::owners::holds::{HeldOwner, Hold, hold, holds, release};
 pub(crate) use self::owners::holds::{forget_owner, hold_as, let_test_pass, set_owner_rate};
+pub(crate) use self::owners::probes::put_first;
 use self::replicas::heartbeat::Membership;
 pub(crate) use self::replicas::heartbeat::was_served;
 #[cfg(feature = "http")]
@@ -158,6 +155,7 @@ pub use self::replicas::report::{ReplicaTrouble, replicas_in_trouble};
 pub(crate) use self::replicas::{CANNOT_SEND, SEND_OFF};
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::{interval, interval_text};
+use self::scheduler::Policy;
 use self::watch::ProblemWatch;
 use crate::model::boxed::Boxed;
 pub use crate::model::hold::HoldKind;
@@ -177,21 +175,12 @@ const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct PgQueue {
     pool: PgPool,
     kept: Arc<ChannelConnections>,
-    releases: Arc<ordering::postponed::PostponedUnblocks>,
-    cursors: Arc<ClaimCursors>,
-    /// For claims that have no room for a large body.
-    small_cursors: Arc<ClaimCursors>,
+    channels: Arc<ChannelStates>,
     returned: Arc<Returned>,
-    people: Arc<People>,
-    lanes: Arc<OwnerLimits>,
-    suspects: Arc<Suspects>,
-    attention: Arc<Attention>,
     locked: Arc<LockedOutcomes>,
     locked_writer: SupervisedTask,
     membership: Arc<Membership>,
     standby: Standby,
-    unreturned: Arc<Unreturned<(DeliveryId, ClaimToken)>>,
-    unanswered: Arc<Unreturned<Mark>>,
     observers: ObserverQueues,
     unregistered: Arc<Unregistered>,
     meters: Arc<Meters>,
@@ -207,17 +196,9 @@ impl PgQueue {
         Self {
             standby: Standby::new(pool.clone()),
             pool,
-            unreturned: Arc::default(),
-            unanswered: Arc::default(),
             kept: Arc::default(),
-            releases: Arc::default(),
-            cursors: Arc::default(),
-            small_cursors: Arc::default(),
+            channels: Arc::default(),
             returned: Arc::default(),
-            people: Arc::default(),
-            lanes: Arc::default(),
-            suspects: Arc::default(),
-            attention: Arc::default(),
             locked: Arc::default(),
             locked_writer: SupervisedTask::new("locked outcomes", RestartIntensity::default()),
             membership: Arc::default(),
@@ -233,17 +214,30 @@ impl PgQueue {
 
     /// Sets the limits of the registered channels.
     pub fn with_limits(self, channels: Vec<(ChannelPolicy, Limits)>) -> Self {
-        Self { lanes: Arc::new(OwnerLimits::new(channels)), ..self }
+        let policy = |max_age, limits| Policy { limits, max_age: Some(max_age), ..Policy::default() };
+        let policies = channels.into_iter().map(|(channel, limits)| (channel.name, policy(channel.max_age, limits)));
+        Self { channels: Arc::new(ChannelStates::new(policies)), ..self }
     }
 
-    /// Lets the limits of a channel adapt to its receivers. `slots` are those of both senders.
-    pub(crate) fn adapt(&self, channel: &ChannelName, slots: usize, are_set: bool) {
-        self.lanes.turns(channel, |turns| turns.adapt(u32::try_from(slots).unwrap_or(u32::MAX), are_set));
+    /// Builds each channel's scheduler from its policy, and from the slots of both its senders. If the host has chosen those,
+    /// `are_slots_set`.
+    pub(crate) fn with_policies<'a>(
+        self,
+        policies: impl Iterator<Item = (&'a crate::model::policy::ChannelPolicy, usize)>,
+        are_slots_set: bool,
+    ) -> Self {
+        let policies = policies.map(|(policy, slots)| {
+            let (limits, max_age, slots) =
+                (policy.limits(), Some(policy.max_age()), u32::try_from(slots).unwrap_or(u32::MAX));
+            let (adapts, is_for_people) = (policy.has_adaptive_limits(), policy.is_for_people());
+            (policy.name().clone(), Policy { limits, max_age, slots, are_slots_set, adapts, is_for_people })
+        });
+        Self { channels: Arc::new(ChannelStates::new(policies)), ..self }
     }
 
-    /// Applies the rules of [`claim::people`] to a channel. `slots` are those of both senders.
-    pub(crate) fn serve_people(&self, channel: &ChannelName, slots: usize) {
-        self.people.add(channel, slots);
+    /// Moves the schedulers' clock, for a test that has moved the database's.
+    pub(crate) fn skip(&self, time: Duration) {
+        self.channels.skip(time);
     }
 
     /// Lets cleanup delete events of this age.
@@ -297,25 +291,8 @@ impl PgQueue {
         })
     }
 
-    fn note_claimed(&self, channel: &ChannelName, deliveries: usize) {
-        self.meters.of(channel).claimed(deliveries);
-        if let Some(look) = self.attention.claimed(channel, deliveries) {
-            self.lanes.look_in(channel, look);
-        }
-    }
-
-    /// Notes that attempts have ended, successfully or not.
-    fn attempts_ended(&self, channel: &ChannelName, tokens: impl Iterator<Item = ClaimToken> + Clone) {
-        if self.people.line(channel, |line| line.end(tokens.clone())).is_some() {
-            // That person's next delivery may begin now, or another large one.
-            self.lanes.look_in(channel, Duration::ZERO);
-        }
-        if self.suspects.ended(channel, tokens) {
-            // The next suspect may lie behind the cursor, so the next claim searches everything.
-            self.cursors.forget(channel);
-            self.small_cursors.forget(channel);
-            self.lanes.look_in(channel, Duration::ZERO);
-        }
+    fn channel(&self, channel: &ChannelName) -> Arc<ChannelState> {
+        self.channels.of(channel)
     }
 }
 
@@ -357,11 +334,15 @@ impl Queue for PgQueue {
         if !self.membership.claims_in(channel) {
             return Ok(Vec::new());
         }
-        attention::promise_if_busy(self, channel).await;
-        let server = OnceLock::new();
-        let claiming = Claiming { queue: self, channel, lease, search, server: &server, mark: Mark::default() };
+        let (state, server) = (&*self.channel(channel), &OnceLock::new());
+        if state.scheduler(|scheduler, now| scheduler.takes_promise(now))
+            && let Err(error) = claim::promise::promise(self, channel).await
+        {
+            tracing::debug!(%error, %channel, "cannot tell hosts that they need not notify");
+        }
+        let claiming = Claiming { queue: self, channel, state, lease, search, server, mark: Mark::default() };
         let leases = self.meters.time(Call::Claim, retry_on_deadlock(|| claiming.once(slots))).await?;
-        self.note_claimed(channel, leases.len());
+        self.meters.of(channel).claimed(leases.len());
         Ok(leases)
     }
 
@@ -379,19 +360,16 @@ impl Queue for PgQueue {
         let recording = Recording { queue: self, channel, over, lease: options.hand_over };
         let channel = &channel.name;
         let (recorded, successors) = self.meters.time(Call::Record, outcome::record(recording, ended)).await?;
-        // No sooner, because the next suspect may end this process before the outcome is written.
-        let written = ended.iter().zip(&recorded.settled).filter(|(_, settled)| **settled != Settled::Unrecorded);
-        self.attempts_ended(channel, written.map(|(one, _)| one.token));
         self.observers.tell_of(channel, ended, &recorded.settled, Effect::why_not_sent);
         self.watch.note(channel, ended);
         if !successors.is_empty() {
-            self.note_claimed(channel, successors.len());
+            self.meters.of(channel).claimed(successors.len());
         }
         Ok((recorded, successors))
     }
 
     fn next_look(&self, channel: &ChannelName) -> Option<Duration> {
-        self.lanes.next_look(channel)
+        self.channel(channel).scheduler(|scheduler, now| scheduler.next_look(now))
     }
 
     fn keeps(&self, token: ClaimToken) -> bool {
@@ -400,7 +378,8 @@ impl Queue for PgQueue {
 
     fn aborted(&self, channel: &ChannelName, tokens: &[ClaimToken]) {
         // The attempts say nothing about their receivers, so the windows keep their sizes.
-        self.lanes.turns(channel, |turns| tokens.iter().for_each(|token| turns.give_back(*token)));
+        self.channel(channel)
+            .scheduler(|scheduler, now| tokens.iter().for_each(|token| scheduler.free_slot(*token, None, now)));
     }
 
     async fn give_back(&self, channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {

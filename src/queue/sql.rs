@@ -20,7 +20,7 @@ macro_rules! is_paced {
         concat! {
             "coalesce((select true from postrider.delivery_holds h where h.channel = ", $channel, " and h.owner = ", $owner, "),
                       (select true from postrider.owner_rates r where r.channel = ", $channel, " and r.owner = ", $owner, "),
-                      (select l.stands or l.resumed_at > pg_catalog.statement_timestamp() - interval '20 s'
+                      (select postrider.lane_state(l) <> 'free'
                          from postrider.delivery_lanes l where l.channel = ", $channel, " and l.owner = ", $owner, "),
                       false)"
         }
@@ -28,23 +28,36 @@ macro_rules! is_paced {
 }
 pub(super) use is_paced;
 
-/// Whether a lane `l` is paused because its receiver fails every attempt: see `owners/failing.rs`.
+/// Whether a lane `l` waits because its receiver asked for it. A paused one also waits for its next probe.
+macro_rules! was_asked_to_wait {
+    () => {
+        "(l.turn_at > pg_catalog.statement_timestamp()
+                      + case postrider.lane_state(l) when 'paused' then interval '1 s' when 'stopped' then interval '0' end)"
+    };
+}
+pub(super) use was_asked_to_wait;
+
+/// Whether the deliveries or the retries of a lane `l` are paused, because its receiver fails every attempt.
 macro_rules! is_failing {
     () => {
-        "(l.stands and l.failures >= 32)"
+        "(postrider.lane_state(l) = 'paused' or l.next_retry_at is not null)"
     };
 }
 pub(super) use is_failing;
 
-/// Whether a lane `l` waits because its receiver asked for it. A failing one also waits for its next probe.
-macro_rules! was_asked_to_wait {
+/// One row with the facts about the channel `$1` that each claim needs. The order chooses the index.
+macro_rules! channel_facts {
     () => {
-        concat! {
-            "(l.stands and l.turn_at > pg_catalog.statement_timestamp() + case when ", is_failing!(), " then interval '1 s' else interval '0' end)"
-        }
+        "select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,
+                exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
+                    or exists (select from postrider.delivery_holds h where h.channel = $1)
+                    or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
+                (select true from postrider.delivery_releases r
+                  where r.channel = $1 and r.due_at = '-infinity' order by r.ordering_key limit 1) is true
+                    or exists (select from postrider.postponed_cancels) as has_postponed"
     };
 }
-pub(super) use was_asked_to_wait;
+pub(super) use channel_facts;
 
 /// Counts an owner's attempts under way in all replicas. This needs a fixed limit for each owner, which marks them.
 macro_rules! marked_attempts {
@@ -109,6 +122,7 @@ fn the_statements_in_files_have_the_shared_rules_word_for_word() {
     let bare = |text: &str| text.split_whitespace().collect::<String>();
     let (claim, outcome) = (include_str!("claim/claim.sql"), include_str!("outcome/outcome.sql"));
     for (file, rule) in [
+        (claim, channel_facts!()),
         (claim, is_ready!("$1", "s.owner")),
         (claim, is_paced!("$1", "s.owner")),
         (outcome, is_paced!("$9", "n.owner")),

@@ -4,6 +4,8 @@
 --
 -- Deliveries with the same ordering key are sent in the order that they have here. Ordering keys, and then dedup keys, are taken
 -- in sorted order, so two calls that share keys cannot deadlock.
+--
+-- Each delivery gets a ready_at of its own, also among the many of one statement. A claim's cursor could not advance between equal ones.
 create or replace function postrider.record_deliveries(event uuid, wanted postrider.new_delivery[]) returns uuid[]
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
 as $$
@@ -31,9 +33,9 @@ begin
             expires := (statement_timestamp() at time zone 'UTC' + one.max_age) at time zone 'UTC';
         end if;
         insert into postrider.deliveries
-               (id, event_id, channel, owner, subject, destination, payload, expires_at, metadata, traceparent)
-        values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'), expires,
-                one.metadata, one.traceparent);
+               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
+        values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'),
+                clock_timestamp(), expires, one.metadata, one.traceparent);
         return array[one.id];
     end if;
 
@@ -89,7 +91,8 @@ begin
         select w.id, event, w.channel, w.owner, w.subject, w.ordering_key, ordinals[w.ordinality],
                waits[w.ordinality] is not true, w.dedup_key, token, w.destination,
                coalesce(w.payload, 'null'), -- Rust passes the fields as JSON, whose null becomes SQL's
-               due.at, due.at, (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent
+               due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
+               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent
           from unnest(wanted) with ordinality w
          cross join lateral (select greatest((utc_now + w.delay) at time zone 'UTC', held[w.ordinality])) as due (at)
             on conflict do nothing;

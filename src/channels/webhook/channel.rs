@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, ErrorKind, Lease, Outcome, QueueError, Reason, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, Transport};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::credentials::Unopened;
 use crate::channels::webhook::{EndpointId, Failures, Target, Targets, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
+use crate::model::answer::WEBHOOK_KEY;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::{Occurred, RecordError};
 use crate::model::limits::Limits;
@@ -26,11 +27,6 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
 const ID: HeaderName = HeaderName::from_static("webhook-id");
 const TIMESTAMP: HeaderName = HeaderName::from_static("webhook-timestamp");
 const SIGNATURE: HeaderName = HeaderName::from_static("webhook-signature");
-
-const WEBHOOK_KEY: ErrorKind = ErrorKind::new(
-    "webhook_key",
-    "no webhook key of this replica opens the endpoint's secret or headers; add the --webhook-key that sealed them",
-);
 
 /// The status of an endpoint that wants no more messages.
 pub(super) const GONE: u16 = 410;

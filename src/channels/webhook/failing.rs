@@ -8,6 +8,7 @@ use sqlx::PgConnection;
 
 use super::channel::GONE;
 use super::{EndpointId, Target, Targets};
+use crate::model::answer::Answer;
 use crate::model::names;
 use crate::queue::{Effect, HoldKind, Operator, hold_as};
 
@@ -38,18 +39,18 @@ impl Failures {
         hold_after: Option<Duration>,
     ) -> Option<Effect> {
         let failing_for = failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
-        let is_gone = match outcome {
+        match Answer::of_outcome(outcome) {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
-            Outcome::Succeeded if failing_for.is_some() => {
+            Answer::Accepted if failing_for.is_some() => {
                 targets.forget(id);
                 return Some(Effect::new(move |connection| {
                     Box::pin(async move { Ok(note_recovery(connection, id).await?) })
                 }));
             }
-            Outcome::Failed { reason: Reason::Code(status) } => status.get() == GONE,
-            Outcome::Retry { .. } | Outcome::Failed { .. } => false,
-            _ => return None,
-        };
+            Answer::Accepted | Answer::NotAsked => return None,
+            _ => {}
+        }
+        let is_gone = matches!(outcome, Outcome::Failed { reason: Reason::Code(status) } if status.get() == GONE);
         if failing_for.is_none() {
             targets.forget(id);
         }

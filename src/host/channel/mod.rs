@@ -151,11 +151,6 @@ impl Channels {
     pub(crate) fn declared(&self) -> Vec<(postrider_actors::ChannelPolicy, &'static [ErrorKind])> {
         self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.errors())).collect()
     }
-
-    /// Each channel's limits.
-    pub(crate) fn limits(&self) -> Vec<(postrider_actors::ChannelPolicy, Limits)> {
-        self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.limits())).collect()
-    }
 }
 
 impl std::fmt::Debug for Channels {

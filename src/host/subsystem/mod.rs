@@ -5,7 +5,7 @@ mod builder;
 mod codes;
 mod gauges;
 pub(super) mod pauses;
-mod slots;
+pub(super) mod slots;
 mod tasks;
 
 use std::time::Duration;
@@ -224,6 +224,7 @@ impl Subsystem {
         crate::telemetry::metrics::describe(&channels.policies());
 
         let queue = PgQueue::new(pool.clone()).following(primary.clone()).keeping_events(keep_events);
+        let queue = slots::schedule(queue, &channels, config.engine.slots_per_sender);
         // Only operators' tools read it, so a failure delays no delivery.
         if let Err(error) = in_time(queue.declare(&channels.declared())).await {
             tracing::warn!(%error, "could not store the channels' settings; `explain` may show older ones");
@@ -239,21 +240,9 @@ impl Subsystem {
             .collect();
         let (observer_queues, observer_tasks) = ObserverQueues::of(&config.observers);
         let services = channels.registered().map(|(_, policy)| (policy.name().to_string(), policy.service().clone()));
-        let queue = queue.with_limits(channels.limits()).serving(services.collect());
+        let queue = queue.serving(services.collect());
         if let Err(error) = in_time(queue.heartbeat()).await {
             tracing::warn!(%error, "could not register this process among the replicas; trying again soon");
-        }
-        for (_, policy) in channels.registered().filter(|(_, policy)| policy.has_adaptive_limits()) {
-            let each = policy.least_slots_per_sender().unwrap_or(config.engine.slots_per_sender);
-            queue.adapt(
-                policy.name(),
-                each.get().saturating_mul(slots::SENDERS),
-                config.engine.slots_per_sender.get() > 1,
-            );
-        }
-        for (_, policy) in channels.registered().filter(|(_, policy)| policy.is_for_people()) {
-            let each = policy.least_slots_per_sender().unwrap_or(config.engine.slots_per_sender);
-            queue.serve_people(policy.name(), each.get().saturating_mul(slots::SENDERS));
         }
         let failures = Arc::clone(&observer_queues.failures);
         let queue = Arc::new(queue.observed_by(observer_queues));

@@ -10,6 +10,7 @@ use sqlx::PgPool;
 
 use super::let_pass;
 use crate::host::channel::Channels;
+use crate::host::subsystem::slots;
 use crate::outbound::classify;
 use crate::queue::{self, Effect, PgQueue};
 
@@ -17,6 +18,8 @@ const LEASE: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The most deliveries of a channel that are claimed together.
 const SLOTS: NonZeroUsize = NonZeroUsize::MIN.saturating_add(99);
+/// The clock moves to the next delivery, and perhaps on to its probe.
+const MOST_MOVES: u32 = 4;
 /// Connections for one call of the queue and those that it keeps for channels.
 const CONNECTIONS: u32 = 4;
 
@@ -49,7 +52,7 @@ pub fn answer(status: u16) -> Outcome {
 }
 
 /// Lets the pending deliveries of `channels` run to their end. `receiver` answers each attempt, and nothing is sent. Backoff,
-/// order, limits and maximum ages are those of the real thing. If all that is left is due later, the clock moves there.
+/// order, limits, pauses and maximum ages are those of the real thing. If all that is left is due later, the clock moves there.
 /// Deliveries of owners that an operator holds stay pending.
 ///
 /// Only for databases of tests, without another process that delivers. The deliveries must be committed. Returns the
@@ -74,7 +77,8 @@ pub async fn deliver_all(
 ) -> Result<Vec<TestAttempt>, DeliverError> {
     let options = queue::connect_options(pool.connect_options().as_ref().clone());
     let own_pool = queue::pool_options(TIMEOUT).max_connections(CONNECTIONS).connect_lazy_with(options);
-    let queue = PgQueue::new(own_pool.clone()).with_limits(channels.limits());
+    let channels = &slots::decide(channels, NonZeroUsize::MIN, usize::MAX);
+    let queue = slots::schedule(PgQueue::new(own_pool), channels, NonZeroUsize::MIN);
     let done = run(pool, &queue, channels, &mut receiver).await;
     queue.close().await;
     done
@@ -86,7 +90,7 @@ async fn run(
     channels: &Channels,
     receiver: &mut impl FnMut(&Delivery, u32) -> Outcome,
 ) -> Result<Vec<TestAttempt>, DeliverError> {
-    let (mut attempts, mut moved) = (Vec::new(), false);
+    let (mut attempts, mut moves) = (Vec::new(), 0);
     let policies = channels.timed_policies();
     loop {
         let before = attempts.len();
@@ -104,16 +108,22 @@ async fn run(
             }
         }
         if attempts.len() > before {
-            moved = false;
+            moves = 0;
             continue;
         }
-        // If the clock was moved to the next delivery and nothing was claimed, an operator holds the rest.
+        // If nothing is claimed although the clock was moved, an operator holds the rest.
         let names: Vec<&str> = policies.iter().map(|(policy, _)| policy.name.as_str()).collect();
-        match next_due(pool, &names).await?.filter(|_| !moved) {
-            Some(wait) => let_pass(&mut *pool.acquire().await?, wait).await?,
+        match next_due(pool, &names).await?.filter(|_| moves < MOST_MOVES) {
+            Some(due_in) => {
+                // A delivery that is due already may wait for a probe.
+                let looks = policies.iter().filter_map(|(policy, _)| queue.next_look(&policy.name));
+                let wait = looks.min().filter(|_| due_in.is_zero()).unwrap_or(due_in);
+                let_pass(&mut *pool.acquire().await?, wait).await?;
+                queue.skip(wait);
+            }
             None => return Ok(attempts),
         }
-        moved = true;
+        moves += 1;
     }
 }
 
@@ -138,7 +148,7 @@ fn attempt(
 /// How long until the next delivery is due, or the next owner may go on. `None` if nothing is pending.
 async fn next_due(pool: &PgPool, channels: &[&str]) -> Result<Option<Duration>, sqlx::Error> {
     let micros: Option<i64> = sqlx::query_scalar(
-        "select (extract(epoch from min(greatest(d.due_at, d.ready_at, l.turn_at)) - pg_catalog.statement_timestamp())
+        "select (extract(epoch from min(greatest(d.due_at, d.ready_at, l.turn_at, l.next_retry_at)) - pg_catalog.statement_timestamp())
                  * 1000000)::bigint
            from postrider.deliveries d
            left join postrider.delivery_lanes l on l.channel = d.channel and l.owner = d.owner

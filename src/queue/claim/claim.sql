@@ -5,15 +5,16 @@
 -- Either $6, $7: the slots for the longest due, and the cursor
 -- or $8 to $11: the shares of owners, as columns, and $16: the slots of all, if they are fewer than the shares
 -- $12: the mark that all new tokens begin with; see give_back.rs
--- $13: deliveries that pass the holds or pauses of their owners: test messages, and expired ones
--- If the owners are people (people.rs), $14: the bytes above which a body is large   $15: a large one may begin
+-- $13: deliveries that were chosen one by one, because their owners are held or paused
+-- If the owners are people, $14: the bytes above which a body is large   $15: a large one may begin
 with channel as materialized (
     select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,
            exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
                or exists (select from postrider.delivery_holds h where h.channel = $1)
                or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
-           exists (select from postrider.delivery_releases r where r.due_at <= statement_timestamp())
-               or exists (select from postrider.postponed_cancels) as releases),
+           (select true from postrider.delivery_releases r
+             where r.channel = $1 and r.due_at = '-infinity' order by r.ordering_key limit 1) is true
+               or exists (select from postrider.postponed_cancels) as has_postponed),
 
 suspects as materialized (
     select not exists (select from postrider.deliveries last
@@ -32,11 +33,12 @@ found as (
                         when $14::integer is not null and not $15 and (
                              select octet_length(b.content) > $14 from postrider.bodies b where b.id = d.event_id) then false
                         -- Past its maximum age it waits for no other, because it will only fail.
-                        when $14 is not null and not postrider.is_next(
-                             of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14)
+                        when $14 is not null and postrider.earlier_mail(
+                             of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14,
+                             is_claim => true) is not null
                              and (least(d.expires_at, (
-                                  select greatest(d.status_since, c.released_at, l.released_at) + c.max_age from postrider.channels c
-                                    left join postrider.delivery_lanes l on l.channel = $1 and l.owner = d.owner
+                                  select a + c.max_age
+                                    from postrider.age_start(since => d.status_since, channel => $1, owner => d.owner) a, postrider.channels c
                                    where c.name = $1)) < statement_timestamp()) is not true then false
                         when d.claim_token is null then true
                         when d.lapsed_leases > 0 and (select not suspects.may_begin from suspects) then false
@@ -59,11 +61,12 @@ found as (
               and case when d.due_at > statement_timestamp() then false
                        when $14::integer is not null and not $15 and (
                             select octet_length(b.content) > $14 from postrider.bodies b where b.id = d.event_id) then false
-                       when $14 is not null and not postrider.is_next(
-                            of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14)
+                       when $14 is not null and postrider.earlier_mail(
+                            of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14,
+                            is_claim => true) is not null
                             and (least(d.expires_at, (
-                                 select greatest(d.status_since, c.released_at, l.released_at) + c.max_age from postrider.channels c
-                                   left join postrider.delivery_lanes l on l.channel = $1 and l.owner = d.owner
+                                 select a + c.max_age
+                                   from postrider.age_start(since => d.status_since, channel => $1, owner => d.owner) a, postrider.channels c
                                   where c.name = $1)) < statement_timestamp()) is not true then false
                        when d.claim_token is null then true
                        when d.lapsed_leases > 0 and (select not suspects.may_begin from suspects) then false
@@ -77,18 +80,23 @@ found as (
                 then (select h.is_probed from postrider.delivery_holds h where h.channel = $1 and h.owner = s.owner) is not false
                 else not coalesce((select true from postrider.delivery_holds h where h.channel = $1 and h.owner = s.owner),
                                   (select true from postrider.owner_rates r where r.channel = $1 and r.owner = s.owner),
-                                  (select l.stands or l.resumed_at > pg_catalog.statement_timestamp() - interval '20 s'
+                                  (select postrider.lane_state(l) <> 'free'
                                      from postrider.delivery_lanes l where l.channel = $1 and l.owner = s.owner),
                                   false) end
      limit $16)
      union all
-    select passing.ctid, passing.ready_at, passing.event_id, false
+    select listed.ctid, listed.ready_at, listed.event_id, false
       from (select d.ctid, d.ready_at, d.event_id
               from postrider.deliveries d
              where d.id = any ($13::uuid[]) and (select not channel.is_held from channel)
-               and (d.status = 'pending' and d.claimable and d.claim_token is null and d.due_at <= statement_timestamp()) is true
+               and case when not (d.status = 'pending' and d.claimable and d.due_at <= statement_timestamp()) then false
+                        when (select not h.is_probed and (d.id = any (h.tests)) is not true
+                                from postrider.delivery_holds h where h.channel = $1 and h.owner = d.owner) then false
+                        when d.claim_token is null then true
+                        when d.lapsed_leases > 0 then false
+                        else pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)) end
              limit cardinality($13::uuid[])
-               for update skip locked) passing),
+               for update skip locked) listed),
 
 -- A claim takes only one delivery that is a suspect or large.
 due as materialized (
@@ -108,10 +116,7 @@ claimed as (
                            else greatest($2, least($2 * (1 << least(d.lapsed_leases + 1, 6)), interval '1 hour')) end,
            -- A suspect goes to the end of the line. If it ends this process, the other suspects come first next time.
            ready_at = case when d.claim_token is not null and d.lapsed_leases > 0 then statement_timestamp() else d.ready_at end,
-           -- The maximum age starts over when a hold of the channel or of the owner has ended.
-           status_since = greatest(
-               d.status_since, (select c.released_at from postrider.channels c where c.name = $1),
-               (select l.released_at from postrider.delivery_lanes l where l.channel = d.channel and l.owner = d.owner)),
+           status_since = (select a from postrider.age_start(since => d.status_since, channel => $1, owner => d.owner) a),
            claimable = true,
            parked = d.parked or $5
      where d.ctid = any (array(
@@ -138,12 +143,12 @@ claimed as (
            $14 is not null and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
                as was_unanswered)
 
-select beside.has_lanes, beside.releases, beside.singles_left, beside.server, claimed.*, beside.searched_at,
+select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.server, claimed.*, beside.searched_at,
        -- Evaluated once, before the commit.
        (select set_config('synchronous_commit', 'off', true)
          where current_setting('synchronous_standby_names') = ''
            and not exists (select from claimed c where c.ordering_key is not null))
-  from (select channel.has_lanes, channel.releases, (select count(*) > 1 from due where due.is_single) as singles_left,
+  from (select channel.has_lanes, channel.has_postponed, (select count(*) > 1 from due where due.is_single) as singles_left,
                case when current_setting('synchronous_standby_names') <> '' then pg_postmaster_start_time() end as server,
                case when not (channel.is_held or channel.has_lanes) then statement_timestamp() end as searched_at
           from channel

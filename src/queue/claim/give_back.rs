@@ -4,12 +4,13 @@
 //! A claim or a handover may also commit while its answer is lost, as in a switchover. So the process chooses a *mark* for
 //! each such statement, which all its tokens begin with, and the next claim gives back the leases with that mark.
 
-use std::collections::HashMap;
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, ClaimToken, DeliveryId, QueueError};
 use sqlx::PgConnection;
+use tokio::sync::Notify;
 use uuid::Uuid;
 
 use crate::queue::PgQueue;
@@ -28,28 +29,45 @@ const SEARCHED: i64 = 20_000;
 
 /// The leases or marks that are still to be given back. A channel claims no more while it has some, so they do not pile up.
 #[derive(Debug)]
-pub(in crate::queue) struct Unreturned<T>(Mutex<HashMap<ChannelName, Vec<T>>>);
-
-impl<T> Default for Unreturned<T> {
-    fn default() -> Self {
-        Self(Mutex::default())
-    }
-}
+pub(in crate::queue) struct Unreturned<T>(Mutex<Vec<T>>);
 
 impl<T> Unreturned<T> {
-    fn all(&self) -> MutexGuard<'_, HashMap<ChannelName, Vec<T>>> {
+    pub(in crate::queue) const fn new() -> Self {
+        Self(Mutex::new(Vec::new()))
+    }
+
+    fn all(&self) -> MutexGuard<'_, Vec<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Keeps `leases` for the next claim if the result is dropped unsettled, by an error or at the call's deadline.
-    pub(in crate::queue) fn owe<'a>(&'a self, channel: &'a ChannelName, leases: Vec<T>) -> Owed<'a, T> {
-        Owed { unreturned: self, channel, leases }
+    pub(in crate::queue) fn owe(&self, leases: Vec<T>) -> Owed<'_, T> {
+        Owed { unreturned: self, leases }
+    }
+
+    fn take(&self) -> Owed<'_, T> {
+        self.owe(std::mem::take(&mut self.all()))
+    }
+}
+
+impl Unreturned<Mark> {
+    /// Runs a statement that leases under a [`new_mark`]. The mark is owed unless the statement is answered.
+    pub(in crate::queue) async fn marked<T>(
+        &self,
+        mark: Mark,
+        leasing: impl Future<Output = Result<T, sqlx::Error>>,
+    ) -> Result<T, sqlx::Error> {
+        let (owed, answer) = (self.owe(vec![mark]), leasing.await);
+        // A server that shuts down says so even if the statement has just committed.
+        if answer.as_ref().err().is_none_or(|error| fault(error).refuses()) {
+            owed.settle();
+        }
+        answer
     }
 }
 
 pub(in crate::queue) struct Owed<'a, T> {
     unreturned: &'a Unreturned<T>,
-    channel: &'a ChannelName,
     leases: Vec<T>,
 }
 
@@ -62,27 +80,37 @@ impl<T> Owed<'_, T> {
 
 impl<T> Drop for Owed<'_, T> {
     fn drop(&mut self) {
-        if !self.leases.is_empty() {
-            self.unreturned.all().entry(self.channel.clone()).or_default().append(&mut self.leases);
-        }
+        self.unreturned.all().append(&mut self.leases);
+    }
+}
+
+/// The channels in which deliveries have come back to their old place: those of a dead sender, and those given back. That place
+/// lies behind the cursors of all replicas. The others are told, because this one may be shutting down or have no sender left.
+#[derive(Debug, Default)]
+pub(crate) struct Returned {
+    untold: Mutex<BTreeSet<ChannelName>>,
+    pub(crate) news: Notify,
+}
+
+impl Returned {
+    pub(in crate::queue) fn tell_others(&self, channel: &ChannelName) {
+        self.untold.lock().unwrap_or_else(PoisonError::into_inner).insert(channel.clone());
+        self.news.notify_one();
+    }
+
+    pub(crate) fn take_untold(&self) -> BTreeSet<ChannelName> {
+        std::mem::take(&mut self.untold.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
 impl PgQueue {
-    /// Runs a statement that leases under a [`new_mark`]. The mark is owed unless the statement is answered.
-    pub(in crate::queue) async fn marked<T>(
-        &self,
-        channel: &ChannelName,
-        mark: Mark,
-        leasing: impl Future<Output = Result<T, sqlx::Error>>,
-    ) -> Result<T, sqlx::Error> {
-        let owed = self.unanswered.owe(channel, vec![mark]);
-        let answer = leasing.await;
-        // A server that shuts down says so even if the statement has just committed.
-        if answer.as_ref().err().is_none_or(|error| fault(error).refuses()) {
-            owed.settle();
-        }
-        answer
+    pub(crate) fn returned(&self) -> &Returned {
+        &self.returned
+    }
+
+    /// Makes the channel's next claim begin no later than `to`, or at the front.
+    pub(crate) fn look_back(&self, channel: &ChannelName, to: Option<DateTime<Utc>>) {
+        self.channel(channel).scheduler(|scheduler, _| scheduler.go_back(to));
     }
 
     /// Gives back the leases of statements that were not answered.
@@ -91,8 +119,11 @@ impl PgQueue {
         connection: &mut PgConnection,
         channel: &ChannelName,
     ) -> Result<(), sqlx::Error> {
-        let Some(marks) = self.unanswered.all().remove(channel) else { return Ok(()) };
-        let owed = self.unanswered.owe(channel, marks);
+        let state = self.channel(channel);
+        let owed = state.unanswered.take();
+        if owed.leases.is_empty() {
+            return Ok(());
+        }
         let leases: Vec<(Uuid, Uuid)> = sqlx::query_as(
             "select first.id, first.claim_token
                from (select d.id, d.claim_token
@@ -118,14 +149,13 @@ impl PgQueue {
         channel: &ChannelName,
         leases: &[(DeliveryId, ClaimToken)],
     ) -> Result<(), QueueError> {
-        let mut all = self.unreturned.all().remove(channel).unwrap_or_default();
-        all.extend(leases);
-        if all.is_empty() {
+        let state = self.channel(channel);
+        let mut owed = state.unreturned.take();
+        owed.leases.extend(leases);
+        if owed.leases.is_empty() {
             return Ok(());
         }
-        self.attempts_ended(channel, all.iter().map(|(_, token)| *token));
-        self.lanes.turns(channel, |turns| all.iter().for_each(|(_, token)| turns.give_back(*token)));
-        let owed = self.unreturned.owe(channel, all);
+        state.scheduler(|scheduler, now| owed.leases.iter().for_each(|(_, token)| scheduler.forget(*token, now)));
         let mut held = self.connection("giving leases back").await?;
         let answer = self.give_back_over(held.get()?, channel, &owed.leases).await;
         held.end(answer).map(|()| owed.settle())
@@ -160,7 +190,7 @@ impl PgQueue {
         .fetch_all(connection)
         .await?;
         if let Some(first) = places.into_iter().min() {
-            self.returned().look_back(channel, Some(first));
+            self.look_back(channel, Some(first));
             self.returned().tell_others(channel);
         }
         Ok(())

@@ -6,7 +6,6 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{Lease, QueueError, RunningAttempt};
 use tokio::time::Instant;
 
-use crate::queue::claim::people::Line;
 use crate::queue::connection::reads::Reads;
 use crate::queue::rows::interval;
 
@@ -14,13 +13,12 @@ impl Reads {
     /// When a delivery to a person expires, or `ends` if that is sooner, and whether an earlier attempt may have reached the
     /// receiver.
     pub(crate) fn prospects(&self, lease: &Lease, ends: Option<DateTime<Utc>>) -> (Option<std::time::Instant>, bool) {
-        let of_attempt = |line: &mut Line| {
-            let attempt = line.attempt(lease.token)?;
-            let ((by_database, here), left) = (attempt.claimed_at, attempt.left);
-            let left = ends.and_then(|ends| (ends - by_database).to_std().ok()).into_iter().chain(left).min();
-            Some((left.and_then(|left| here.checked_add(left)), attempt.was_unanswered))
+        let state = self.queue().channel(&lease.delivery.channel);
+        let Some((facts, claimed_at)) = state.scheduler(|scheduler, _| scheduler.facts_of(lease.token)) else {
+            return (None, false);
         };
-        self.queue().people.line(&lease.delivery.channel, of_attempt).flatten().unwrap_or_default()
+        let left = ends.and_then(|ends| (ends - facts.claimed_at).to_std().ok()).into_iter().chain(facts.left).min();
+        (left.and_then(|left| claimed_at.checked_add(left)), facts.was_unanswered)
     }
 
     /// Gives a running attempt `time` from now. Returns false if its lease is already lost. The old time limit then stays,
@@ -45,7 +43,9 @@ impl Reads {
         .await;
         preparing.end(updated).await?;
         running.extend(asked_at, renewed);
-        self.queue().people.line(&lease.delivery.channel, |line| line.renew(lease.token, renewed));
+        self.queue()
+            .channel(&lease.delivery.channel)
+            .scheduler(|scheduler, now| scheduler.renew(lease.token, renewed, now));
         Ok(true)
     }
 }

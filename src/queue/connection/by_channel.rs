@@ -199,7 +199,7 @@ impl PgQueue {
         Connections {
             in_use: (self.pool.size() + kept).saturating_sub(idle),
             idle,
-            most: self.pool.options().get_max_connections() + self.lanes.channels() * Self::KEPT_BY_A_CHANNEL,
+            most: self.pool.options().get_max_connections() + self.channels.registered * Self::KEPT_BY_A_CHANNEL,
         }
     }
 

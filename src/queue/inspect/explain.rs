@@ -8,10 +8,9 @@ use uuid::Uuid;
 use crate::model::hold::HoldKind;
 use crate::model::not_sent;
 use crate::model::policy::BUILT_IN_FOR_PEOPLE;
-use crate::queue::claim::people::LARGE;
 use crate::queue::inspect::messages::{ago, at, error_in_words};
-use crate::queue::inspect::problems::RELAY_LIMITS;
-use crate::queue::sql::{cause, is_failing, is_ready, marked_attempts, owners_attempts, was_asked_to_wait};
+use crate::queue::scheduler::LARGE;
+use crate::queue::sql::{cause, is_ready, marked_attempts, owners_attempts, was_asked_to_wait};
 
 /// A delivery that has been due for longer than this should have been claimed.
 const LATE: TimeDelta = TimeDelta::seconds(30);
@@ -21,8 +20,10 @@ const LOOKED_AT: i64 = 1_000;
 /// The reasons that cancel a delivery without an operator.
 const CANCELS: [Reason; 4] = [Reason::Abandoned, Reason::Superseded, Reason::ReceiverRemoved, Reason::ReceiverDisabled];
 
-/// The error of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new variant.
+/// The errors of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new variant.
 const RECEIVER_FAILING: &str = "receiver_failing";
+const RETRIES_PAUSED: &str = "retries_paused";
+const DESTINATION_DOWN: &str = "destination_down";
 
 /// One reason. Several may hold at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +51,7 @@ pub enum Why {
     /// The owner is held automatically, because the receiver is gone or keeps failing. The fields are the start of the
     /// hold and, if it is probed, the time of the next probe.
     ReceiverDead(DateTime<Utc>, Option<DateTime<Utc>>),
-    /// The receiver asked for a pause until this time.
+    /// The receiver asked for a wait until this time.
     AskedToWait(DateTime<Utc>),
     /// It waits for its owner's turn. This many attempts of the owner are under way.
     OwnersTurn(i64),
@@ -60,7 +61,8 @@ pub enum Why {
     /// It is tried again at this time, after this many attempts. The last one ended with this error.
     ///
     /// With 0 attempts and the error `receiver_failing`, it is due but its owner is paused, because the receiver fails
-    /// every attempt. The time is then that of the owner's next probe.
+    /// every attempt. With `retries_paused`, only the owner's retries are, and with `destination_down`, only the
+    /// deliveries to its destination. The time is then that of the next probe.
     Backoff(DateTime<Utc>, i32, String),
     /// It must not be sent before this time.
     Delayed(DateTime<Utc>),
@@ -142,6 +144,16 @@ impl Why {
                 "Its receiver fails every attempt, so it gets one delivery a second. The others follow when one succeeds."
                     .to_owned()
             }
+            Self::Backoff(_, 0, error) if error == RETRIES_PAUSED => {
+                "Its receiver has refused every recent message, so it gets one retry a second. The others follow when a \
+                 delivery succeeds, or after half of the time that they have left."
+                    .to_owned()
+            }
+            Self::Backoff(_, 0, error) if error == DESTINATION_DOWN => {
+                "Its URL is down, and the receiver has another one. The old URL gets one delivery at a time. The receiver's \
+                 `set --redirect-waiting` moves them to the new one."
+                    .to_owned()
+            }
             Self::Backoff(until, attempts, error) => {
                 let error = error_in_words(error);
                 format!("Attempt {attempts} did not succeed: {error}. The next attempt is {}.", when(until))
@@ -201,6 +213,8 @@ struct Standing {
     turn_at: Option<DateTime<Utc>>,
     was_asked_to_wait: bool,
     is_failing: bool,
+    next_retry_at: Option<DateTime<Utc>>,
+    has_dead_destination: bool,
     now: DateTime<Utc>,
 }
 
@@ -246,41 +260,23 @@ pub async fn explain(
     Ok(Some((standing.now, reasons)))
 }
 
-/// The earlier mail to the same person that keeps this one from being claimed. `postrider.is_next` decides whether there is
-/// one. The lease is unknown here, so the wait of 2 s for a new attempt counts as the owner's turn.
+/// The earlier mail to the same person that keeps this one from being claimed. The lease is unknown here, so the wait of 2 s for
+/// a new attempt counts as the owner's turn.
 async fn earlier_mail(connection: &mut PgConnection, id: Uuid) -> Result<Option<Uuid>, sqlx::Error> {
-    sqlx::query_scalar(concat!(
-        "select e.id
-           from postrider.deliveries mail
-          cross join lateral (
-                select d.id, d.event_id, d.created_at, d.due_at, d.last_error,
-                       d.claim_token is null and d.due_at <= pg_catalog.statement_timestamp() as is_due
-                  from postrider.deliveries d
-                 where ",
-        is_ready!("mail.channel", "mail.owner"),
-        " order by d.ready_at limit 9) e
-          where mail.id = $1 and mail.channel = any ($4)
-            and e.created_at < mail.created_at and (e.is_due or e.last_error = any ($3))
-            and not exists (select from postrider.postponed_cancels c where c.delivery = e.id)
-            and (select pg_catalog.octet_length(b.content) > $2 from postrider.bodies b where b.id = e.event_id) is not true
-            and not postrider.is_next(of_channel => mail.channel, of_owner => mail.owner, recorded => mail.created_at,
-                                      lease => interval '100 years', large => $2)
-          -- A limit may defer a mail for so long that later ones pass it. So the one that is due first counts.
-          order by greatest(e.due_at, pg_catalog.statement_timestamp()), e.created_at
-          limit 1"
-    ))
-    .bind(id)
-    .bind(LARGE)
-    .bind(RELAY_LIMITS)
-    .bind(BUILT_IN_FOR_PEOPLE)
-    .fetch_optional(connection)
-    .await
+    let earlier = sqlx::query_scalar(
+        "select postrider.earlier_mail(of_channel => d.channel, of_owner => d.owner, recorded => d.created_at,
+                                       lease => null, large => $2, is_claim => false)
+           from postrider.deliveries d
+          where d.id = $1 and d.channel = any ($3)",
+    );
+    Ok(earlier.bind(id).bind(LARGE).bind(BUILT_IN_FOR_PEOPLE).fetch_optional(connection).await?.flatten())
 }
 
 async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing>, sqlx::Error> {
     sqlx::query_as(concat!(
         "select d.channel, d.status, d.owner,
-                case when d.status = 'pending' then greatest(d.status_since, c.released_at, l.released_at) else d.status_since end as status_since,
+                case when d.status = 'pending' then (select a from postrider.age_start(since => d.status_since, channel => d.channel, owner => d.owner) a)
+                     else d.status_since end as status_since,
                 d.ordering_key, d.ordinal, d.claimable or d.claim_token is not null as claimable,
                 d.parked and not d.claimable as in_lane, d.claim_token is not null as claimed, d.due_at, d.attempt,
                 d.attempts_at_retry, d.last_error as stored_error,
@@ -296,7 +292,9 @@ async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing
                 nullif(o.held_until, '-infinity') as key_held_until, coalesce(h.held_since, c.held_since) as held_since,
                 case when h.owner is null then c.held_by else h.held_by end as held_by, h.kind as hold_kind,
                 h.is_probed is true as is_probed,
-                l.turn_at, ", was_asked_to_wait!(), " is true as was_asked_to_wait, ", is_failing!(), " is true as is_failing,
+                l.turn_at, ", was_asked_to_wait!(), " is true as was_asked_to_wait, 
+                postrider.lane_state(l) = 'paused' as is_failing, l.next_retry_at,
+                (l.dead_destination = pg_catalog.hashtext(d.destination)) is true as has_dead_destination,
                 pg_catalog.statement_timestamp() as now
            from postrider.deliveries d
            left join postrider.channels c on c.name = d.channel
@@ -349,6 +347,9 @@ impl Standing {
     async fn waiting(&self, connection: &mut PgConnection, to: &mut Vec<Why>) -> Result<(), sqlx::Error> {
         let about_others = to.len();
         let later = |time: &DateTime<Utc>| *time > self.now;
+        // A probe is under way only for a moment, but a replica that probes moves the lane's turn.
+        let is_spared = self.is_failing || self.has_dead_destination || self.next_retry_at.is_some();
+        let is_probed = is_spared && self.turn_at.is_some_and(|at| at + LATE > self.now);
         let by = self.held_by.clone().unwrap_or_default();
         match (self.held_since, self.hold_kind) {
             (Some(since), Some(HoldKind::Automatic)) => {
@@ -359,6 +360,12 @@ impl Standing {
             (None, _) if self.was_asked_to_wait => to.extend(self.turn_at.map(Why::AskedToWait)),
             (None, _) if self.is_failing && !later(&self.due_at) => {
                 to.extend(self.turn_at.map(|probe| Why::Backoff(probe, 0, RECEIVER_FAILING.to_owned())));
+            }
+            (None, _) if self.has_dead_destination && is_probed && !later(&self.due_at) => {
+                to.push(Why::Backoff(self.now, 0, DESTINATION_DOWN.to_owned()));
+            }
+            (None, _) if self.attempt > self.attempts_at_retry && !later(&self.due_at) => {
+                to.extend(self.next_retry_at.map(|probe| Why::Backoff(probe, 0, RETRIES_PAUSED.to_owned())));
             }
             (None, _) => {}
         }
@@ -379,8 +386,6 @@ impl Standing {
                 under_way => Why::OwnersTurn(under_way),
             });
         }
-        // A probe is under way only for a moment, but a replica that probes moves the lane's turn.
-        let is_probed = self.is_failing && self.turn_at.is_some_and(|at| at + LATE > self.now);
         let is_explained = is_probed || to.iter().any(|why| matches!(why, Why::OwnersTurn(1..) | Why::AskedToWait(_)));
         let late = self.due_at + LATE < self.now && self.held_since.is_none() && !is_explained;
         if late && !self.anything_is_attempted(connection).await? {

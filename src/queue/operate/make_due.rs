@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::queue::operate::redirect::follow_receivers;
 use crate::queue::operate::single::{OperateError, Operator, lock, note, note_event};
-use crate::queue::owners::failing::put_first;
+use crate::queue::owners::probes::put_first;
 use crate::queue::sql::{is_failing, key_times};
 
 /// The most deliveries that one call makes due.
@@ -44,7 +44,8 @@ macro_rules! wait_ended {
     ($condition:literal, $is_forgiven:expr) => {
         concat! {
             "update postrider.delivery_lanes l
-                set turn_at = pg_catalog.statement_timestamp(), failures = case when ", $is_forgiven, " then 0 else l.failures end
+                set turn_at = pg_catalog.statement_timestamp(), failures = case when ", $is_forgiven, " then 0 else l.failures end,
+                    stands = l.stands or ", $is_forgiven, ", next_retry_at = case when not ", $is_forgiven, " then l.next_retry_at end
               where (channel, owner) in (
                     select l.channel, l.owner
                       from postrider.delivery_lanes l
@@ -125,7 +126,7 @@ pub enum Waiting {
 }
 
 /// Makes deliveries of a channel due now, for `owner` or for all owners, in several transactions. Returns how many there
-/// were. It also ends the pause after a Retry-After or after failures. Attempts under way continue, and deliveries behind
+/// were. It also ends the wait for a Retry-After, and a pause after failures. Attempts under way continue, and deliveries behind
 /// others of their ordering key still wait for their turn. MAX_AGE does not start over. Skips deliveries that another
 /// session has locked.
 /// They go to the current URL of a registered receiver. Records `deliveries_made_due` events with the operator's name.

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::retry::retry_listed;
 use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
-use crate::queue::owners::failing::put_first;
+use crate::queue::owners::probes::put_first;
 use crate::queue::pooler::statement;
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.

@@ -5,65 +5,40 @@
 //! the lock now and then.
 
 use std::collections::HashSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use sqlx::{Connection, PgConnection};
 
 use crate::queue::connection::plans::BEGIN_AND_PLAN_EACH_TIME;
-use crate::queue::ordering::unblock::{EndedOrdered, Key, Released, columns, make_heads_claimable, unblock};
+use crate::queue::ordering::unblock::{EndedOrdered, Key, columns, make_heads_claimable, unblock};
 
-/// Whether keys are still to be unblocked, as far as this process knows.
-#[derive(Debug, Default)]
-pub(in crate::queue) struct PostponedUnblocks(AtomicBool);
-
-impl PostponedUnblocks {
-    /// Notes the result of [`unblock`] in this process.
-    pub(in crate::queue) fn postponed(&self, released: &Released) {
-        if released.postponed > 0 {
-            self.note(true);
-        }
-    }
-
-    pub(in crate::queue) fn note(&self, postponed: bool) {
-        self.0.store(postponed, Ordering::Release);
-    }
-
-    pub(in crate::queue) fn are_there(&self) -> bool {
-        self.0.load(Ordering::Acquire)
-    }
-
-    /// Unblocks the postponed keys, and completes those that are free. The next claim sees whether any are left.
-    pub(in crate::queue) async fn release(&self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-        let mut keys = postponed_keys(&mut *connection).await?;
-        let mut transaction = connection.begin_with(BEGIN_AND_PLAN_EACH_TIME).await?;
-        let completed = complete(&mut transaction, &keys).await?;
-        keys.retain(|key| !completed.contains(key));
-        make_heads_claimable(&mut transaction, &keys, false).await?;
-        transaction.commit().await
-    }
-}
-
-/// The keys with postponed ends. It steps from key to key, however many rows each has.
-async fn postponed_keys(connection: &mut PgConnection) -> Result<Vec<Key>, sqlx::Error> {
-    sqlx::query_as(
-        "with recursive step (channel, ordering_key) as (
-             select '', ''
+/// Unblocks a channel's postponed keys, and completes those that are free. The next claim sees whether any are left.
+pub(in crate::queue) async fn release(connection: &mut PgConnection, channel: &str) -> Result<(), sqlx::Error> {
+    // It steps from key to key, however many rows each has.
+    let keys = sqlx::query_as(
+        "with recursive step (ordering_key) as (
+             select ''
               union all
-             select next.channel, next.ordering_key
+             select (select r.ordering_key
+                       from postrider.delivery_releases r
+                      where r.due_at = '-infinity' and r.channel = $1 and r.ordering_key > step.ordering_key
+                      order by r.ordering_key
+                      limit 1)
                from step
-              cross join lateral (
-                    select r.channel, r.ordering_key
-                      from postrider.delivery_releases r
-                     where r.due_at = '-infinity' and (r.channel, r.ordering_key) > (step.channel, step.ordering_key)
-                     order by r.channel, r.ordering_key
-                     limit 1) next)
-         select step.channel, step.ordering_key from step offset 1",
-    )
-    .fetch_all(connection)
-    .await
+              where step.ordering_key is not null)
+         select $1, step.ordering_key from step where step.ordering_key > ''",
+    );
+    let mut keys: Vec<Key> = keys.bind(channel).fetch_all(&mut *connection).await?;
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let mut transaction = connection.begin_with(BEGIN_AND_PLAN_EACH_TIME).await?;
+    let completed = complete(&mut transaction, &keys).await?;
+    keys.retain(|key| !completed.contains(key));
+    make_heads_claimable(&mut transaction, &keys, false).await?;
+    transaction.commit().await
 }
 
-/// Counts the postponed ends of those `keys` that no other session has locked, and returns these keys.
+/// Counts the postponed ends of those `keys` that no other session has locked, and returns these keys. All are of one channel.
 async fn complete(transaction: &mut PgConnection, keys: &[Key]) -> Result<HashSet<Key>, sqlx::Error> {
     let (channels, names) = columns(keys);
     let ended: Vec<EndedOrdered> = sqlx::query_as(
@@ -77,7 +52,7 @@ async fn complete(transaction: &mut PgConnection, keys: &[Key]) -> Result<HashSe
           where id = any (array(
                 select r.id
                   from postrider.delivery_releases r
-                 where exists (select from free) and r.due_at <= statement_timestamp()
+                 where exists (select from free) and r.channel = ($1::text[])[1] and r.due_at = '-infinity'
                    and ((r.channel, r.ordering_key) in (select free.channel, free.ordering_key from free)) is true
                  limit 100000
                    for update skip locked))

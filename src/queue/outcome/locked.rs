@@ -174,6 +174,7 @@ impl PgQueue {
             return;
         }
         self.locked.forget(one.token);
+        self.channel(&channel.name).scheduler(|scheduler, now| scheduler.forget(one.token, now));
         let (ended, settled) = (std::slice::from_ref(one), [settled]);
         self.meters.of(&channel.name).recorded(ended, &settled);
         self.observers.tell_of(&channel.name, ended, &settled, Effect::why_not_sent);

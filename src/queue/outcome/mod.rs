@@ -12,10 +12,9 @@ pub(super) mod prepare;
 pub(super) mod transaction_guard;
 pub(super) mod write;
 
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use postrider_actors::{ChannelPolicy, Ended, QueueError, Reason, Recorded, Settled, Successor, Verdict};
+use postrider_actors::{ChannelPolicy, ClaimToken, Ended, QueueError, Reason, Recorded, Settled, Successor, Verdict};
 use sqlx::{Connection, PgConnection};
 
 use crate::queue::PgQueue;
@@ -23,13 +22,13 @@ use crate::queue::claim::give_back::new_mark;
 use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
-use crate::queue::ordering::unblock::unblock;
+use crate::queue::ordering::unblock::{Released, unblock};
 use crate::queue::outcome::effect::{Effect, EffectFailed, effect_of};
 use crate::queue::outcome::late::note_late;
 use crate::queue::outcome::locked::{is_locked, lock_free};
 use crate::queue::outcome::write::{GoingOn, Written, write};
-use crate::queue::owners;
-use crate::queue::owners::Heard;
+use crate::queue::owners::answers;
+use crate::queue::scheduler::Claimed;
 
 /// The longest wait for a delivery's row.
 const LOCK_TIMEOUT: &str = "set local lock_timeout = '100ms'";
@@ -56,7 +55,8 @@ pub(in crate::queue) async fn record(
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
     // Effects can take until the call's deadline, and the leases of successors would be lost with the call.
     // An owner is paused or held only after the outcomes are written, which is too late for successors.
-    let holds = queue.lanes.limits(&channel.name).hold_after.is_some();
+    let state = queue.channel(&channel.name);
+    let holds = state.policy.limits.hold_after.is_some();
     let may_pause = |one: &Ended<Effect>| matches!(one.verdict, Verdict::Retry { owner_waits, .. } if holds || owner_waits.is_some());
     let lease = recording.lease.filter(|_| plain.len() == ended.len() && !ended.iter().any(may_pause));
     let successors = record_group(Recording { lease, ..recording }, ended, &plain, &mut recorded).await?;
@@ -85,39 +85,28 @@ pub(in crate::queue) async fn record(
     }
     note_answers(recording, ended, &recorded.settled).await;
     note_late(queue, &channel.name, over, ended, &recorded.settled).await;
-    queue.lanes.attempts_ended(&channel.name, ended, &successors, lease);
-    Ok((recorded, successors))
+    let (after, successors): (Vec<_>, Vec<_>) = successors.into_iter().unzip();
+    let leases = state.scheduler(|scheduler, now| {
+        scheduler.end(ended, &recorded.settled, successors, lease.unwrap_or_default(), now)
+    });
+    Ok((recorded, after.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect()))
 }
 
 /// Notes what the answers say about their receivers. The outcomes are recorded already, so an error is only logged.
 async fn note_answers(recording: Recording<'_>, ended: &[Ended<Effect>], settled: &[Settled]) {
     let Recording { queue, channel, over, .. } = recording;
-    let hold_after = queue.lanes.limits(&channel.name).hold_after;
-    let mut heard: BTreeMap<&str, Heard> = BTreeMap::new();
-    let recorded = ended.iter().zip(settled).filter(|(_, settled)| matches!(settled, Settled::Recorded(_)));
-    let now = Instant::now();
-    queue.lanes.turns(&channel.name, |turns| {
-        for (one, _) in recorded {
-            let change = turns.hear(one, now);
-            let asks = matches!(one.verdict, Verdict::Retry { owner_waits: Some(_), .. });
-            if asks || hold_after.is_some() || change.is_some() {
-                let heard = heard.entry(&one.owner).or_default();
-                heard.add(&one.verdict);
-                heard.change = change.or(heard.change);
-            }
-        }
-    });
+    let state = queue.channel(&channel.name);
+    let heard = state.scheduler(|scheduler, now| scheduler.hear(ended, settled, now));
     if heard.is_empty() {
         return;
     }
     let noted = retry_on_deadlock(|| async {
         let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
-        let answer = owners::note_answers(held.get()?, &channel.name, &heard, hold_after).await;
+        let answer = answers::note_answers(held.get()?, &channel.name, &heard, state.policy.limits.hold_after).await;
         held.end(answer)
     });
     match noted.await {
-        Ok(true) => queue.lanes.seen(&channel.name, true),
-        Ok(false) => {}
+        Ok(has_lanes) => state.scheduler(|scheduler, _| scheduler.facts().has_lanes |= has_lanes),
         Err(error) => {
             tracing::debug!(error = %error, channel = %channel.name, "cannot pause or resume receivers")
         }
@@ -131,7 +120,7 @@ async fn record_group(
     ended: &[Ended<Effect>],
     group: &[usize],
     recorded: &mut Recorded,
-) -> Result<Vec<Successor>, QueueError> {
+) -> Result<Vec<(ClaimToken, Claimed)>, QueueError> {
     if group.is_empty() {
         return Ok(Vec::new());
     }
@@ -151,7 +140,7 @@ async fn record_plain(
     ended: &[Ended<Effect>],
     group: &[usize],
     recorded: &mut Recorded,
-) -> Result<Vec<Successor>, QueueError> {
+) -> Result<Vec<(ClaimToken, Claimed)>, QueueError> {
     let outcomes: Vec<&Ended<Effect>> = group.iter().map(|index| &ended[*index]).collect();
     let written = match retry_on_deadlock(|| write_all(recording, &outcomes)).await {
         Err(error) if is_locked(&error) => retry_on_deadlock(|| write_free(recording, &outcomes)).await?,
@@ -172,7 +161,8 @@ async fn record_plain(
 async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Result<Written, QueueError> {
     let Recording { queue, channel, over, lease } = recording;
     let mut held = queue.kept(&channel.name, over, Plans::Once).await?;
-    let limits = queue.lanes.limits(&channel.name);
+    let state = queue.channel(&channel.name);
+    let limits = state.policy.limits;
     let owners = outcomes.iter().filter(|one| one.ordered).map(|one| one.owner.as_str());
     let mark = new_mark();
     let going_on = GoingOn {
@@ -180,15 +170,15 @@ async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Res
         // Only claims count rates.
         lease: lease.filter(|_| limits.owner_per_second.is_none() && limits.channel_per_second.is_none()),
         is_counted: limits.owner_in_flight.is_some(),
-        yielding: queue.lanes.turns(&channel.name, |turns| owners.filter(|one| turns.must_yield(one)).collect()),
+        yielding: state.scheduler(|scheduler, _| owners.filter(|one| scheduler.must_yield(one)).collect()),
     };
     let writing = write(held.get()?, channel, outcomes, &queue.replica, Some(going_on));
-    let written = queue.marked(&channel.name, mark, writing).await;
+    let written = state.unanswered.marked(mark, writing).await;
     let written = held.end(written)?;
-    queue.releases.postponed(&written.released);
+    note_postponed(queue, channel, written.released);
     if written.released.postponed > 0 && written.successors.len() < outcomes.len() {
         // The other session may have committed already, and then no hint follows.
-        queue.lanes.look_in(&channel.name, Duration::ZERO);
+        state.look_in(Duration::ZERO);
     }
     Ok(written)
 }
@@ -222,8 +212,14 @@ pub(in crate::queue) async fn write_free_within(
         outcomes.iter().copied().filter(|one| !locked.contains(&one.token.as_uuid())).collect();
     let mut written = write(&mut *transaction, channel, &free, &queue.replica, None).await?;
     (written.locked, written.released) = (locked, unblock(transaction, &written.to_unblock).await?);
-    queue.releases.postponed(&written.released);
+    note_postponed(queue, channel, written.released);
     Ok(written)
+}
+
+fn note_postponed(queue: &PgQueue, channel: &ChannelPolicy, released: Released) {
+    if released.postponed > 0 {
+        queue.channel(&channel.name).scheduler(|scheduler, _| scheduler.facts().has_postponed = true);
+    }
 }
 
 /// The result for an outcome with an effect.
@@ -278,7 +274,7 @@ pub(in crate::queue) async fn record_with_effect(
     };
     match committed {
         Ok(released) => {
-            queue.releases.postponed(&released);
+            note_postponed(queue, channel, released);
             Ok(WithEffect::Settled(settled, released.claimable))
         }
         Err(failed) if failed.refusal().is_some_and(is_lock_timeout) => Ok(WithEffect::Locked),

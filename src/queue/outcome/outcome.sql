@@ -48,7 +48,7 @@ ended as materialized (
            -- The owner is not paced.
            and not coalesce((select true from postrider.delivery_holds h where h.channel = $9 and h.owner = n.owner),
                             (select true from postrider.owner_rates r where r.channel = $9 and r.owner = n.owner),
-                            (select l.stands or l.resumed_at > pg_catalog.statement_timestamp() - interval '20 s'
+                            (select postrider.lane_state(l) <> 'free'
                                from postrider.delivery_lanes l where l.channel = $9 and l.owner = n.owner),
                             false) as hands_over
       from written w
@@ -91,9 +91,7 @@ next as (
            attempt = d.attempt + e.hands_over::integer,
            lapsed_leases = 0,
            parked = e.hands_over and $13,
-           status_since = greatest(
-               d.status_since, e.ages_from, (select c.released_at from postrider.channels c where c.name = $9),
-               (select l.released_at from postrider.delivery_lanes l where l.channel = d.channel and l.owner = d.owner)),
+           status_since = (select a from postrider.age_start(since => greatest(d.status_since, e.ages_from), channel => $9, owner => d.owner) a),
            due_at = case when e.hands_over then statement_timestamp() + $12 else greatest(d.due_at, e.held_until) end,
            ready_at = greatest(d.due_at, e.held_until, statement_timestamp())
       from ended e

@@ -15,16 +15,17 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use postrider_actors::{ChannelPolicy, ClaimToken, Ended, Lease, Settled, Status, Successor, Verdict};
+use postrider_actors::{ChannelPolicy, ClaimToken, Ended, Settled, Status, Verdict};
 use sqlx::PgConnection;
 use sqlx::postgres::types::PgInterval;
 use uuid::Uuid;
 
-use crate::queue::claim::claimed_row::ClaimedRow;
+use crate::queue::claim::claimed_row;
 use crate::queue::claim::give_back::Mark;
 use crate::queue::ordering::unblock::{EndedOrdered, Released};
 use crate::queue::outcome::effect::{Effect, cause_of, code_of};
 use crate::queue::rows::interval;
+use crate::queue::scheduler::Claimed;
 
 /// The position of `next.*` among the statement's columns.
 const NEXT: usize = 6;
@@ -51,7 +52,8 @@ pub(in crate::queue) struct Written {
     /// The heads that have ended, if their keys are left to the caller.
     pub(super) to_unblock: Vec<EndedOrdered>,
     pub(super) released: Released,
-    pub(super) successors: Vec<Successor>,
+    /// Each with the token of the delivery before it.
+    pub(super) successors: Vec<(ClaimToken, Claimed)>,
 }
 
 impl Written {
@@ -99,9 +101,9 @@ pub(super) async fn write(
         let status = status.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
         written.statuses.insert(token, status);
         written.released.postponed = usize::try_from(postponed).unwrap_or_default();
-        if let Some(next) = ClaimedRow::read(row, NEXT)? {
-            let lease = Lease { waited: Duration::ZERO, ..next.lease(&channel.name) };
-            written.successors.push(Successor { after: ClaimToken::from_uuid(token), lease });
+        if let Some(mut next) = claimed_row::read(row, NEXT, &channel.name)? {
+            next.lease.waited = Duration::ZERO;
+            written.successors.push((ClaimToken::from_uuid(token), next));
         } else if unblocked {
             written.released.claimable += 1;
         } else if let (Some(key), Status::Succeeded | Status::Cancelled, None) = (key, status, &going_on) {

@@ -4,45 +4,14 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use postrider_actors::{ChannelName, Reason, Verdict};
+use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
-use crate::queue::owners::failing::{self, Change};
-use crate::queue::owners::pace::FIRST_PROBE;
 use crate::queue::rows::interval;
+use crate::queue::scheduler::{BETWEEN_PROBES, Change, FAILURES, FIRST_PROBE, Heard, LONGEST_WAIT};
+use crate::queue::sql::was_asked_to_wait;
 
-/// One answer cannot make an owner wait for longer than this.
-const LONGEST_PAUSE: Duration = Duration::from_secs(3600);
-
-/// The answers of one owner's receiver, in their order.
-#[derive(Debug, Clone, Copy, Default)]
-pub(in crate::queue) struct Heard {
-    /// The pause that the receiver asked for.
-    asked: Option<Duration>,
-    /// Attempts in a row at the end that will be retried.
-    failures: u32,
-    /// It answered otherwise before those failures.
-    answered: bool,
-    /// It has begun or ceased to fail every attempt.
-    pub(in crate::queue) change: Option<Change>,
-}
-
-impl Heard {
-    pub(in crate::queue) fn add(&mut self, verdict: &Verdict) {
-        match verdict {
-            // These say nothing about the receiver.
-            Verdict::Retry { reason: Reason::SENDER_DIED, .. } | Verdict::Failed { reason: Reason::Expired } => {}
-            Verdict::Retry { owner_waits, .. } => {
-                self.asked = self.asked.max(*owner_waits);
-                self.failures = self.failures.saturating_add(1);
-            }
-            Verdict::Succeeded | Verdict::Failed { .. } => (self.failures, self.answered) = (0, true),
-            Verdict::Defer { .. } | Verdict::Cancelled { .. } => {}
-        }
-    }
-}
-
-/// Pauses owners whose receivers asked for it or fail every attempt. If the channel holds owners automatically, also counts
+/// Stops owners whose receivers asked for a wait, and pauses those that fail every attempt. If the channel holds owners automatically, also counts
 /// failures, and holds and releases owners. The outcomes are recorded already. If this fails, a later answer says the same
 /// again. Returns true if an owner has a lane now.
 pub(in crate::queue) async fn note_answers(
@@ -54,7 +23,7 @@ pub(in crate::queue) async fn note_answers(
     let locked = locked(&mut *connection, channel, heard.keys().copied().collect()).await?;
     let heard = || heard.iter().filter(|(owner, _)| !locked.iter().any(|locked| locked == *owner));
     let asked: Vec<(&str, Duration)> =
-        heard().filter_map(|(owner, heard)| Some((*owner, heard.asked?.min(LONGEST_PAUSE)))).collect();
+        heard().filter_map(|(owner, heard)| Some((*owner, heard.asked?.min(LONGEST_WAIT)))).collect();
     if !asked.is_empty() {
         let (owners, waits): (Vec<&str>, Vec<_>) = asked.iter().map(|(owner, wait)| (*owner, interval(*wait))).unzip();
         sqlx::query(
@@ -71,7 +40,7 @@ pub(in crate::queue) async fn note_answers(
         .execute(&mut *connection)
         .await?;
     }
-    let is_well = |heard: &Heard| heard.change == Some(Change::Recovers) || (hold_after.is_some() && heard.answered);
+    let is_well = |heard: &Heard| heard.change == Some(Change::Recover) || (hold_after.is_some() && heard.has_answered);
     let answered: Vec<&str> = heard().filter(|(_, heard)| is_well(heard)).map(|(owner, _)| *owner).collect();
     if !answered.is_empty() {
         forget_failures(&mut *connection, channel, &answered).await?;
@@ -83,13 +52,39 @@ pub(in crate::queue) async fn note_answers(
     if let Some(hold_after) = counts_to {
         count_failures(&mut *connection, channel, &owners, &failures, hold_after).await?;
     }
-    let dead: Vec<&str> =
-        heard().filter(|(_, heard)| heard.change == Some(Change::Fails)).map(|(owner, _)| *owner).collect();
-    if !dead.is_empty() {
-        failing::pause(connection, channel, &dead).await?;
+    let mut has_lanes = !asked.is_empty() || counts_to.is_some();
+    for (change, statement) in [(Change::PauseAll, PAUSE_ALL), (Change::PauseRetries, PAUSE_RETRIES)] {
+        let owners: Vec<&str> =
+            heard().filter(|(_, heard)| heard.change == Some(change)).map(|(owner, _)| *owner).collect();
+        if !owners.is_empty() {
+            let pause = sqlx::query(statement).bind(channel.as_str()).bind(owners).bind(interval(BETWEEN_PROBES));
+            let pause = if change == Change::PauseAll { pause.bind(FAILURES.cast_signed()) } else { pause };
+            pause.execute(&mut *connection).await?;
+            has_lanes = true;
+        }
     }
-    Ok(!asked.is_empty() || counts_to.is_some() || !dead.is_empty())
+    Ok(has_lanes)
 }
+
+/// A slow start is never interrupted, so a receiver that refuses only some messages gets through them.
+const PAUSE_ALL: &str = "
+    insert into postrider.delivery_lanes as l (channel, owner, failures, stands, turn_at)
+    select $1, f.owner, $4, true, statement_timestamp() + $3 from unnest($2::text[]) as f (owner) order by f.owner
+        on conflict (channel, owner) do update
+       set failures = greatest(l.failures, excluded.failures), stands = true, turn_at = greatest(l.turn_at, excluded.turn_at),
+           next_retry_at = null
+     where postrider.lane_state(l) <> 'starting'";
+
+/// This ends a pause of all deliveries, but no wait that the receiver asked for.
+const PAUSE_RETRIES: &str = concat!(
+    "insert into postrider.delivery_lanes as l (channel, owner, next_retry_at)
+     select $1, f.owner, statement_timestamp() + $3 from unnest($2::text[]) as f (owner) order by f.owner
+         on conflict (channel, owner) do update
+        set next_retry_at = coalesce(l.next_retry_at, excluded.next_retry_at),
+            stands = l.stands and (postrider.lane_state(l) = 'stopped' or ",
+    was_asked_to_wait!(),
+    ") where postrider.lane_state(l) <> 'starting'"
+);
 
 /// Owners whose lanes another session has locked. They are skipped, because a later answer says the same again.
 async fn locked(
@@ -123,7 +118,7 @@ async fn forget_failures(
         "with well as materialized (
              select l.owner
                from postrider.delivery_lanes l
-              where l.channel = $1 and l.owner = any ($2) and l.failures > 0
+              where l.channel = $1 and l.owner = any ($2) and (l.failures > 0 or l.next_retry_at is not null)
               order by l.owner
                 for update),
          released as (
@@ -135,7 +130,8 @@ async fn forget_failures(
                      where h.channel = $1 and h.is_probed
                        for update of h skip locked))
          update postrider.delivery_lanes l
-            set failures = 0, turn_at = least(l.turn_at, statement_timestamp())
+            set failures = 0, stands = l.stands or l.next_retry_at is not null, next_retry_at = null,
+                turn_at = case when l.failures > 0 then least(l.turn_at, statement_timestamp()) else l.turn_at end
            from well
           where l.channel = $1 and l.owner = well.owner",
     )
@@ -181,19 +177,4 @@ async fn count_failures(
     .execute(connection)
     .await?;
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_senders_death_or_an_expiry_neither_counts_towards_a_hold_nor_ends_one() {
-        let mut heard = Heard::default();
-        for reason in [Reason::Timeout, Reason::SENDER_DIED] {
-            heard.add(&Verdict::Retry { reason, wait: Duration::ZERO, owner_waits: None });
-        }
-        heard.add(&Verdict::Failed { reason: Reason::Expired });
-        assert_eq!((heard.failures, heard.answered), (1, false));
-    }
 }

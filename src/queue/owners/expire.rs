@@ -13,11 +13,11 @@ use crate::queue::sql::is_ready;
 const ROWS: i64 = 1000;
 
 /// Fails them without a send, the longest ready first, and returns them.
-pub(super) async fn expire(
+pub(in crate::queue) async fn expire(
     connection: &mut PgConnection,
     channel: &ChannelName,
-    owners: &[&str],
-    max_age: Duration,
+    owners: Vec<&str>,
+    max_age: Option<Duration>,
 ) -> Result<Vec<DeliveryId>, sqlx::Error> {
     let expired = sqlx::query_scalar(concat!(
         "update postrider.deliveries
@@ -32,9 +32,8 @@ pub(super) async fn expire(
         is_ready!("$1", "o.owner"),
         " and d.due_at <= statement_timestamp()
                           and not exists (select from postrider.channels c where c.name = $1 and c.held_since is not null)
-                          and (d.expires_at <= statement_timestamp() or statement_timestamp() - $3 > greatest(
-                                  d.status_since, (select c.released_at from postrider.channels c where c.name = $1),
-                                  (select l.released_at from postrider.delivery_lanes l where l.channel = $1 and l.owner = o.owner)))
+                          and (d.expires_at <= statement_timestamp() or statement_timestamp() - $3 > (
+                                  select a from postrider.age_start(since => d.status_since, channel => $1, owner => o.owner) a))
                         order by d.ready_at
                         limit $5
                           for update skip locked) old))
@@ -42,7 +41,7 @@ pub(super) async fn expire(
     ))
     .bind(channel.as_str())
     .bind(owners)
-    .bind(interval(max_age))
+    .bind(max_age.map(interval))
     .bind(Reason::Expired.to_string())
     .bind(ROWS)
     .fetch_all(connection)

@@ -12,16 +12,16 @@ use sqlx::{Connection, PgConnection};
 
 use crate::model::hold::HoldKind;
 use crate::queue::operate::single::{Operator, note_event};
-use crate::queue::sql::{is_failing, was_asked_to_wait};
+use crate::queue::sql::was_asked_to_wait;
 
-/// An owner that is held, or whose receiver asked for a pause.
+/// An owner that is held, or whose receiver asked for a wait.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
 pub struct HeldOwner {
     /// The channel of the hold or pause.
     pub channel: String,
     /// The owner as its deliveries name it.
     pub owner: String,
-    /// When the hold began; `None` if the owner is not held, but its receiver asked for a pause.
+    /// When the hold began; `None` if the owner is not held, but its receiver asked for a wait.
     pub held_since: Option<DateTime<Utc>>,
     /// The author of the hold; `None` if it is not held, or held until a probe succeeds.
     pub held_by: Option<String>,
@@ -39,7 +39,7 @@ pub struct Hold {
     #[serde(flatten)]
     #[sqlx(flatten)]
     pub held: HeldOwner,
-    /// `None` if the owner is not held, but its receiver asked for a pause.
+    /// `None` if the owner is not held, but its receiver asked for a wait.
     pub hold_kind: Option<HoldKind>,
 }
 

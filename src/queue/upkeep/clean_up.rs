@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::ordering::abandon::abandon;
-use crate::queue::ordering::postponed::complete_contended;
+use crate::queue::ordering::postponed::{complete_contended, release};
 use crate::queue::rows::interval;
 use crate::queue::upkeep::progress::{Place, Progress, Search};
 use crate::queue::upkeep::unpark::unpark;
@@ -72,6 +72,13 @@ async fn clean_up_channels(
 ) -> Result<CleanedUp, sqlx::Error> {
     let mut done = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
+        // No claim does this in a channel that no replica serves.
+        match release(&mut *connection, &channel).await {
+            Err(error @ sqlx::Error::Database(_)) => {
+                tracing::warn!(%error, %channel, "cannot unblock ordering keys yet")
+            }
+            released => released?,
+        }
         done.more |= unpark(&mut *connection, &channel, BATCH).await? >= BATCH.unsigned_abs();
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),

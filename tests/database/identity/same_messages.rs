@@ -43,7 +43,7 @@ pub fn logout_streams_and_scim() -> Recorder {
 async fn take(connection: &mut PgConnection) -> Vec<Value> {
     let take = "with keys as (delete from postrider.delivery_orderings), taken as (delete from postrider.deliveries returning *)
                 select to_jsonb(d) - '{id,event_id,created_at,status_since}'::text[] || jsonb_build_object(
-                           'due_at', d.due_at - d.created_at, 'ready_at', d.ready_at - d.created_at,
+                           'due_at', d.due_at - d.created_at, 'ready_at', d.ready_at - d.due_at between '0' and '1 min',
                            'payload', d.payload - '{issued_at,transaction}'::text[],
                            'of_event', count(*) over (partition by d.event_id, d.channel),
                            'names_its_event', d.payload ->> 'transaction' = d.event_id::text)

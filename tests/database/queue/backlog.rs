@@ -85,9 +85,8 @@ async fn c39_under_a_snapshot_that_somebody_holds_the_last_claims_cost_what_the_
     let explained = explained(postgres().await);
     let mut holder = explained.postgres.database.pool().begin().await.unwrap();
     sqlx::raw_sql("set transaction isolation level repeatable read; select 1").execute(&mut *holder).await.unwrap();
-    for _ in 0..60 {
-        explained.postgres.record(wishes(50, None)).await;
-    }
+    // One statement records all of them.
+    explained.postgres.record(wishes(3000, None)).await;
     // Every search reads the last seconds again, so let these deliveries become older.
     explained.postgres.let_pass(SOON).await;
     let slots = 50.try_into().unwrap();
@@ -107,7 +106,22 @@ async fn c39_under_a_snapshot_that_somebody_holds_the_last_claims_cost_what_the_
     holder.rollback().await.unwrap();
 }
 
-/// One statement records the backlog, so all its deliveries are ready at the same instant.
+#[tokio::test]
+async fn a_claim_does_not_read_the_postponed_ends_of_another_channel() {
+    let explained = explained(postgres().await);
+    let pages = async || {
+        explained.postgres.record(wishes(1, None)).await;
+        assert_eq!(claim(&explained, 10).await.len(), 1);
+        pages_of(&explained.plans.take())
+    };
+    let (_, alone) = (pages().await, pages().await);
+    let ends = "insert into postrider.delivery_releases (channel, ordering_key) select 'other', n from generate_series(1, 1500) n";
+    sqlx::raw_sql(ends).execute(explained.postgres.database.pool()).await.unwrap();
+    let (_, beside) = (pages().await, pages().await);
+    assert!(beside <= alone + 30, "{alone} pages alone, {beside} beside them");
+}
+
+/// An earlier release has recorded the backlog in one statement, so all its deliveries are ready at the same instant.
 #[tokio::test]
 async fn a_claim_does_not_read_the_finished_deliveries_of_a_backlog_again() {
     let explained = explained(postgres().await);

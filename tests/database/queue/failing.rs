@@ -1,11 +1,11 @@
 //! Tests the pause of a receiver that fails every attempt, with the whole actor tree.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use postrider::queue::{self, Waiting, Why};
-use postrider::{Subsystem, SubsystemConfig};
+use postrider::{NewDelivery, Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel};
 use postrider_actors::{Backoff, DeliveryId, EngineConfig, Outcome, Reason, Status};
 
@@ -40,16 +40,35 @@ struct Site {
 impl Site {
     /// Returns when the owner is paused.
     async fn paused() -> Self {
+        Self::answering(503).await
+    }
+
+    /// Returns when the owner or its retries are paused.
+    async fn answering(status: u16) -> Self {
         let (postgres, is_repaired) = (postgres().await, Arc::new(AtomicBool::new(false)));
         let backlog = postgres.ask("laws", vec![delivery("dead", "bad"); BACKLOG]).await;
         let accepts_all = Arc::clone(&is_repaired);
         let script = Script::new(move |lease| {
             let accepts = accepts_all.load(Ordering::SeqCst) || lease.delivery.subject.as_deref() == Some("good");
-            async move { if accepts { Outcome::Succeeded } else { postrider::testing::answer(503) } }
+            async move { if accepts { Outcome::Succeeded } else { postrider::testing::answer(status) } }
         });
         let subsystem = replica(&postgres, &script).await;
         let site = Self { postgres, script, is_repaired, backlog, subsystem };
-        eventually(SOON, "the owner is paused", async || site.is_paused().await).await;
+        let is_paused = async || site.is_paused().await || site.are_retries_paused().await;
+        eventually(SOON, "the owner is paused", is_paused).await;
+        site
+    }
+
+    async fn are_retries_paused(&self) -> bool {
+        self.count("owner in (select owner from postrider.delivery_lanes where next_retry_at is not null)").await > 0
+    }
+
+    /// Returns when the receiver has refused each delivery once with 500, and all retries are due.
+    async fn with_paused_retries() -> Self {
+        let site = Self::answering(500).await;
+        let is_tried = async || site.count("last_error = '500' and claim_token is null").await == BACKLOG;
+        eventually(SOON, "each has had its first attempt", is_tried).await;
+        site.postgres.let_pass(Duration::from_secs(600)).await;
         site
     }
 
@@ -170,4 +189,79 @@ async fn making_due_ends_the_pause() {
     queue::make_all_due(connection, &channel().name, Some("dead"), retries, &operator()).await.unwrap();
     eventually(SOON, "the backlog is tried", async || site.script.log().len() > 150).await;
     site.subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_receiver_that_refuses_some_messages_gets_every_first_attempt_and_one_retry_a_second() {
+    let site = Site::with_paused_retries().await;
+    let (began, second) = (Instant::now(), replica(&site.postgres, &site.script).await);
+    let new = site.postgres.ask("laws", vec![delivery("dead", "bad"); 100]).await;
+    eventually(SOON, "the new ones are tried", async || new.iter().all(|id| site.script.sent(*id) > 0)).await;
+    eventually(SOON, "retries go on", async || site.count("attempt > 1").await >= 4).await;
+    assert!(site.count("attempt > 1").await as u64 <= began.elapsed().as_secs() + 4);
+    let waits = "select id from postrider.deliveries where attempt = 1 and due_at < now() order by ready_at desc";
+    let waits =
+        DeliveryId::from_uuid(sqlx::query_scalar(waits).fetch_one(site.postgres.database.pool()).await.unwrap());
+    let (now, why) = queue::explain(&mut site.postgres.connect().await, waits, &[]).await.unwrap().unwrap();
+    assert!(why[0].sentence(now).contains("one retry a second"), "{why:?}");
+
+    let among = [vec![delivery("dead", "good")], vec![delivery("dead", "bad"); 200]].concat();
+    let good = site.postgres.ask("laws", among).await[0];
+    eventually(SOON, "the accepted one is sent", async || site.script.sent(good) == 1).await;
+    eventually(SOON, "the retries follow", async || site.count("attempt > 1").await > 150).await;
+    second.shut_down().await;
+    site.subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_paused_retry_goes_after_half_of_the_time_that_it_had_left() {
+    let site = Site::with_paused_retries().await;
+    site.postgres.let_pass(channel().max_age / 2).await;
+    eventually(SOON, "all are retried", async || site.count("attempt > 1").await == BACKLOG).await;
+    site.subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn making_due_ends_the_pause_of_retries() {
+    let site = Site::with_paused_retries().await;
+    let (connection, retries) = (&mut site.postgres.connect().await, Waiting::Retries(None));
+    queue::make_all_due(connection, &channel().name, Some("dead"), retries, &operator()).await.unwrap();
+    eventually(SOON, "the backlog is retried", async || site.count("attempt > 1").await > 150).await;
+    site.subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_receiver_that_was_down_and_now_refuses_messages_gets_their_first_attempts() {
+    let (postgres, status) = (postgres().await, Arc::new(AtomicU16::new(503)));
+    let backlog = postgres.ask("laws", vec![delivery("dead", "bad"); BACKLOG]).await;
+    let answer = Arc::clone(&status);
+    let script = Script::new(move |_| std::future::ready(postrider::testing::answer(answer.load(Ordering::SeqCst))));
+    let subsystem = replica(&postgres, &script).await;
+    let site = Site { postgres, script, is_repaired: Arc::default(), backlog, subsystem };
+    eventually(SOON, "the owner is paused", async || site.is_paused().await).await;
+    status.store(500, Ordering::SeqCst);
+    eventually(SOON, "all are tried", async || site.count("attempt = 0").await == 0).await;
+    site.subsystem.shut_down().await;
+}
+
+/// The old destination fails slowly, so no pause begins.
+#[tokio::test]
+async fn deliveries_to_a_new_destination_do_not_wait_for_the_backlog_of_one_that_is_down() {
+    let postgres = postgres().await;
+    let old = postgres.ask("laws", vec![delivery("moved", "old"); BACKLOG]).await;
+    let script = Script::new(|lease| async move {
+        if lease.delivery.destination == "new" {
+            return Outcome::Succeeded;
+        }
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        Outcome::retry(Reason::Timeout)
+    });
+    let subsystem = replica(&postgres, &script).await;
+    let new = postgres.ask("laws", vec![NewDelivery::new("moved", "new", &()).unwrap(); 100]).await;
+    eventually(SOON, "the new ones are sent", async || new.iter().all(|id| script.sent(*id) == 1)).await;
+    let before = script.log().len();
+    eventually(SOON, "the old destination is still probed", async || script.log().len() >= before + 2).await;
+    let (now, why) = queue::explain(&mut postgres.connect().await, old[BACKLOG - 1], &[]).await.unwrap().unwrap();
+    assert!(why[0].sentence(now).starts_with("Its URL is down"), "{why:?}");
+    subsystem.shut_down().await;
 }

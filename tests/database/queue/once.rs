@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use postrider::queue;
 use postrider::{InvalidDelivery, NewDelivery};
+use postrider_actors::laws::Harness;
 use postrider_actors::{DeliveryId, Reason, Settled, Status, Verdict};
 use sqlx::Connection;
 
@@ -187,4 +188,28 @@ fn a_delivery_has_a_place_in_an_order_or_stands_for_others_not_both() {
     let both = delivery("owner", "subject").ordered_by("key").unwrap().deduplicated_by("alice");
     assert_eq!(both.unwrap_err(), InvalidDelivery::OrderedAndDeduplicated);
     assert_eq!(sync("alice").ordered_by("key").unwrap_err(), InvalidDelivery::OrderedAndDeduplicated);
+}
+
+#[tokio::test]
+async fn hosts_that_overlap_leave_a_late_delivery_to_the_claims_and_add_only_one() {
+    let postgres = postgres().await;
+    let host = async || {
+        let mut host = postgres.database.pool().begin().await.unwrap();
+        let found = record_in(&mut host, "laws", vec![sync("alice")]).await;
+        (host, found)
+    };
+    let first = postgres.ask("laws", vec![sync("alice")]).await;
+    postgres.let_pass(SOON).await;
+    let (earlier, found) = host().await;
+    assert_eq!(found, first, "nobody has locked it");
+    let (recording, second) = host().await;
+    assert_ne!(second, first);
+    assert_eq!(host().await.1, first, "a third host neither waits nor records");
+    recording.commit().await.unwrap();
+    earlier.commit().await.unwrap();
+
+    postgres.let_pass(SOON).await;
+    let (one, other) = (host().await, host().await);
+    assert_eq!((&one.1, &other.1), (&second, &second));
+    eventually(SOON, "the first one is free", async || postgres.claimed("laws").await == first).await;
 }

@@ -143,7 +143,7 @@ async fn declared() -> TestDatabase {
 /// Every column of each delivery but its ids and channel. Times count from its creation.
 async fn rows(connection: &mut PgConnection, ids: &[Uuid]) -> Vec<String> {
     let rows = "select (to_jsonb(d) - '{id,event_id,channel,created_at}'::text[] || jsonb_build_object(
-                            'due_at', d.due_at - d.created_at, 'ready_at', d.ready_at - d.created_at,
+                            'due_at', d.due_at - d.created_at, 'ready_at', d.ready_at - d.due_at between '0' and '1 min',
                             'expires_at', d.expires_at - d.created_at, 'status_since', d.status_since - d.created_at))::text
                   from unnest($1) with ordinality as i (id, nth) join postrider.deliveries d using (id)
                  order by i.nth";

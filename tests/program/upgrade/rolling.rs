@@ -42,9 +42,12 @@ async fn every_row_can_be_written_as_an_earlier_release_writes_it() {
 async fn the_central_statements_of_earlier_releases_run_beside_todays() {
     for (release, file) in released(".statements.sql") {
         let database = support::database().await;
-        let statements = AssertSqlSafe(std::fs::read_to_string(file).unwrap());
-        let rows = sqlx::raw_sql(statements).fetch_all(database.pool()).await;
-        let rows = rows.unwrap_or_else(|error| panic!("{release}: {error}"));
+        let (connection, mut rows) = (&mut database.connect().await, Vec::new());
+        // Statements that are sent together share one statement_timestamp.
+        for statements in std::fs::read_to_string(file).unwrap().replace("\nexecute ", "\0execute ").split('\0') {
+            let answer = sqlx::raw_sql(AssertSqlSafe(statements)).fetch_all(&mut *connection).await;
+            rows = answer.unwrap_or_else(|error| panic!("{release}: {error}"));
+        }
         let delivered = "first succeeded true, second pending true";
         assert_eq!(rows.last().unwrap().get::<String, _>(0), delivered, "{release}");
     }

@@ -1406,6 +1406,15 @@ comment on column postrider.compatibility.last_settings is
     'The issuer and the fingerprints of the webhook keys at the last start. Others suggest a copy of production.';
 $text$),
 
+(0, 'postrider.queue_migrations', true, -53, $text$paused retries$text$,
+'b2ade00dbd04e8e0948db3a542079aa6f0408152dfb4d04fbd20fce9e31a7ca3117d6372bb098932292fa5fdde752c16',
+'{postrider.delivery_lanes}'::text[],
+$text$alter table postrider.delivery_lanes add column next_retry_at timestamptz, add column dead_destination integer;
+comment on column postrider.delivery_lanes.next_retry_at is 'While the owner''s retries are paused: when the next one may go.';
+comment on column postrider.delivery_lanes.dead_destination is
+    'The hash of a destination that gets only probes, as of turn_at. Only explanations read it.';
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2166,7 +2175,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 52 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 53 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;
@@ -2192,7 +2201,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,built_in_channels,built_in_max_age,index_key,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2226,7 +2235,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,built_in_channels,built_in_max_age,index_key,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2319,11 +2328,11 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'built_in_channels', 'built_in_max_age', 'index_key', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 11 from postrider.compatibility);
+    is_older  boolean := (select queue_functions < 12 from postrider.compatibility);
     one       record;
     holder    record;
 begin
@@ -2334,8 +2343,8 @@ begin
     then
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 11 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'built_in_channels', 'built_in_max_age', 'index_key', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 12 then
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -2567,6 +2576,71 @@ end
 $$;
 $text$;
 
+execute $text$-- The delivery that one which was `recorded` then must wait for, in a channel whose owners are people. It waits for an earlier one
+-- of its owner that is due, or whose attempt began in the last two seconds. If a relay's limit has deferred both, it also waits for
+-- one that is under way, or due in about a minute.
+--
+-- Order must not keep a reset waiting, so a delivery passes one that is slow, replaced, waits for a retry, or has a body of over
+-- `large` bytes. A claim also passes one that has been due for two seconds and that a host or an operator has locked. An owner
+-- with over eight due deliveries is a mailbox for alerts or a whole tenant, and gets many at once. Without a `lease`, no
+-- attempt counts as new.
+create or replace function postrider.earlier_mail(
+    of_channel text, of_owner text, recorded timestamptz, lease interval, large integer, is_claim boolean
+) returns uuid
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
+as $$
+declare
+    other      record;
+    seen       integer := 0;
+    earlier    uuid;
+    limited    uuid;
+    is_limited boolean := false;
+    -- Claims lock deliveries too, and share this lock meanwhile. So a claim that gets it alone knows that no other one runs.
+    claims     bigint := hashtextextended('postrider order ' || of_channel, 0);
+begin
+    if pg_collation_for(of_channel) <> '"default"' then
+        return postrider.earlier_mail(of_channel collate "default", of_owner, recorded, lease, large, is_claim);
+    end if;
+    for other in
+        select d.id, d.event_id, d.created_at, d.claim_token, d.due_at - statement_timestamp() as due_in,
+               (d.due_at <= statement_timestamp() + interval '90 seconds'
+                and d.last_error in ('relay_busy', 'sending_limit', 'too_many_logins')) is true as is_limited
+          from postrider.deliveries d
+         where (d.status = 'pending' and (d.claimable or d.parked)) is true
+           and d.channel = of_channel and d.owner collate "C" = of_owner
+           and d.ready_at <= statement_timestamp() + interval '90 seconds'
+         order by d.ready_at
+         limit 9
+    loop
+        seen := seen + 1;
+        -- Claims of 0.4.0 come here too. If the lock is taken, the other claim is passing locked deliveries, so this one waits.
+        if (case when seen = 2 and lease is not null then not pg_try_advisory_xact_lock_shared(claims) end) then
+            return other.id;
+        end if;
+        is_limited := is_limited or (other.created_at = recorded and other.is_limited);
+        continue when earlier is not null or other.created_at >= recorded;
+        continue when exists (select from postrider.postponed_cancels c where c.delivery = other.id)
+                   or exists (select from postrider.bodies b where b.id = other.event_id and octet_length(b.content) > large);
+        if is_claim and other.claim_token is null and other.due_in < interval '-2 seconds' then
+            -- The other claim may have ended after the first try.
+            continue when case when not pg_try_advisory_xact_lock_shared(claims) then false
+                               when exists (select from postrider.deliveries d where d.id = other.id for update skip locked) then false
+                               when not pg_try_advisory_xact_lock(claims) then false
+                               else not exists (select from postrider.deliveries d where d.id = other.id for update skip locked) end;
+        end if;
+        limited := coalesce(limited, case when other.is_limited then other.id end);
+        -- Another replica's claim may have begun a moment after this one.
+        if (case when other.claim_token is null then other.due_in <= interval '0'
+                 else other.due_in - lease between interval '-2 seconds' and interval '1 second' end) then
+            earlier := other.id;
+        end if;
+    end loop;
+    return case when seen < 9 then coalesce(earlier, case when is_limited then limited end) end;
+end
+$$;
+$text$;
+
 execute $text$-- Trigger after a hold is deleted: the one place that releases an owner, whichever release or person deletes the row. It
 -- stores the time, from which the ages of the waiting deliveries count, and lets the owner start again slowly.
 create or replace function postrider.end_hold() returns trigger
@@ -2577,7 +2651,7 @@ begin
     values (old.channel, old.owner, true, case when not old.is_probed then statement_timestamp() end,
             case when old.kind = 'operator' then statement_timestamp() end)
         on conflict (channel, owner) do update
-       set stands = true, failures = 0, probes = 0,
+       set stands = true, failures = 0, probes = 0, next_retry_at = null,
            -- The next probe can be an hour away. A pause that the receiver asked for stays.
            turn_at = case when l.failures > 0 then least(l.turn_at, statement_timestamp()) else l.turn_at end,
            released_at = greatest(l.released_at, excluded.released_at),
@@ -2722,6 +2796,9 @@ $text$;
 
 execute $text$-- Returns the waiting delivery with a dedup key, and keeps it from being claimed until the transaction ends. If there is
 -- none, returns the dedup_after for a new one. The orders choose the index, as in last_unfinished_ordinal.
+--
+-- Hosts whose transactions overlap would never leave that delivery to a claim. So if it has been due for two seconds and another
+-- session has locked it, one host records a second one. The others join that one once they see it, and never wait for it.
 create or replace function postrider.find_duplicate(of_channel text, of_key text, out waiting uuid, out free_token uuid)
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
@@ -2730,6 +2807,10 @@ declare
     tokens uuid[];
     taken  uuid[];
     seen   uuid;
+    -- Those that wait, the newest first.
+    ids    uuid[];
+    is_late    boolean;
+    is_crowded boolean;
     locks  integer := coalesce(nullif(current_setting('postrider.replaced_keys', true), ''), '0');
 begin
     if pg_collation_for(of_channel) <> '"default"' then
@@ -2738,22 +2819,38 @@ begin
         return;
     end if;
     loop
-        select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
+        select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after),
+               pg_catalog.array_agg(p.id order by p.created_at desc) filter (where p.claim_token is null),
+               bool_or(p.due_at < statement_timestamp() - interval '2 seconds') filter (where p.claim_token is null)
+          into tokens, taken, ids, is_late
           -- A delivery whose cancel is postponed no longer waits. Its id serves as its token.
           from (select coalesce(d.claim_token, (select c.delivery from postrider.postponed_cancels c
-                                                 where c.delivery = d.id limit 1)) as claim_token, d.dedup_after
+                                                 where c.delivery = d.id limit 1)) as claim_token,
+                       d.dedup_after, d.id, d.created_at, d.due_at
                   from postrider.deliveries d
                  where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
                  order by d.dedup_after) p;
-        exit when pg_catalog.array_position(tokens, null) is null;
+        exit when ids is null;
+        if is_late and cardinality(ids) = 1 and locks < 32 then
+            begin
+                is_crowded := not exists (select from postrider.deliveries d where d.id = ids[1] for no key update skip locked);
+                -- This gives the lock back, which other hosts would have to wait for.
+                raise serialization_failure;
+            exception when serialization_failure then
+                null;
+            end;
+            if is_crowded then
+                is_crowded := pg_try_advisory_xact_lock(hashtextextended('postrider ' || of_channel || ' ' || of_key, 0));
+            end if;
+            if is_crowded then
+                perform set_config('postrider.replaced_keys', (locks + 1)::text, true);
+                tokens := tokens || ids[1];
+                ids := '{}';
+            end if;
+        end if;
         if current_setting('transaction_isolation') = 'repeatable read' then
             -- The lock is an error if a claim has changed the delivery since the snapshot. That one no longer waits.
-            for seen in
-                select d.id from postrider.deliveries d
-                 where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
-                   and array_position(tokens, d.id) is null
-                 order by d.dedup_after
-            loop
+            foreach seen in array ids loop
                 begin
                     select d.id into waiting from postrider.deliveries d where d.id = seen for share;
                     return;
@@ -2765,12 +2862,10 @@ begin
             free_token := gen_random_uuid();
             return;
         end if;
+        exit when is_crowded;
         select d.id into waiting
           from postrider.deliveries d
-         where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
-           and array_position(tokens, d.id) is null
-         order by d.dedup_after
-         limit 1
+         where d.id = ids[1] and (d.status = 'pending' and d.claim_token is null) is true
            for share;
         if found then
             return;
@@ -2818,49 +2913,13 @@ end
 $$;
 $text$;
 
-execute $text$-- Whether a delivery that was `recorded` then may begin, in a channel whose owners are people. It waits for an earlier one of its
--- owner that is due, or whose attempt began in the last two seconds. If a relay's limit has deferred both, it also waits for one that
--- is under way, or due in about a minute.
---
--- Order must not keep a reset waiting, so a delivery passes one that is slow, replaced, waits for a retry, or has a body of over
--- `large` bytes. An owner with over eight due deliveries is a mailbox for alerts or a whole tenant, and gets many at once.
+execute $text$-- For replicas of 0.4.0. Later ones call earlier_mail.
 create or replace function postrider.is_next(of_channel text, of_owner text, recorded timestamptz, lease interval, large integer)
     returns boolean
     language plpgsql stable set search_path = pg_catalog, pg_temp
-    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
 as $$
-declare
-    other record;
-    seen  integer := 0;
-    waits boolean := false;
-    is_limited      boolean := false;
-    follows_limited boolean := false;
 begin
-    if pg_collation_for(of_channel) <> '"default"' then
-        return postrider.is_next(of_channel collate "default", of_owner, recorded, lease, large);
-    end if;
-    for other in
-        select d.id, d.event_id, d.created_at, d.claim_token, d.due_at - statement_timestamp() as due_in,
-               (d.due_at <= statement_timestamp() + interval '90 seconds'
-                and d.last_error in ('relay_busy', 'sending_limit', 'too_many_logins')) is true as is_limited
-          from postrider.deliveries d
-         where (d.status = 'pending' and (d.claimable or d.parked)) is true
-           and d.channel = of_channel and d.owner collate "C" = of_owner
-           and d.ready_at <= statement_timestamp() + interval '90 seconds'
-         order by d.ready_at
-         limit 9
-    loop
-        seen := seen + 1;
-        is_limited := is_limited or (other.created_at = recorded and other.is_limited);
-        continue when waits or other.created_at >= recorded;
-        continue when exists (select from postrider.postponed_cancels c where c.delivery = other.id)
-                   or exists (select from postrider.bodies b where b.id = other.event_id and octet_length(b.content) > large);
-        follows_limited := follows_limited or other.is_limited;
-        -- Another replica's claim may have begun a moment after this one.
-        waits := case when other.claim_token is null then other.due_in <= interval '0'
-                      else other.due_in - lease between interval '-2 seconds' and interval '1 second' end;
-    end loop;
-    return seen = 9 or not (waits or (is_limited and follows_limited));
+    return postrider.earlier_mail(of_channel, of_owner, recorded, lease, large, false) is null;
 end
 $$;
 $text$;
@@ -2923,6 +2982,8 @@ execute $text$-- Inserts deliveries: the only function that does, for Rust and f
 --
 -- Deliveries with the same ordering key are sent in the order that they have here. Ordering keys, and then dedup keys, are taken
 -- in sorted order, so two calls that share keys cannot deadlock.
+--
+-- Each delivery gets a ready_at of its own, also among the many of one statement. A claim's cursor could not advance between equal ones.
 create or replace function postrider.record_deliveries(event uuid, wanted postrider.new_delivery[]) returns uuid[]
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
 as $$
@@ -2950,9 +3011,9 @@ begin
             expires := (statement_timestamp() at time zone 'UTC' + one.max_age) at time zone 'UTC';
         end if;
         insert into postrider.deliveries
-               (id, event_id, channel, owner, subject, destination, payload, expires_at, metadata, traceparent)
-        values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'), expires,
-                one.metadata, one.traceparent);
+               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
+        values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'),
+                clock_timestamp(), expires, one.metadata, one.traceparent);
         return array[one.id];
     end if;
 
@@ -3008,7 +3069,8 @@ begin
         select w.id, event, w.channel, w.owner, w.subject, w.ordering_key, ordinals[w.ordinality],
                waits[w.ordinality] is not true, w.dedup_key, token, w.destination,
                coalesce(w.payload, 'null'), -- Rust passes the fields as JSON, whose null becomes SQL's
-               due.at, due.at, (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent
+               due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
+               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent
           from unnest(wanted) with ordinality w
          cross join lateral (select greatest((utc_now + w.delay) at time zone 'UTC', held[w.ordinality])) as due (at)
             on conflict do nothing;
@@ -4674,6 +4736,17 @@ return string_to_array(btrim(regexp_replace(lower(words),
     chr(92) || '1' || chr(92) || '2 ', 'g')), ' ');
 $text$;
 
+execute $text$-- The time from which a pending delivery's age counts: its status_since, or the end of a later hold of its channel or its owner.
+--
+-- It returns a set of one row, because PostgreSQL then puts its text into the statement that calls it.
+create or replace function postrider.age_start(since timestamptz, channel text, owner text) returns setof timestamptz
+    language sql stable parallel safe
+begin atomic
+    select greatest(since, (select c.released_at from postrider.channels c where c.name = age_start.channel),
+                    (select l.released_at from postrider.delivery_lanes l where l.channel = age_start.channel and l.owner = age_start.owner));
+end;
+$text$;
+
 execute $text$-- The channels that Postrider ships: the only list in SQL. A test compares it with `channels::built_in` in Rust.
 create or replace function postrider.built_in_channels() returns text[]
     language sql immutable parallel safe
@@ -4694,6 +4767,16 @@ execute $text$-- The first column of the indexes deliveries_period_*: the period
 create or replace function postrider.index_key(id uuid, key text) returns bigint
     language sql immutable parallel safe
 return (('x' || left(id::text, 7))::bit(25)::bigint << 32) + hashtext(key);
+$text$;
+
+execute $text$-- Names the state of a lane. An owner whose lane is not `free` must ask it before each attempt.
+create or replace function postrider.lane_state(lane postrider.delivery_lanes) returns text
+    language sql stable parallel safe
+return case when lane.stands and lane.failures >= 32 then 'paused'
+            when lane.stands then 'stopped'
+            when lane.resumed_at > statement_timestamp() - interval '20 s' then 'starting'
+            when lane.next_retry_at is not null then 'retries_paused'
+            else 'free' end;
 $text$;
 
 execute $text$-- The owner of an e-mail. The channel names accounts by UUID, so any other name, or else the address, gets one that is always
@@ -4759,9 +4842,9 @@ begin atomic
 end;
 $text$;
 
-update postrider.compatibility set queue_functions = 11;
+update postrider.compatibility set queue_functions = 12;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 11 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 12 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -5470,7 +5553,7 @@ as $$
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 11;
+update postrider.compatibility set identity_functions = 12;
 end if;
 
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one
@@ -5491,7 +5574,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'built_in_channels', 'built_in_max_age', 'index_key', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) n
           join (select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
@@ -5503,7 +5586,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'built_in_channels', 'built_in_max_age', 'index_key', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) o on starts_with(n.signature, left(o.signature, -1) || ',')
           join pg_proc p on p.oid = o.oid
          where n.oid <> all (existing)
@@ -5621,7 +5704,7 @@ begin
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,built_in_channels,built_in_max_age,index_key,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -5653,7 +5736,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'built_in_channels', 'built_in_max_age', 'index_key', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own

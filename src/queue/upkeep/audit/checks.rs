@@ -55,7 +55,8 @@ pub(super) async fn overdue(
                              when w.claimed then 'lease_expired'
                              when w.max_age is null then 'channel_not_registered'
                              when (w.channel, w.owner) in (select s.channel, s.owner from owners s where s.takes_turns) then null
-                             when greatest(w.status_since, p.released_at) + w.max_age + $3 < pg_catalog.now() then 'overdue_past_max_age'
+                             when (select a from postrider.age_start(since => w.status_since, channel => w.channel, owner => w.owner) a)
+                                  + w.max_age + $3 < pg_catalog.now() then 'overdue_past_max_age'
                              else 'overdue' end as kind
                    from waiting w
                    left join postrider.channels p on p.name = w.channel

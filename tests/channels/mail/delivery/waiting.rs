@@ -57,6 +57,22 @@ async fn explain_does_not_name_an_earlier_mail_that_is_passed() {
 }
 
 #[tokio::test]
+async fn a_mail_passes_an_earlier_one_that_another_session_keeps_locked() {
+    let world = World::new(Arc::new(ReferenceDirectory)).await;
+    let (mut host, mut later) = (world.database.pool().begin().await.unwrap(), Vec::new());
+    for (to, lock) in [("ada@rcpt.example", "share"), ("bob@rcpt.example", "update")] {
+        let earlier = send(&world, to).await;
+        let lock = format!("select from postrider.deliveries where id = '{earlier}' for {lock}");
+        sqlx::raw_sql(AssertSqlSafe(lock)).execute(&mut *host).await.unwrap();
+        later.push(send(&world, to).await);
+    }
+    let _subsystem = world.start().await;
+    eventually(SOON, "the later ones arrive", async || world.mailbox.received().len() == later.len()).await;
+    host.rollback().await.unwrap();
+    eventually(SOON, "the earlier ones follow", async || world.mailbox.received().len() == 4).await;
+}
+
+#[tokio::test]
 async fn a_mail_behind_an_earlier_one_fails_at_its_own_maximum_age_and_at_its_channels() {
     let world = World::new(Arc::new(ReferenceDirectory)).await;
     let mut expired = Vec::new();

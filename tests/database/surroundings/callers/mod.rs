@@ -185,7 +185,7 @@ async fn every_function_fixes_its_search_path_and_its_collation() {
                   ('needs all of {planner}', fixed.settings @> '{{{planner}}}' or not fixed.settings && '{{enable_seqscan}}'),
                   ('must begin with the check of its collation',
                    p.prosrc ~ '\nbegin\n    if pg_collation_for\(\w+\) <> ''"default"'' then'
-                   or p.prosrc ~ '^\nbegin\n    return postrider[.]\w+\([\w\s,]*\);' -- The function that it calls checks.
+                   or p.prosrc ~ '^\nbegin\n    return postrider[.]\w+\([\w\s,]*\)( is null)?;' -- The function that it calls checks.
                    or not exists (select from pg_type t where t.oid = any (p.proargtypes) and t.typcollation <> 0))
                   ) as rule (lack, is_kept)
             where {OURS} and p.prosqlbody is null and rule.is_kept is not true"#

@@ -17,6 +17,7 @@ use self::queue::{Run, Tried};
 pub(super) use self::relays::connect;
 use self::world::{Act, Fate, Fault, Kind, Mail, Relay, Step, World};
 use super::standing::TRIED_LAST;
+use crate::model::dice::Dice;
 
 /// A reset may arrive so much later than under the plain rule.
 const LATER: Duration = Duration::from_secs(5);
@@ -79,6 +80,12 @@ impl World {
                 |fault| matches!(fault.act, Act::Refuse(reply) if reply.starts_with('5')),
             )
         };
+        // A spare's bounce is doubted while the first relay puts the mail off.
+        let is_doubted = |tried: &&Tried| {
+            self.relays.len() > 1
+                && matches!(tried.outcome, Outcome::Retry { reason, .. } if reason.to_string() == "550")
+        };
+        let bounces = 1 + u32::from(attempts.iter().find(is_doubted).is_some());
         match (seen.arrived, plain.seen[index].arrived) {
             _ if attempts.iter().filter(|tried| tried.was_unanswered).count() > MOST_COPIES => {
                 Some("a mail is repeated too often")
@@ -92,7 +99,7 @@ impl World {
                 (is_sound && mail.kind == Kind::Newsletter && seen.bounces as usize > most)
                     .then_some("a newsletter that is spam is offered too often")
             }
-            _ if matches!(mail.fate, Fate::Unwanted(Step::Rcpt, _)) && is_sound && seen.bounces != 1 => {
+            _ if matches!(mail.fate, Fate::Unwanted(Step::Rcpt, _)) && is_sound && seen.bounces != bounces => {
                 Some("a hard bounce is tried again")
             }
             // Chance also decides which mail meets a 5xx before there is evidence. `refused_for_all` bounds their number.
@@ -176,9 +183,7 @@ fn check(worlds: impl Iterator<Item = World>) {
 
 #[test]
 fn no_world_makes_postrider_worse_than_the_plain_rule() {
-    let seeds = std::env::var("RELAY_SEEDS").unwrap_or_else(|_| "0..60".to_owned());
-    let (first, end) = seeds.split_once("..").expect("RELAY_SEEDS is a range, such as 7..8");
-    check((first.parse().unwrap()..end.parse().unwrap()).map(World::of));
+    check(Dice::seeds("RELAY_SEEDS", 0..60).map(World::of));
 }
 
 /// A code meets a relay that hangs up before it answers, and one that is short of disk space for a moment.

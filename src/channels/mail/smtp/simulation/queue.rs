@@ -13,10 +13,11 @@ use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::relays::{Relays, Seen};
-use super::world::{Dice, Kind, Step, World};
+use super::world::{Kind, Step, World};
 use crate::channels::mail::Message;
 use crate::channels::mail::smtp::patience::{Facts, Pace, Patience};
 use crate::channels::mail::smtp::{Relay, Smtp, SmtpConfig, model};
+use crate::model::dice::Dice;
 
 /// The plain rule's time for each relay, up to the message.
 const SEND_TIMEOUT: Duration = Duration::from_millis(9500);

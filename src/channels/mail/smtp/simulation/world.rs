@@ -3,6 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::model::dice::Dice;
+
 /// Refusals in words that no table has.
 const FOR_NOW: [&str; 4] =
     ["451 4.7.1 The filter is asleep", "452 4.3.1 No room in the loft", "450 Come back after tea", "421 Closing up"];
@@ -82,29 +84,7 @@ pub(super) struct World {
     pub(super) mails: Vec<Mail>,
 }
 
-/// SplitMix64.
-pub(super) struct Dice(pub(super) u64);
-
 impl Dice {
-    pub(super) fn fraction(&mut self) -> f64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ (mixed >> 31)) >> 11) as f64 / (1u64 << 53) as f64
-    }
-
-    fn one_in(&mut self, so_many: u32) -> bool {
-        self.fraction() * f64::from(so_many) < 1.0
-    }
-
-    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
-        all[(self.fraction() * all.len() as f64) as usize]
-    }
-
-    fn seconds(&mut self, most: f64) -> Duration {
-        Duration::from_millis((self.fraction() * most * 1000.0) as u64)
-    }
-
     fn limit(&mut self) -> &'static str {
         if self.one_in(2) { self.pick(&KNOWN) } else { self.pick(&FOR_NOW[..3]) }
     }
@@ -145,7 +125,7 @@ impl Dice {
 
 impl World {
     pub(super) fn of(seed: u64) -> Self {
-        let dice = &mut Dice(seed.wrapping_mul(0x2545_f491_4f6c_dd1d));
+        let dice = &mut Dice::of(seed);
         let relays = (0..dice.pick(&[1, 1, 2])).map(|_| dice.relay()).collect();
         let mut mails = Vec::new();
         let limited = dice.pick(&[0.0, 0.0, 0.1, 0.7]);

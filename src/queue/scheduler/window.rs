@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use postrider_actors::{Reason, Verdict};
 
+use crate::model::answer::Answer;
+
 /// The window of a receiver that this process does not know yet.
 const FIRST: f64 = 4.0;
 /// The largest window, unless slots or a limit for each owner are set.
@@ -51,17 +53,15 @@ impl Window {
         self.size as u32
     }
 
-    /// How long to remember it after the last attempt. A failure must outlast the longest usual backoff.
-    pub(super) const fn kept_for(&self) -> Duration {
-        match self.condition {
-            Condition::Well => Duration::from_secs(300),
-            Condition::Refusing | Condition::Silent => Duration::from_secs(2 * 3600),
-        }
-    }
-
     /// Begins anew after an outage, because its falls say nothing about the receiver that has come back.
     pub(super) const fn recover(&mut self) {
         (self.size, self.doubles) = (self.size.max(FIRST), true);
+    }
+
+    /// Forgets a destination that is down. The attempts under way change nothing any more.
+    pub(super) const fn start_afresh(&mut self) {
+        self.recover();
+        (self.condition, self.falls) = (Condition::Well, self.falls.wrapping_add(1));
     }
 
     /// `under_way` includes the attempt that begins.
@@ -73,34 +73,31 @@ impl Window {
     /// before a fall change nothing, so one overload halves it once.
     pub(super) fn end(&mut self, began: Began, verdict: &Verdict, took: Duration, largest: u32) {
         let counts = began.falls == self.falls;
-        match *verdict {
-            Verdict::Retry { reason, .. } => {
-                let is_slow = reason == Reason::Timeout || took >= SLOW_FAILURE;
-                let is_silent = !std::mem::take(&mut self.has_just_succeeded) && is_slow;
-                self.condition = if is_silent { Condition::Silent } else { Condition::Refusing };
-                if counts && is_overload(reason) {
-                    (self.size, self.falls) = ((self.size / 2.0).max(1.0), self.falls.wrapping_add(1));
-                    self.doubles = false;
-                }
-            }
-            Verdict::Succeeded => {
+        let answer = Answer::of(verdict);
+        if counts && matches!(answer, Answer::Refused | Answer::Declined) {
+            // The receiver has time to say no, so an earlier overload is over.
+            self.size = self.size.max((self.size + 1.0).min(FIRST));
+        }
+        match answer {
+            Answer::Accepted => {
                 (self.condition, self.has_just_succeeded) = (Condition::Well, true);
                 if counts && began.was_used {
                     let step = if self.doubles { 1.0 } else { 1.0 / self.size.floor() };
                     self.size = (self.size + step).min(f64::from(largest).max(FIRST));
                 }
             }
-            // The receiver was not asked.
-            Verdict::Failed { reason: Reason::Expired } | Verdict::Defer { .. } | Verdict::Cancelled { .. } => {}
-            Verdict::Failed { .. } => self.condition = Condition::Well,
+            Answer::Refused => self.condition = Condition::Well,
+            Answer::NotAsked => {}
+            failure => {
+                let is_slow = matches!(verdict, Verdict::Retry { reason: Reason::Timeout, .. }) || took >= SLOW_FAILURE;
+                let is_silent = !std::mem::take(&mut self.has_just_succeeded) && is_slow;
+                self.condition = if is_silent { Condition::Silent } else { Condition::Refusing };
+                if counts && failure == Answer::Overloaded {
+                    (self.size, self.falls) = ((self.size / 2.0).max(1.0), self.falls.wrapping_add(1));
+                    self.doubles = false;
+                }
+            }
         }
-    }
-}
-
-const fn is_overload(reason: Reason) -> bool {
-    match reason {
-        Reason::Code(status) => matches!(status.get(), 429 | 502..=504),
-        _ => matches!(reason, Reason::Timeout | Reason::Connection),
     }
 }
 
@@ -129,6 +126,12 @@ mod tests {
             assert_eq!([overload; 5].map(|error| round(&mut window, error)), [8, 4, 2, 1, 1]);
             assert_eq!(round(&mut window, None), 2);
         }
+    }
+
+    #[test]
+    fn a_receiver_that_refuses_messages_after_an_overload_gets_its_first_window_back() {
+        let mut window = Window::default();
+        assert_eq!(["503", "503", "422", "422", "422"].map(|error| round(&mut window, Some(error))), [2, 1, 2, 4, 4]);
     }
 
     #[test]

@@ -1,0 +1,9 @@
+-- The time from which a pending delivery's age counts: its status_since, or the end of a later hold of its channel or its owner.
+--
+-- It returns a set of one row, because PostgreSQL then puts its text into the statement that calls it.
+create or replace function postrider.age_start(since timestamptz, channel text, owner text) returns setof timestamptz
+    language sql stable parallel safe
+begin atomic
+    select greatest(since, (select c.released_at from postrider.channels c where c.name = age_start.channel),
+                    (select l.released_at from postrider.delivery_lanes l where l.channel = age_start.channel and l.owner = age_start.owner));
+end;

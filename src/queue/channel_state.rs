@@ -1,0 +1,61 @@
+//! Keeps each channel's scheduler, and gives it the time.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use postrider_actors::{ChannelName, ClaimToken, DeliveryId};
+
+use crate::queue::claim::give_back::{Mark, Unreturned};
+use crate::queue::scheduler::{Policy, Scheduler};
+
+/// The state of one channel in this process.
+#[derive(Debug)]
+pub(super) struct ChannelState {
+    pub(super) policy: Policy,
+    /// With the time that a test has skipped.
+    scheduler: Mutex<(Scheduler, Duration)>,
+    pub(super) unreturned: Unreturned<(DeliveryId, ClaimToken)>,
+    pub(super) unanswered: Unreturned<Mark>,
+}
+
+impl ChannelState {
+    fn new(policy: Policy) -> Arc<Self> {
+        let scheduler = Mutex::new((Scheduler::new(policy), Duration::ZERO));
+        Arc::new(Self { policy, scheduler, unreturned: Unreturned::new(), unanswered: Unreturned::new() })
+    }
+
+    pub(super) fn scheduler<T>(&self, with: impl FnOnce(&mut Scheduler, Instant) -> T) -> T {
+        let (scheduler, skipped) = &mut *self.scheduler.lock().unwrap_or_else(PoisonError::into_inner);
+        with(scheduler, Instant::now() + *skipped)
+    }
+
+    pub(super) fn look_in(&self, wait: Duration) {
+        self.scheduler(|scheduler, now| scheduler.look_in(wait, now));
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ChannelStates {
+    /// The number of channels that are registered here. Any other one gets the default policy.
+    pub(super) registered: u32,
+    all: Mutex<HashMap<ChannelName, Arc<ChannelState>>>,
+}
+
+impl ChannelStates {
+    pub(super) fn new(policies: impl Iterator<Item = (ChannelName, Policy)>) -> Self {
+        let all: HashMap<_, _> = policies.map(|(name, policy)| (name, ChannelState::new(policy))).collect();
+        Self { registered: u32::try_from(all.len()).unwrap_or(u32::MAX), all: Mutex::new(all) }
+    }
+
+    pub(super) fn of(&self, channel: &ChannelName) -> Arc<ChannelState> {
+        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(all.entry(channel.clone()).or_insert_with(|| ChannelState::new(Policy::default())))
+    }
+
+    pub(super) fn skip(&self, time: Duration) {
+        for state in self.all.lock().unwrap_or_else(PoisonError::into_inner).values() {
+            state.scheduler.lock().unwrap_or_else(PoisonError::into_inner).1 += time;
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Chooses the deliveries that go although their owner is paused, or has a dead destination.
+
+use std::time::Duration;
+
+use postrider_actors::{ChannelName, DeliveryId};
+use sqlx::PgConnection;
+
+use crate::queue::rows::interval;
+use crate::queue::scheduler::{Choice, Chosen, Probe, ROWS};
+use crate::queue::sql::{is_failing, is_ready};
+
+/// A probe is chosen among this many deliveries at each end of the owner's line.
+const LOOKED_AT: i64 = 32;
+/// The most deliveries of the channel past their maximum age that one claim looks at.
+const MOST_EXPIRED: i64 = 256;
+
+/// Chooses the probes of `owners`. A delivery that was [put first](put_first) goes first. Next is the newest that was never
+/// tried, because the receiver may refuse only the messages of its backlog. Otherwise it is the longest due.
+pub(in crate::queue) async fn probes(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owners: Vec<&str>,
+    max_age: Option<Duration>,
+) -> Result<Vec<Probe>, sqlx::Error> {
+    // A retry goes to the end of the line, so it can expire far from the front.
+    let probes = sqlx::query_as(concat!(
+        "with oldest as materialized (
+             select d.id, d.owner, d.due_at
+               from postrider.deliveries d
+              where d.channel = $1 and d.status = 'pending' and d.status_since < statement_timestamp() - $3::interval
+              order by d.status_since
+              limit $5)
+         select o.owner,
+                case when front.is_put_first is not true then (
+                     select last.ready_at
+                       from (select d.ctid, d.ready_at, d.attempt = 0 and d.history is null as is_new
+                               from postrider.deliveries d
+                              where ",
+        is_ready!("$1", "o.owner"),
+        " and d.ready_at <= statement_timestamp()
+                              order by d.ready_at desc
+                              limit $4) last
+                      -- An expired delivery tests nothing, and the front may have some in every turn.
+                      where case when last.is_new or front.expired is not null then (
+                            select true from postrider.deliveries d where d.ctid = last.ctid for update skip locked) end
+                      order by last.ready_at desc
+                      limit 1) end as ready_from,
+                coalesce(front.expired, '{}') || array(
+                     select oldest.id from oldest
+                      where oldest.owner = o.owner and oldest.due_at <= statement_timestamp() and ages.count) as expired
+           from unnest($2::text[]) as o (owner)
+          cross join lateral (
+                select (a >= statement_timestamp() - $3) is not true as count from postrider.age_start(since => null, channel => $1, owner => o.owner) a) ages
+          cross join lateral (
+                select bool_or(first.ready_at < first.due_at) as is_put_first,
+                       array_agg(first.id) filter (
+                           where first.expires_at <= statement_timestamp()
+                              or (ages.count and first.status_since < statement_timestamp() - $3)) as expired
+                  from (select d.id, d.ready_at, d.due_at, d.expires_at, d.status_since
+                          from postrider.deliveries d
+                         where ",
+        is_ready!("$1", "o.owner"),
+        " and d.ready_at <= statement_timestamp() and d.claim_token is null
+                         order by d.ready_at
+                         limit $4) first) front"
+    ))
+    .bind(channel.as_str())
+    .bind(owners)
+    .bind(max_age.map(interval))
+    .bind(LOOKED_AT)
+    .bind(MOST_EXPIRED);
+    Ok(probes
+        .fetch_all(connection)
+        .await?
+        .into_iter()
+        .map(|(owner, from, expired)| Probe { owner, from, expired })
+        .collect())
+}
+
+/// Answers each [`Choice`]. It skips suspects, and deliveries that another session has locked.
+pub(in crate::queue) async fn choose(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    choices: &[Choice],
+    max_age: Option<Duration>,
+) -> Result<Vec<Chosen>, sqlx::Error> {
+    let columns =
+        choices.iter().map(|one| (&*one.owner, one.from, i64::from(one.most), one.retries_wait, one.dead.as_deref()));
+    let (owners, from, most, retries_wait, dead): (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>) = columns.collect();
+    // Deliveries with the same position are read together, or the next step could not begin after them.
+    let chosen = sqlx::query_as(concat!(
+        "select o.owner, chosen.ids, chosen.first, chosen.last_read, statement_timestamp()
+           from unnest($2::text[], $3::timestamptz[], $4::bigint[], $5::boolean[], $6::text[])
+                as o (owner, ready_from, most, retries_wait, dead)
+          cross join lateral (select a from postrider.age_start(since => null, channel => $1, owner => o.owner) a offset 0) restarted
+          cross join lateral (
+                with seen as materialized (
+                    select d.ctid, d.id, d.ready_at,
+                           case when d.due_at > statement_timestamp() or (d.claim_token is not null and d.lapsed_leases > 0) then false
+                                when life.ends <= statement_timestamp() then true
+                                when d.destination = o.dead then false
+                                else not o.retries_wait or d.attempt = d.attempts_at_retry
+                                     or d.claim_token is not null or d.last_error = 'sender_died'
+                                     or d.due_at + (life.ends - d.due_at) / 2 <= statement_timestamp() end as may_go
+                      from postrider.deliveries d
+                     cross join lateral (select least(d.expires_at, greatest(d.status_since, restarted.a) + $7)) as life (ends)
+                     where ",
+        is_ready!("$1", "o.owner"),
+        " and d.ready_at >= coalesce(o.ready_from, '-infinity') and d.ready_at <= statement_timestamp()
+                     order by d.ready_at
+                     fetch first $8 rows with ties)
+                select coalesce(array_agg(free.id), '{}'), min(free.ready_at),
+                       case when count(*) = o.most then max(free.ready_at) else (select max(seen.ready_at) from seen having count(*) >= $8) end
+                  from (select s.id, s.ready_at
+                          from seen s
+                         where case when s.may_go then (select true from postrider.deliveries d where d.ctid = s.ctid for update skip locked) end
+                         limit o.most) free) chosen (ids, first, last_read)"
+    ));
+    let chosen = chosen.bind(channel.as_str()).bind(owners).bind(from).bind(most).bind(retries_wait);
+    let chosen = chosen.bind(dead).bind(max_age.map(interval)).bind(ROWS as i64);
+    let one = |(owner, ids, first, last_read, at)| Chosen { owner, ids, first, last_read, at };
+    Ok(chosen.fetch_all(connection).await?.into_iter().map(one).collect())
+}
+
+/// Makes a due delivery the next probe, if its owner is paused, and returns whether it did. The caller has locked it. It is then
+/// ready before it is due, which tells it from the backlog.
+pub(crate) async fn put_first(connection: &mut PgConnection, id: DeliveryId) -> Result<bool, sqlx::Error> {
+    sqlx::query(concat!(
+        "update postrider.deliveries chosen
+            set ready_at = (select least(d.ready_at, chosen.due_at) - interval '1 microsecond'
+                              from postrider.deliveries d
+                             where ",
+        is_ready!("chosen.channel", "chosen.owner"),
+        " order by d.ready_at limit 1)
+          where chosen.id = $1
+            and (chosen.status = 'pending' and chosen.claimable and chosen.claim_token is null
+                 and chosen.due_at <= pg_catalog.statement_timestamp()) is true
+            and (select ",
+        is_failing!(),
+        " from postrider.delivery_lanes l where l.channel = chosen.channel and l.owner = chosen.owner)"
+    ))
+    .bind(id.as_uuid())
+    .persistent(false)
+    .execute(connection)
+    .await
+    .map(|done| done.rows_affected() > 0)
+}

@@ -1,0 +1,128 @@
+//! Remembers how far searches have come, so that a claim need not walk what lies behind.
+//!
+//! Deliveries that have ended leave entries in the indexes until vacuum removes them, and vacuum cannot do so while any session
+//! holds an older snapshot. So a search starts where the last one stopped. Leases that ran out and rows that a long transaction
+//! committed late lie behind that point, and only a search from the front finds them.
+
+use std::time::{Duration, Instant};
+
+use chrono::{DateTime, Utc};
+
+use super::statement::{Chosen, Position};
+
+/// A delivery may be committed this long after the time at which it was ready. A cursor stays this far behind.
+pub(super) const LATE_COMMIT: Duration = Duration::from_secs(2);
+/// The rest after a sweep, as a multiple of its duration.
+const RESTS: u32 = 20;
+/// The rest is no longer than this, unless sweeps would then take more than a third of the time.
+const LONGEST_REST: Duration = Duration::from_secs(1);
+/// The shortest rest after a lap, and the rest for each of its steps that found nothing.
+const BETWEEN_LAPS: (Duration, Duration) = (Duration::from_secs(10), Duration::from_millis(60));
+
+#[derive(Debug, Default)]
+pub(super) struct Cursor(pub(super) Position);
+
+impl Cursor {
+    /// Follows a search that was made `at` this time, even if the database's clock was set back. `more_from` is the position of
+    /// the last delivery that it took, if more may follow.
+    pub(super) fn advance(&mut self, at: DateTime<Utc>, more_from: Option<DateTime<Utc>>) {
+        self.0 = more_from.into_iter().chain([at - LATE_COMMIT]).min();
+    }
+}
+
+/// A channel's cursors. A claim without room for a large body has its own, so that it does not read those again and again.
+#[derive(Debug, Default)]
+pub(super) struct Cursors {
+    /// For any delivery, and for small ones.
+    now: [Cursor; 2],
+    /// These wait for the next claim, because one that is under way would move the cursors forward again.
+    back_to: [Option<Position>; 2],
+}
+
+impl Cursors {
+    pub(super) fn of(&mut self, only_small: bool) -> &mut Cursor {
+        &mut self.now[usize::from(only_small)]
+    }
+
+    pub(super) fn go_back(&mut self, to: Position, for_small_too: bool) {
+        for known in &mut self.back_to[..=usize::from(for_small_too)] {
+            *known = Some(known.map_or(to, |known| known.min(to)));
+        }
+    }
+
+    /// Moves the cursors back as was asked. Returns the position, if it was.
+    pub(super) fn catch_up(&mut self) -> Option<Position> {
+        let back_to = std::mem::take(&mut self.back_to);
+        for (cursor, to) in self.now.iter_mut().zip(back_to) {
+            cursor.0 = cursor.0.min(to.unwrap_or(cursor.0));
+        }
+        back_to[0]
+    }
+}
+
+/// A walk over all owners of a channel, one step for each claim. It finds those that a backlog hides.
+#[derive(Debug, Default)]
+pub(super) struct Sweep {
+    /// Another sweep must follow.
+    pub(super) is_wanted: bool,
+    /// The last owner of the sweep under way.
+    after: Option<String>,
+    /// The time of its steps so far.
+    took: Duration,
+    rests_until: Option<Instant>,
+}
+
+impl Sweep {
+    /// How long until the next step, if one is needed.
+    pub(super) fn wait(&self, now: Instant) -> Option<Duration> {
+        let rest = self.rests_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
+        (self.is_wanted || self.after.is_some()).then_some(rest)
+    }
+
+    /// The owner that the next step begins after, if that step is due.
+    pub(super) fn step(&mut self, now: Instant) -> Option<String> {
+        self.wait(now).filter(Duration::is_zero)?;
+        self.is_wanted &= self.after.is_some();
+        Some(self.after.get_or_insert_default().clone())
+    }
+
+    pub(super) fn stepped(&mut self, last: Option<String>, took: Duration, now: Instant) {
+        (self.took, self.after) = (self.took + took, last);
+        if self.after.is_none() {
+            let took = std::mem::take(&mut self.took);
+            self.rests_until = Some(now + (took * RESTS).min(LONGEST_REST).max(took * 2));
+        }
+    }
+}
+
+/// A walk along the line of an owner of which only some deliveries may go. At its end it goes on with new ones, and later starts
+/// over, for those that were committed late or have waited long enough.
+#[derive(Debug, Default)]
+pub(super) struct Lap {
+    pub(super) cursor: Cursor,
+    /// The time of its first step. It ends there, or deliveries that keep coming would never let it start over.
+    end: Position,
+    empty_steps: u32,
+    again_at: Option<Instant>,
+}
+
+impl Lap {
+    pub(super) fn step(&mut self, now: Instant) -> Position {
+        if self.again_at.is_some_and(|at| at <= now) {
+            *self = Self::default();
+        }
+        self.cursor.0
+    }
+
+    pub(super) fn stepped(&mut self, chosen: &Chosen, now: Instant) {
+        if let Some(last) = chosen.last_read {
+            self.empty_steps += u32::from(chosen.first.is_none());
+            self.cursor.0 = chosen.first.or(Some(last + Duration::from_micros(1)));
+        } else {
+            self.cursor.advance(chosen.at, chosen.first);
+        }
+        if chosen.last_read.is_none() || self.cursor.0 >= Some(*self.end.get_or_insert(chosen.at)) {
+            self.again_at.get_or_insert(now + BETWEEN_LAPS.0.max(BETWEEN_LAPS.1 * self.empty_steps));
+        }
+    }
+}
