@@ -5,6 +5,7 @@
 //! been idle. It also keeps the plans of the few statements that it is for.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -69,6 +70,8 @@ type ConnectionKey = (ChannelName, Use);
 /// The connections that channels keep. They are in `idle` while no call uses them.
 #[derive(Debug, Default)]
 pub(in crate::queue) struct ChannelConnections {
+    /// A call can outlive the actors, and must then not keep its connection.
+    is_closed: AtomicBool,
     idle: Mutex<HashMap<ConnectionKey, ChannelConnection>>,
     /// The number of connections whose call was given up and has not ended on the server.
     leaving: Mutex<HashMap<ConnectionKey, usize>>,
@@ -165,8 +168,9 @@ impl ChannelConnections {
     pub(in crate::queue) fn put(&self, mut connected: ChannelConnection) {
         connected.spent += connected.used.elapsed();
         connected.used = Instant::now();
-        if connected.used - connected.made < LONGEST {
-            self.idle().entry(connected.of.clone()).or_insert(connected);
+        let mut idle = self.idle();
+        if connected.used - connected.made < LONGEST && !self.is_closed.load(Ordering::Relaxed) {
+            idle.entry(connected.of.clone()).or_insert(connected);
         }
     }
 }
@@ -209,6 +213,7 @@ impl PgQueue {
         if let Some(mut connection) = self.pool.try_acquire() {
             self.note_activity(&mut connection).await;
         }
+        self.kept.is_closed.store(true, Ordering::Relaxed);
         let kept = std::mem::take(&mut *self.kept.idle());
         for connected in kept.into_values() {
             let _ = connected.connection.close().await; // the server notices
