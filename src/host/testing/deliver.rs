@@ -115,9 +115,8 @@ async fn run(
         let names: Vec<&str> = policies.iter().map(|(policy, _)| policy.name.as_str()).collect();
         match next_due(pool, &names).await?.filter(|_| moves < MOST_MOVES) {
             Some(due_in) => {
-                // A delivery that is due already may wait for a probe.
-                let looks = policies.iter().filter_map(|(policy, _)| queue.next_look(&policy.name));
-                let wait = looks.min().filter(|_| due_in.is_zero()).unwrap_or(due_in);
+                // A delivery that is due already may wait for a probe, which comes each second.
+                let wait = if due_in.is_zero() { Duration::from_secs(1) } else { due_in };
                 let_pass(&mut *pool.acquire().await?, wait).await?;
                 queue.skip(wait);
             }

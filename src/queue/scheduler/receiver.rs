@@ -89,11 +89,19 @@ impl Streak {
         if answer != Answer::Declined && !answer.is_about_all() {
             return None;
         }
+        let is_trusted = self.answered_at.is_some_and(|at| now <= at + TRUSTED_FOR);
+        if is_trusted
+            && answer == Answer::Declined
+            && self.pause.take_if(|pause| *pause == Change::PauseRetries).is_some()
+        {
+            // The lane was locked when the receiver recovered.
+            return Some(Change::Recover);
+        }
         let (all, down, since) = self.failures.filter(|(.., since)| now <= *since + WITHIN).unwrap_or((0, 0, now));
         let (all, down) = (all + 1, if answer.is_about_all() { down + 1 } else { 0 });
         self.failures = Some((all, down, since));
         let is_back = answer == Answer::Declined && std::mem::take(&mut self.is_down);
-        if !is_back && (all < FAILURES || self.answered_at.is_some_and(|at| now <= at + TRUSTED_FOR)) {
+        if !is_back && (all < FAILURES || is_trusted) {
             return None;
         }
         (self.failures, self.pause) =
@@ -122,6 +130,8 @@ struct Dead {
     destination: Arc<str>,
     tried_at: Instant,
     probe_at: Instant,
+    /// The end of its Retry-After.
+    asked_until: Instant,
 }
 
 impl Receiver {
@@ -181,8 +191,13 @@ impl Receiver {
         now: Instant,
     ) {
         if let Some(dead) = self.dead(destination) {
-            let asked = if let Some((Verdict::Retry { owner_waits, .. }, _)) = end { owner_waits } else { None };
-            (dead.tried_at, dead.probe_at) = (now, now + asked.unwrap_or_default().clamp(BETWEEN_PROBES, LONGEST_WAIT));
+            if let Some((Verdict::Retry { owner_waits: Some(asked), .. }, _)) = end {
+                dead.asked_until = now + asked.min(LONGEST_WAIT);
+            }
+            // An expired delivery has tested nothing, so the next probe may follow at once.
+            let was_asked = end.is_some_and(|(verdict, _)| Answer::of(&verdict) != Answer::NotAsked);
+            (dead.tried_at, dead.probe_at) =
+                (now, dead.asked_until.max(if was_asked { now + BETWEEN_PROBES } else { now }));
         } else if let Some((verdict, took)) = end {
             self.window.end(began, &verdict, took, largest);
         }
@@ -197,7 +212,7 @@ impl Receiver {
     /// Starts afresh without the destination that is down, unless that has answered meanwhile.
     pub(super) fn set_aside(&mut self, now: Instant) {
         if let Some(destination) = self.down(now).cloned() {
-            self.dead = Some(Dead { destination, tried_at: now, probe_at: now + BETWEEN_PROBES });
+            self.dead = Some(Dead { destination, tried_at: now, probe_at: now + BETWEEN_PROBES, asked_until: now });
             (self.doubted, self.streak.failures) = (None, None);
             self.window.start_afresh();
         }
@@ -221,7 +236,9 @@ impl Receiver {
         now: Instant,
     ) -> Option<Choice> {
         let until_dead = self.dead.as_ref().map(|dead| if may_hang { dead.probe_at - now } else { BETWEEN_PROBES });
-        allowance.wait = until_dead.max(allowance.until_retry)?;
+        // The probes would go to the dead destination, and say nothing about the other. So its retries go as usual.
+        allowance.until_retry.take_if(|_| until_dead.is_some());
+        allowance.wait = until_dead.or(allowance.until_retry)?;
         allowance.dead = self.dead.as_ref().map(|dead| Arc::clone(&dead.destination));
         if allowance.wait.is_zero() && !std::mem::take(&mut self.was_probed) {
             self.probe(allowance, now);
@@ -284,6 +301,8 @@ mod tests {
         streak.is_down = true;
         assert_eq!(streak.add(Answer::Declined, now), Some(Change::PauseRetries));
         assert_eq!(streak.add(Answer::Accepted, now), Some(Change::Recover));
+        streak.pause = Some(Change::PauseRetries); // as a claim finds it, if the lane was not told
+        assert_eq!(streak.add(Answer::Declined, now), Some(Change::Recover));
     }
 
     #[test]
