@@ -4,6 +4,7 @@
 mod growth;
 mod host;
 mod identity;
+mod locks;
 mod pooler;
 mod private_postgres;
 mod queue;

@@ -19,6 +19,8 @@ declare
     -- Former addresses, each with the time from which its mail is another account's.
     former    jsonb := '{}';
     ids       uuid[];
+    -- Other people's sealed mail that names the person.
+    shared    uuid[];
 begin
     if pg_collation_for(account) <> '"default"' then
         select r.erased, r.remaining into erased, remaining from postrider.erase(account collate "default", address, channels) r;
@@ -72,7 +74,6 @@ begin
                = any (array(select postrider.index_key(p.id, a.address)
                               from periods p, unnest(mailboxes || array(select jsonb_object_keys(former))) as a (address)))
          union all
-        -- Sealed mail that names several recipients stands under the empty subject.
         select d.id
           from postrider.deliveries d
          where case when d.channel = any ('{email,announcement}')
@@ -81,7 +82,30 @@ begin
            and postrider.index_key(d.id, case when d.channel = any ('{email,announcement}')
                                                    and d.payload #> '{message,recipients,1}' is not null then ''
                                               else d.subject end)
-               = any (array(select postrider.index_key(p.id, n.name) from periods p, unnest(names || ''::text) as n (name))));
+               = any (array(select postrider.index_key(p.id, n.name) from periods p, unnest(names) as n (name))));
+    -- Sealed mail keeps all recipients until it is sent, because the seal opens only with them. If it names several, it stands under
+    -- the empty subject. All deliveries of a call have the same list, so one of them is read.
+    shared := array(
+        select unnest(calls.ids)
+          from (select array_agg(d.id) as ids
+                  from postrider.deliveries d
+                 where case when d.channel = any ('{email,announcement}')
+                            then d.subject <> d.owner or d.payload #> '{message,recipients,1}' is not null
+                            else d.channel <> 'webhook' and d.subject is not null end
+                   and postrider.index_key(d.id, case when d.channel = any ('{email,announcement}')
+                                                           and d.payload #> '{message,recipients,1}' is not null then ''
+                                                      else d.subject end)
+                       = any (array(select postrider.index_key(p.id, '') from postrider.periods() as p (id)))
+                   and (d.channel in ('announcement', 'email')) is true
+                 group by d.event_id) calls
+         where (select d.subject = any (names) or exists (
+                       select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
+                        where case when exists (select from unnest(mailboxes || array(select jsonb_object_keys(former))) as a (one)
+                                                 where strpos(lower(r.recipient), a.one) > 0)
+                                   then lower(postrider.mail_address(r.recipient)) = any (mailboxes)
+                                        or d.created_at < (former ->> lower(postrider.mail_address(r.recipient)))::timestamptz end)
+                  from postrider.deliveries d
+                 where d.id = calls.ids[1] and jsonb_typeof(d.payload #> '{message,recipients}') = 'array'));
     select count(*), array_agg(d.id) filter (where m.is_theirs) into remaining, ids
       from postrider.deliveries d
      cross join lateral (
@@ -92,15 +116,10 @@ begin
                         when d.channel in ('ssf_poll', 'ssf_push') then
                             d.subject = any (names) or lower(d.payload #>> '{subject,user,email}') = any (mailboxes)
                         else d.subject = any (names) end) as m (is_theirs)
-     where d.id = any (ids)
+     where d.id = any (ids || shared)
        -- The subject of a webhook is a customer, not a person.
        and (d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)) is true
-       -- Another person's sealed mail keeps all recipients until it is sent, because the seal opens only with them.
-       and (m.is_theirs
-            or case when d.channel in ('announcement', 'email') and jsonb_typeof(d.payload #> '{message,recipients}') = 'array' then
-                exists (select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
-                         cross join lower(postrider.mail_address(r.recipient)) as a (bare)
-                         where a.bare = any (mailboxes) or d.created_at < (former ->> a.bare)::timestamptz) end);
+       and (m.is_theirs or d.id in (select unnest(shared)));
     -- Messages that end the person's access elsewhere must still be sent. A failure must not block them.
     ids := array(
         select d.id

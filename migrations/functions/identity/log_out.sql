@@ -16,6 +16,8 @@ declare
     sid      text := nullif(log_out.session, '');
     event_id uuid := postrider.new_id();
     told     record;
+    one      postrider.new_delivery;
+    wanted   postrider.new_delivery[];
     ids      uuid[] := '{}';
 begin
     if pg_collation_for(subject) <> '"default"' then
@@ -49,16 +51,27 @@ begin
             raise warning 'postrider: the client % requires a session, but this logout names only a subject', told.id
                 using hint = 'The client may refuse it. Call log_out once for each session, with session => its sid.';
         end if;
-        ids := ids || postrider.record_delivery(
-            'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid),
-            traceparent => log_out.traceparent, event_id => event_id);
+        if wanted is null then
+            one := postrider.checked_delivery(
+                'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid), traceparent => log_out.traceparent);
+        else
+            one.id := postrider.new_id();
+            one.owner := told.id;
+            one.destination := told.uri;
+            one.payload := told.payload;
+        end if;
+        wanted := wanted || one;
     end loop;
+    if wanted is not null then
+        ids := postrider.record_deliveries(event_id, wanted);
+    end if;
     -- An error would undo the sign-out itself.
     if ids = '{}' and log_out.client is not null then
         raise warning 'postrider: there is no client % with a logout URI, so it is not told', log_out.client
             using hint = 'See `postrider clients list`, or call log_out_client, which needs no list.';
     end if;
-    perform set_config('postrider.last_delivery_ids', ids::text, true);
+    -- `perform` would run a whole query.
+    ids := set_config('postrider.last_delivery_ids', ids::text, true);
     return cardinality(ids);
 end
 $$;

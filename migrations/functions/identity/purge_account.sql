@@ -29,10 +29,14 @@ begin
            and d.ordering_key is null and not d.payload ? 'message'
          order by d.id
            for update));
-    -- Memberships are locked before the groups' keys, as in remove_member.
-    perform postrider_identity.provision(
-        account, array(select m.group_id from postrider_identity.group_members m where m.account_id = account
-                        order by m.group_id for update), hosts_id);
+    -- Memberships are locked before the groups' keys, as in remove_member. The order is the one that the manual asks of hosts.
+    perform postrider_identity.provision(account, array(
+        select m.group_id
+          from postrider_identity.group_members m
+          join postrider_identity.groups g on g.id = m.group_id
+         where m.account_id = account
+         order by coalesce(g.external_id, g.id::text) collate "C"
+           for update of m), hosts_id);
     if hosts_id is null then
         perform postrider.tell_streams('account-purged', account::text);
     end if;

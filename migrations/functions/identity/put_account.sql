@@ -1,5 +1,5 @@
--- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
--- docs/scim.md describes the arguments.
+-- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records and locks
+-- nothing. docs/scim.md describes the arguments.
 create or replace function postrider.put_account(
     id          text,
     user_name   text,
@@ -18,6 +18,9 @@ declare
     typed   text := nullif(btrim(put_account.address), '');
     mailbox text := postrider.mail_address(typed);
     tag     text := nullif(replace(put_account.language collate "default", '_', '-'), '');
+    given   text := nullif(btrim(put_account.given_name), '');
+    family  text := nullif(btrim(put_account.family_name), '');
+    status  text := case when put_account.active then 'active' else 'disabled' end;
     changed boolean;
     present text;
     wanted  text;
@@ -52,16 +55,37 @@ begin
         raise exception 'postrider: another account has the user name of the account %', put_account.id
             using errcode = 'unique_violation', hint = 'Rename or remove the other account first.';
     end if;
-    -- This locks the account also if nothing changes.
-    insert into postrider_identity.accounts as a (id, external_id, handle, state, given_name, family_name, language)
-    values (account, put_account.id, put_account.user_name, case when put_account.active then 'active' else 'disabled' end,
-            nullif(btrim(put_account.given_name), ''), nullif(btrim(put_account.family_name), ''), tag)
-        on conflict on constraint accounts_pkey do update
-       set external_id = excluded.external_id, handle = excluded.handle, state = excluded.state,
-           given_name = excluded.given_name, family_name = excluded.family_name, language = excluded.language
-     where (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language) is distinct from
-           (excluded.external_id, excluded.handle, excluded.state, excluded.given_name, excluded.family_name, excluded.language);
-    changed := found;
+    loop
+        -- This waits for a transaction that changes the account, and locks nothing. `do update` would take the strongest lock.
+        insert into postrider_identity.accounts (id, external_id, handle, state, given_name, family_name, language)
+        values (account, put_account.id, put_account.user_name, status, given, family, tag)
+            on conflict on constraint accounts_pkey do nothing;
+        changed := found;
+        exit when changed;
+        select (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language)
+                   is distinct from (put_account.id, put_account.user_name, status, given, family, tag),
+               a.wanted_address, e.address
+          into changed, wanted, present
+          from postrider_identity.accounts a
+          left join postrider_identity.email_addresses e on e.account_id = account and e.is_primary
+         where a.id = account;
+        if not changed and coalesce(wanted, present) is not distinct from mailbox and (wanted is null or exists (
+               select from postrider_identity.email_addresses e
+                where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null and present is null)) then
+            if wanted is not null then
+                raise warning 'postrider: the account % gets no address while another account has the same one', put_account.id;
+            end if;
+            perform set_config('postrider.unlocked_account', account::text, true); -- see put_group
+            return false;
+        end if;
+        -- The row is written even if only the address changes, so that the insert of another call waits.
+        update postrider_identity.accounts a
+           set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
+               language = tag
+         where a.id = account;
+        exit when found; -- otherwise it has just been removed
+    end loop;
+    wanted := null;
     select e.address into present from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
     if mailbox is distinct from present then
         -- The former address stays, so that erase finds the mail that went there.

@@ -1,4 +1,4 @@
--- Creates or renames the copy of one of the host's groups. Returns whether anything changed; if not, it records nothing.
+-- Creates or renames the copy of one of the host's groups. Returns whether anything changed; if not, it records and locks nothing.
 create or replace function postrider.put_group(id text, name text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -17,10 +17,23 @@ begin
         raise exception 'postrider: another group has the name of the group %', put_group.id
             using errcode = 'unique_violation', hint = 'Rename or remove the other group first.';
     end if;
-    insert into postrider_identity.groups as g (id, external_id, name) values (own_id, put_group.id, put_group.name)
-        on conflict on constraint groups_pkey do update set name = excluded.name where g.name <> excluded.name;
+    -- An account is locked before its groups, also if put_account has found it unchanged.
+    perform from postrider_identity.accounts a
+     where a.id = nullif(current_setting('postrider.unlocked_account', true), '')::uuid
+       and not exists (select from postrider_identity.groups g where g.id = own_id and g.name = put_group.name)
+       for no key update;
+    -- This waits for a transaction that changes the group, and locks nothing.
+    insert into postrider_identity.groups (id, external_id, name) values (own_id, put_group.id, put_group.name)
+        on conflict on constraint groups_pkey do nothing;
     if not found then
-        return false;
+        if exists (select from postrider_identity.groups g where g.id = own_id and g.name = put_group.name) then
+            return false;
+        end if;
+        insert into postrider_identity.groups as g (id, external_id, name) values (own_id, put_group.id, put_group.name)
+            on conflict on constraint groups_pkey do update set name = excluded.name where g.name <> excluded.name;
+        if not found then
+            return false;
+        end if;
     end if;
     perform postrider_identity.provision(null, array[own_id]);
     return true;

@@ -10,6 +10,11 @@ begin
     if pg_collation_for(group_id) <> '"default"' then
         return postrider.remove_member(group_id collate "default", account_id);
     end if;
+    -- Every change of an account's groups locks the account first, so that none can deadlock with its removal.
+    perform from postrider_identity.accounts a
+     where a.id = member
+       and exists (select from postrider_identity.group_members m where m.group_id = left_group and m.account_id = member)
+       for no key update;
     delete from postrider_identity.group_members m where m.group_id = left_group and m.account_id = member;
     if not found then
         return false;

@@ -39,6 +39,8 @@ declare
     about    jsonb;
     event_id uuid := postrider.new_id();
     told     record;
+    one      postrider.new_delivery;
+    wanted   postrider.new_delivery[];
     ids      uuid[] := '{}';
 begin
     if pg_collation_for(event) <> '"default"' then
@@ -112,16 +114,27 @@ begin
                 then jsonb_build_object('session', jsonb_build_object(
                     'user', jsonb_build_object('iss_sub', tell_streams.subject), 'session', sid))
             else jsonb_build_object('user', jsonb_build_object('iss_sub', tell_streams.subject)) end;
+        about := told.payload || jsonb_build_object('subject', about);
         -- Events about one subject are pushed in order. Those that the receiver fetches wait until it does.
-        ids := ids || postrider.record_delivery(
-            case told.method when 'push' then 'ssf_push' else 'ssf_poll' end, told.id, told.destination,
-            told.payload || jsonb_build_object('subject', about),
-            subject => tell_streams.subject,
-            ordering_key => case told.method
-                when 'push' then postrider.key_of_subject(told.id, tell_streams.subject, tell_streams.subject) end,
-            delay => case told.method when 'push' then interval '0' else interval '10 years' end,
-            traceparent => tell_streams.traceparent, event_id => event_id);
+        if one.channel is distinct from 'ssf_' || told.method then
+            one := postrider.checked_delivery(
+                'ssf_' || told.method, told.id, told.destination, about, subject => tell_streams.subject,
+                delay => case told.method when 'push' then interval '0' else interval '10 years' end,
+                traceparent => tell_streams.traceparent);
+        else
+            one.id := postrider.new_id();
+            one.owner := told.id;
+            one.destination := told.destination;
+            one.payload := about;
+        end if;
+        if told.method = 'push' then
+            one.ordering_key := postrider.key_of_subject(told.id, tell_streams.subject, tell_streams.subject);
+        end if;
+        wanted := wanted || one;
     end loop;
+    if wanted is not null then
+        ids := postrider.record_deliveries(event_id, wanted);
+    end if;
     perform set_config('postrider.last_delivery_ids', ids::text, true);
     return cardinality(ids);
 end

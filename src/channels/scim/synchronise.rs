@@ -128,11 +128,12 @@ pub(super) async fn synchronise_others(
                 subjects.extend(differs.then_some(subject));
                 done.compared += u64::from(differs || source != Source::Gone);
             }
-            if !subjects.is_empty() {
+            // Hosts lock groups in the order of their own ids, so a transaction with two of them could deadlock with a login.
+            for subjects in subjects.chunks(if source == Source::Groups { 1 } else { usize::MAX }) {
                 done.recorded += subjects.len() as u64;
                 replaced.extend(subjects.iter().map(|subject| subject.id()));
                 let mut transaction = Connection::begin(&mut *connection).await?;
-                let event = SynchronisationRequested { destination, subjects };
+                let event = SynchronisationRequested { destination, subjects: subjects.to_vec() };
                 let recorded = recorder.record(&mut transaction, &event).await?;
                 transaction.commit().await?;
                 recorded.committed();

@@ -3,6 +3,7 @@
 //!
 //! The test has a server of its own, because it needs pg_stat_statements and must decide which snapshots are open.
 
+mod calls;
 mod work;
 
 use std::collections::BTreeMap;

@@ -206,8 +206,9 @@ async fn an_address_passes_to_the_account_that_wants_it_in_whichever_order_the_h
     // The account that gives the address up does not wait for another transaction of the host.
     changes(connection, new).await;
     let mut other = database.pool().begin().await.unwrap();
-    changes(&mut other, new).await;
+    let named = "put_account('2', 'new', 'Ida@rcpt.example', 'Ida')";
+    changes(&mut other, named).await;
     execute(connection, format!("set lock_timeout = '30s'; select postrider.{moves}")).await;
     other.commit().await.unwrap();
-    assert!(changes(connection, new).await, "its next call gets the address");
+    assert!(changes(connection, named).await, "its next call gets the address");
 }

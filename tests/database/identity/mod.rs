@@ -21,4 +21,4 @@ mod recoveries;
 mod same_messages;
 mod transaction_pool;
 mod unsubscribe_tokens;
-mod world;
+pub mod world;

@@ -2201,7 +2201,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2235,7 +2235,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2328,11 +2328,11 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 12 from postrider.compatibility);
+    is_older  boolean := (select queue_functions < 13 from postrider.compatibility);
     one       record;
     holder    record;
 begin
@@ -2343,8 +2343,8 @@ begin
     then
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 12 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 13 then
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -2382,6 +2382,9 @@ execute $text$-- Cancels the pending deliveries with a dedup key, because a newe
 -- A delivery under way is cancelled too: it may still arrive, but it is not tried again after the newer one. A login must not
 -- wait for a row that another session has locked, so that cancel is postponed: see src/queue/claim/postponed_cancels.rs. The
 -- order chooses the index, as in last_unfinished_ordinal.
+--
+-- The deliveries that this transaction has cancelled stay in the index until it ends. So it notes the token of its last one in one of
+-- 64 settings, and the next call with that key looks only there.
 create or replace function postrider.cancel_replaced(of_channel text, of_key text) returns uuid
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
@@ -2392,33 +2395,49 @@ declare
     newest  uuid := '00000000-0000-0000-0000-000000000000';
     taken   uuid[];
     locks   integer := coalesce(nullif(current_setting('postrider.replaced_keys', true), ''), '0');
+    hash    bigint := hashtextextended('postrider ' || of_channel || ' ' || of_key collate "default", 0);
+    note    text := 'postrider.replaced_' || (hash & 63);
+    lowest  uuid := '00000000-0000-0000-0000-000000000000';
+    highest uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
+    own     uuid;
     has_snapshot boolean := current_setting('transaction_isolation') in ('repeatable read', 'serializable');
 begin
     if pg_collation_for(of_channel) <> '"default"' then
         return postrider.cancel_replaced(of_channel collate "default", of_key);
     end if;
+    if starts_with(current_setting(note, true), hash || ' ') then
+        own := right(current_setting(note), 36);
+        perform from postrider.deliveries d
+         where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.dedup_after between own and own
+         order by d.dedup_after;
+        if found then
+            lowest := own;
+            highest := own;
+        end if;
     -- Logins with the same key take turns, so that each sees the delivery of the one before. No operator takes this lock. The
     -- server has room for few locks, so a transaction with many keys relies on the token below.
-    if locks < 32 and not has_snapshot then
-        perform pg_advisory_xact_lock(hashtextextended('postrider ' || of_channel || ' ' || of_key, 0)),
-                set_config('postrider.replaced_keys', (locks + 1)::text, true);
+    elsif locks < 32 and not has_snapshot then
+        perform pg_advisory_xact_lock(hash), set_config('postrider.replaced_keys', (locks + 1)::text, true);
     end if;
     for older in
         select d.id, d.dedup_after from postrider.deliveries d
-         where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
+         where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.dedup_after between lowest and highest
          order by d.dedup_after
     loop
         newest := greatest(newest, older.id);
-        begin
-            perform from postrider.deliveries d where d.id = older.id for no key update skip locked;
-            is_free := found;
-            if is_free then
-                perform postrider.cancel_deliveries(array[older.id], 'superseded');
-            end if;
-        exception when serialization_failure then
-            -- A claim has changed it since the snapshot. That must not fail a login.
-            is_free := false;
-        end;
+        -- Only a snapshot needs the subtransaction. Many of them slow all sessions of the server down.
+        if has_snapshot then
+            begin
+                is_free := exists (select from postrider.deliveries d where d.id = older.id for no key update skip locked);
+                perform postrider.cancel_deliveries(array[older.id], 'superseded') where is_free;
+            exception when serialization_failure then
+                -- A claim has changed it since the snapshot. That must not fail a login.
+                is_free := false;
+            end;
+        else
+            is_free := exists (select from postrider.deliveries d where d.id = older.id for no key update skip locked);
+            perform postrider.cancel_deliveries(array[older.id], 'superseded') where is_free;
+        end if;
         if not is_free then
             insert into postrider.postponed_cancels (delivery) values (older.id);
             taken := taken || older.dedup_after;
@@ -2426,7 +2445,9 @@ begin
     end loop;
     -- Two hosts that see the same deliveries choose the same token. So the second waits for the first, and then cancels its
     -- delivery, unless a snapshot hides that one. With the token of a locked row, the insert would wait for that lock.
-    return case when has_snapshot or newest = any (taken) then gen_random_uuid() else newest end;
+    own := case when has_snapshot or newest = any (taken) then gen_random_uuid() else newest end;
+    note := set_config(note, hash || ' ' || own, true);
+    return own;
 end
 $$;
 $text$;
@@ -2514,6 +2535,87 @@ begin
         raise exception 'postrider: the % has % bytes', what, bytes
             using errcode = 'program_limit_exceeded', hint = format('Use at most %s, and send a link to the rest.', most);
     end if;
+end
+$$;
+$text$;
+
+execute $text$-- Checks one delivery, wakes its channel at the commit, and returns it for record_deliveries. NewDelivery has the same checks in
+-- Rust, and tests/database/queue/same_rules.rs compares the two. A fan-out checks its first delivery and copies it.
+create or replace function postrider.checked_delivery(
+    channel       text,
+    owner         text,
+    destination   text,
+    payload       jsonb,
+    subject       text default null,
+    ordering_key  text default null,
+    dedup_key     text default null,
+    delay         interval default interval '0',
+    max_age       interval default null,
+    metadata      jsonb default null,
+    traceparent   text default null
+) returns postrider.new_delivery
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+as $$
+#variable_conflict use_variable
+begin
+    if pg_collation_for(channel) <> '"default"' then
+        return postrider.checked_delivery(
+            channel collate "default", owner, destination, payload, subject, ordering_key, dedup_key, delay, max_age,
+            metadata, traceparent);
+    end if;
+    if owner is null or destination is null or payload is null or delay is null then
+        raise exception 'postrider: owner, destination, payload and delay cannot be null'
+            using errcode = 'null_value_not_allowed';
+    end if;
+    if least(octet_length(owner), octet_length(subject), octet_length(ordering_key), octet_length(dedup_key)) = 0
+       or greatest(octet_length(owner), octet_length(subject), octet_length(ordering_key), octet_length(dedup_key)) > 500 then
+        raise exception 'postrider: owner, subject, ordering_key and dedup_key have 1 to 500 bytes each'
+            using errcode = 'invalid_parameter_value',
+                  detail = format('They have %s, %s, %s and %s.', octet_length(owner), octet_length(subject),
+                                  octet_length(ordering_key), octet_length(dedup_key)),
+                  hint = 'Leave a key out, or pass null, if there is none.';
+    end if;
+    if octet_length(destination) not between 1 and 8192 then
+        raise exception 'postrider: the destination has % bytes', octet_length(destination)
+            using errcode = 'invalid_parameter_value', hint = 'Use 1 to 8192.';
+    end if;
+    if pg_column_size(payload #> '{}') > 2048 then
+        perform postrider.check_expansion('payload', payload, 262144);
+    end if;
+    if octet_length(payload::text) > 262144 then
+        perform postrider.check_size('payload', payload, 262144);
+    end if;
+    if metadata is not null then
+        -- Drivers often send a missing value as JSON's null.
+        metadata := nullif(metadata, 'null');
+        if pg_column_size(metadata #> '{}') > 2048 then
+            perform postrider.check_expansion('metadata', metadata, 4096);
+        end if;
+        if octet_length(metadata::text) > 4096 then
+            perform postrider.check_size('metadata', metadata, 4096);
+        end if;
+        if jsonb_typeof(metadata) <> 'object'
+           or metadata @? 'strict $.** ? (@.type() == "number" && @.abs() > 1.7976931348623157e308)'
+           or metadata @? 'strict $.**{127} ? (@.type() == "object" || @.type() == "array")' then
+            raise exception 'postrider: the metadata is not a JSON object that other programs can read'
+                using errcode = 'invalid_parameter_value',
+                      hint = 'Pass an object with at most 127 levels, whose numbers fit double precision.';
+        end if;
+    end if;
+    if max_age <= interval '0' then
+        raise exception 'postrider: max_age is not a positive interval'
+            using errcode = 'invalid_parameter_value', hint = 'Leave it out for the maximum age of the channel.';
+    end if;
+    if ordering_key is not null and dedup_key is not null then
+        raise exception 'postrider: a delivery has an ordering key or a dedup key, not both'
+            using errcode = 'invalid_parameter_value';
+    end if;
+    return postrider.make_delivery(
+        id => postrider.new_id(), channel => channel, owner => owner, destination => destination, payload => payload, subject => subject,
+        ordering_key => ordering_key, dedup_key => dedup_key,
+        delay => postrider.schedule(channel, delay, max_age) - statement_timestamp(),
+        max_age => case when max_age is not null then least(max_age, interval '876000 hours') end,
+        metadata => metadata, traceparent => postrider.read_traceparent(traceparent));
 end
 $$;
 $text$;
@@ -3086,8 +3188,7 @@ end
 $$;
 $text$;
 
-execute $text$-- Checks one delivery and records it, for the functions that hosts call. NewDelivery has the same checks in Rust, and
--- tests/database/queue/same_rules.rs compares the two. The caller needs the privileges on the tables.
+execute $text$-- Checks one delivery and records it, for the functions that hosts call. The caller needs the privileges on the tables.
 create or replace function postrider.record_delivery(
     channel       text,
     owner         text,
@@ -3106,66 +3207,16 @@ create or replace function postrider.record_delivery(
 as $$
 #variable_conflict use_variable
 declare
-    new_id uuid := postrider.new_id();
+    one postrider.new_delivery;
 begin
     if pg_collation_for(channel) <> '"default"' then
         return postrider.record_delivery(
             channel collate "default", owner, destination, payload, subject, ordering_key, dedup_key, delay, max_age,
             metadata, traceparent, event_id);
     end if;
-    if owner is null or destination is null or payload is null or delay is null then
-        raise exception 'postrider: owner, destination, payload and delay cannot be null'
-            using errcode = 'null_value_not_allowed';
-    end if;
-    if least(octet_length(owner), octet_length(subject), octet_length(ordering_key), octet_length(dedup_key)) = 0
-       or greatest(octet_length(owner), octet_length(subject), octet_length(ordering_key), octet_length(dedup_key)) > 500 then
-        raise exception 'postrider: owner, subject, ordering_key and dedup_key have 1 to 500 bytes each'
-            using errcode = 'invalid_parameter_value',
-                  detail = format('They have %s, %s, %s and %s.', octet_length(owner), octet_length(subject),
-                                  octet_length(ordering_key), octet_length(dedup_key)),
-                  hint = 'Leave a key out, or pass null, if there is none.';
-    end if;
-    if octet_length(destination) not between 1 and 8192 then
-        raise exception 'postrider: the destination has % bytes', octet_length(destination)
-            using errcode = 'invalid_parameter_value', hint = 'Use 1 to 8192.';
-    end if;
-    if pg_column_size(payload #> '{}') > 2048 then
-        perform postrider.check_expansion('payload', payload, 262144);
-    end if;
-    if octet_length(payload::text) > 262144 then
-        perform postrider.check_size('payload', payload, 262144);
-    end if;
-    if metadata is not null then
-        -- Drivers often send a missing value as JSON's null.
-        metadata := nullif(metadata, 'null');
-        if pg_column_size(metadata #> '{}') > 2048 then
-            perform postrider.check_expansion('metadata', metadata, 4096);
-        end if;
-        if octet_length(metadata::text) > 4096 then
-            perform postrider.check_size('metadata', metadata, 4096);
-        end if;
-        if jsonb_typeof(metadata) <> 'object'
-           or metadata @? 'strict $.** ? (@.type() == "number" && @.abs() > 1.7976931348623157e308)'
-           or metadata @? 'strict $.**{127} ? (@.type() == "object" || @.type() == "array")' then
-            raise exception 'postrider: the metadata is not a JSON object that other programs can read'
-                using errcode = 'invalid_parameter_value',
-                      hint = 'Pass an object with at most 127 levels, whose numbers fit double precision.';
-        end if;
-    end if;
-    if max_age <= interval '0' then
-        raise exception 'postrider: max_age is not a positive interval'
-            using errcode = 'invalid_parameter_value', hint = 'Leave it out for the maximum age of the channel.';
-    end if;
-    if ordering_key is not null and dedup_key is not null then
-        raise exception 'postrider: a delivery has an ordering key or a dedup key, not both'
-            using errcode = 'invalid_parameter_value';
-    end if;
-    return (postrider.record_deliveries(coalesce(event_id, new_id), array[postrider.make_delivery(
-        id => new_id, channel => channel, owner => owner, destination => destination, payload => payload, subject => subject,
-        ordering_key => ordering_key, dedup_key => dedup_key,
-        delay => postrider.schedule(channel, delay, max_age) - statement_timestamp(),
-        max_age => case when max_age is not null then least(max_age, interval '876000 hours') end,
-        metadata => metadata, traceparent => postrider.read_traceparent(traceparent))]))[1];
+    one := postrider.checked_delivery(
+        channel, owner, destination, payload, subject, ordering_key, dedup_key, delay, max_age, metadata, traceparent);
+    return (postrider.record_deliveries(coalesce(event_id, one.id), array[one]))[1];
 end
 $$;
 $text$;
@@ -3815,6 +3866,8 @@ declare
     -- Former addresses, each with the time from which its mail is another account's.
     former    jsonb := '{}';
     ids       uuid[];
+    -- Other people's sealed mail that names the person.
+    shared    uuid[];
 begin
     if pg_collation_for(account) <> '"default"' then
         select r.erased, r.remaining into erased, remaining from postrider.erase(account collate "default", address, channels) r;
@@ -3868,7 +3921,6 @@ begin
                = any (array(select postrider.index_key(p.id, a.address)
                               from periods p, unnest(mailboxes || array(select jsonb_object_keys(former))) as a (address)))
          union all
-        -- Sealed mail that names several recipients stands under the empty subject.
         select d.id
           from postrider.deliveries d
          where case when d.channel = any ('{email,announcement}')
@@ -3877,7 +3929,30 @@ begin
            and postrider.index_key(d.id, case when d.channel = any ('{email,announcement}')
                                                    and d.payload #> '{message,recipients,1}' is not null then ''
                                               else d.subject end)
-               = any (array(select postrider.index_key(p.id, n.name) from periods p, unnest(names || ''::text) as n (name))));
+               = any (array(select postrider.index_key(p.id, n.name) from periods p, unnest(names) as n (name))));
+    -- Sealed mail keeps all recipients until it is sent, because the seal opens only with them. If it names several, it stands under
+    -- the empty subject. All deliveries of a call have the same list, so one of them is read.
+    shared := array(
+        select unnest(calls.ids)
+          from (select array_agg(d.id) as ids
+                  from postrider.deliveries d
+                 where case when d.channel = any ('{email,announcement}')
+                            then d.subject <> d.owner or d.payload #> '{message,recipients,1}' is not null
+                            else d.channel <> 'webhook' and d.subject is not null end
+                   and postrider.index_key(d.id, case when d.channel = any ('{email,announcement}')
+                                                           and d.payload #> '{message,recipients,1}' is not null then ''
+                                                      else d.subject end)
+                       = any (array(select postrider.index_key(p.id, '') from postrider.periods() as p (id)))
+                   and (d.channel in ('announcement', 'email')) is true
+                 group by d.event_id) calls
+         where (select d.subject = any (names) or exists (
+                       select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
+                        where case when exists (select from unnest(mailboxes || array(select jsonb_object_keys(former))) as a (one)
+                                                 where strpos(lower(r.recipient), a.one) > 0)
+                                   then lower(postrider.mail_address(r.recipient)) = any (mailboxes)
+                                        or d.created_at < (former ->> lower(postrider.mail_address(r.recipient)))::timestamptz end)
+                  from postrider.deliveries d
+                 where d.id = calls.ids[1] and jsonb_typeof(d.payload #> '{message,recipients}') = 'array'));
     select count(*), array_agg(d.id) filter (where m.is_theirs) into remaining, ids
       from postrider.deliveries d
      cross join lateral (
@@ -3888,15 +3963,10 @@ begin
                         when d.channel in ('ssf_poll', 'ssf_push') then
                             d.subject = any (names) or lower(d.payload #>> '{subject,user,email}') = any (mailboxes)
                         else d.subject = any (names) end) as m (is_theirs)
-     where d.id = any (ids)
+     where d.id = any (ids || shared)
        -- The subject of a webhook is a customer, not a person.
        and (d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)) is true
-       -- Another person's sealed mail keeps all recipients until it is sent, because the seal opens only with them.
-       and (m.is_theirs
-            or case when d.channel in ('announcement', 'email') and jsonb_typeof(d.payload #> '{message,recipients}') = 'array' then
-                exists (select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
-                         cross join lower(postrider.mail_address(r.recipient)) as a (bare)
-                         where a.bare = any (mailboxes) or d.created_at < (former ->> a.bare)::timestamptz) end);
+       and (m.is_theirs or d.id in (select unnest(shared)));
     -- Messages that end the person's access elsewhere must still be sent. A failure must not block them.
     ids := array(
         select d.id
@@ -4842,9 +4912,9 @@ begin atomic
 end;
 $text$;
 
-update postrider.compatibility set queue_functions = 12;
+update postrider.compatibility set queue_functions = 13;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 12 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 13 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -4913,6 +4983,8 @@ declare
     sid      text := nullif(log_out.session, '');
     event_id uuid := postrider.new_id();
     told     record;
+    one      postrider.new_delivery;
+    wanted   postrider.new_delivery[];
     ids      uuid[] := '{}';
 begin
     if pg_collation_for(subject) <> '"default"' then
@@ -4946,16 +5018,27 @@ begin
             raise warning 'postrider: the client % requires a session, but this logout names only a subject', told.id
                 using hint = 'The client may refuse it. Call log_out once for each session, with session => its sid.';
         end if;
-        ids := ids || postrider.record_delivery(
-            'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid),
-            traceparent => log_out.traceparent, event_id => event_id);
+        if wanted is null then
+            one := postrider.checked_delivery(
+                'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid), traceparent => log_out.traceparent);
+        else
+            one.id := postrider.new_id();
+            one.owner := told.id;
+            one.destination := told.uri;
+            one.payload := told.payload;
+        end if;
+        wanted := wanted || one;
     end loop;
+    if wanted is not null then
+        ids := postrider.record_deliveries(event_id, wanted);
+    end if;
     -- An error would undo the sign-out itself.
     if ids = '{}' and log_out.client is not null then
         raise warning 'postrider: there is no client % with a logout URI, so it is not told', log_out.client
             using hint = 'See `postrider clients list`, or call log_out_client, which needs no list.';
     end if;
-    perform set_config('postrider.last_delivery_ids', ids::text, true);
+    -- `perform` would run a whole query.
+    ids := set_config('postrider.last_delivery_ids', ids::text, true);
     return cardinality(ids);
 end
 $$;
@@ -5026,20 +5109,17 @@ $text$;
 execute $text$-- Records the change of an account, of groups or of both for each SCIM destination. src/channels/scim/order.rs writes the same
 -- rows, and explains the key that a whole destination shares. `removed_as` is the host's id of the account, or else of the
 -- group, if that is being removed: the deletion may have to search for it.
+--
+-- Keys are locked subject by subject, in the order of the arguments, as a host does with one call after another.
 create or replace function postrider_identity.provision(account uuid, groups uuid[], removed_as text default null) returns void
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
     event  uuid := postrider.new_id();
-    shared text[] := array(select o.ordering_key
-                             from postrider.delivery_orderings o
-                            where o.channel = 'scim' and o.unfinished > 0
-                              and o.ordering_key = any (array(select d.id::text from postrider_identity.scim_destinations d))
-                            order by o.ordering_key
-                              for update);
     told   record;
     key    text;
+    wanted postrider.new_delivery[];
 begin
     if pg_collation_for(removed_as) <> '"default"' then
         perform postrider_identity.provision(account, groups, removed_as collate "default");
@@ -5049,25 +5129,38 @@ begin
         select d.id::text as owner, d.base_url, s.id::text as subject,
                jsonb_strip_nulls(jsonb_build_object(
                    'subject', jsonb_build_object('kind', s.kind, 'id', s.id),
-                   'external_id', case when s.kind = 'user' or account is null then nullif(removed_as, s.id::text) end)) as payload
-          from postrider_identity.scim_destinations d
-         cross join (select 'user', account where account is not null
+                   'external_id', case when s.kind = 'user' or account is null then nullif(removed_as, s.id::text) end)) as payload,
+               d.has_shared_key
+          -- Both columns of the index are compared by =, so no statistics can make this read the other keys.
+          from (select d.id, d.base_url,
+                       (select true from postrider.delivery_orderings o
+                         where o.channel = 'scim' and o.ordering_key = d.id::text and o.unfinished > 0 for update) as has_shared_key
+                  from (select d.id, d.base_url from postrider_identity.scim_destinations d order by d.id) d
+                offset 0) d
+         cross join (select 'user', account, 0 where account is not null
                       union all
-                     select 'group', unnest(groups)) as s (kind, id)
-         -- All sessions lock the keys in the same order.
-         order by d.id, s.id
+                     select 'group', g.id, g.nth from unnest(groups) with ordinality as g (id, nth)) as s (kind, id, nth)
+         order by s.nth, d.id
     loop
+        if (wanted[1]).subject <> told.subject then
+            perform postrider.record_deliveries(event, wanted);
+            wanted := null;
+        end if;
         key := told.owner || '/' || told.subject;
-        if told.owner = any (shared) then
+        if told.has_shared_key then
             if exists (select from postrider.deliveries d
                         where d.channel = 'scim' and d.ordering_key = told.owner and d.subject = told.subject
                           and d.status in ('pending', 'failed')) then
                 key := told.owner;
             end if;
         end if;
-        perform postrider.record_delivery('scim', told.owner, told.base_url, told.payload, subject => told.subject,
-                                          ordering_key => key, event_id => event);
+        wanted := wanted || postrider.make_delivery(
+            id => postrider.new_id(), channel => 'scim', owner => told.owner, destination => told.base_url, payload => told.payload,
+            subject => told.subject, ordering_key => key);
     end loop;
+    if wanted is not null then
+        perform postrider.schedule('scim', interval '0', null), postrider.record_deliveries(event, wanted);
+    end if;
 end
 $$;
 $text$;
@@ -5103,10 +5196,14 @@ begin
            and d.ordering_key is null and not d.payload ? 'message'
          order by d.id
            for update));
-    -- Memberships are locked before the groups' keys, as in remove_member.
-    perform postrider_identity.provision(
-        account, array(select m.group_id from postrider_identity.group_members m where m.account_id = account
-                        order by m.group_id for update), hosts_id);
+    -- Memberships are locked before the groups' keys, as in remove_member. The order is the one that the manual asks of hosts.
+    perform postrider_identity.provision(account, array(
+        select m.group_id
+          from postrider_identity.group_members m
+          join postrider_identity.groups g on g.id = m.group_id
+         where m.account_id = account
+         order by coalesce(g.external_id, g.id::text) collate "C"
+           for update of m), hosts_id);
     if hosts_id is null then
         perform postrider.tell_streams('account-purged', account::text);
     end if;
@@ -5116,8 +5213,8 @@ end
 $$;
 $text$;
 
-execute $text$-- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
--- docs/scim.md describes the arguments.
+execute $text$-- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records and locks
+-- nothing. docs/scim.md describes the arguments.
 create or replace function postrider.put_account(
     id          text,
     user_name   text,
@@ -5136,6 +5233,9 @@ declare
     typed   text := nullif(btrim(put_account.address), '');
     mailbox text := postrider.mail_address(typed);
     tag     text := nullif(replace(put_account.language collate "default", '_', '-'), '');
+    given   text := nullif(btrim(put_account.given_name), '');
+    family  text := nullif(btrim(put_account.family_name), '');
+    status  text := case when put_account.active then 'active' else 'disabled' end;
     changed boolean;
     present text;
     wanted  text;
@@ -5170,16 +5270,37 @@ begin
         raise exception 'postrider: another account has the user name of the account %', put_account.id
             using errcode = 'unique_violation', hint = 'Rename or remove the other account first.';
     end if;
-    -- This locks the account also if nothing changes.
-    insert into postrider_identity.accounts as a (id, external_id, handle, state, given_name, family_name, language)
-    values (account, put_account.id, put_account.user_name, case when put_account.active then 'active' else 'disabled' end,
-            nullif(btrim(put_account.given_name), ''), nullif(btrim(put_account.family_name), ''), tag)
-        on conflict on constraint accounts_pkey do update
-       set external_id = excluded.external_id, handle = excluded.handle, state = excluded.state,
-           given_name = excluded.given_name, family_name = excluded.family_name, language = excluded.language
-     where (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language) is distinct from
-           (excluded.external_id, excluded.handle, excluded.state, excluded.given_name, excluded.family_name, excluded.language);
-    changed := found;
+    loop
+        -- This waits for a transaction that changes the account, and locks nothing. `do update` would take the strongest lock.
+        insert into postrider_identity.accounts (id, external_id, handle, state, given_name, family_name, language)
+        values (account, put_account.id, put_account.user_name, status, given, family, tag)
+            on conflict on constraint accounts_pkey do nothing;
+        changed := found;
+        exit when changed;
+        select (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language)
+                   is distinct from (put_account.id, put_account.user_name, status, given, family, tag),
+               a.wanted_address, e.address
+          into changed, wanted, present
+          from postrider_identity.accounts a
+          left join postrider_identity.email_addresses e on e.account_id = account and e.is_primary
+         where a.id = account;
+        if not changed and coalesce(wanted, present) is not distinct from mailbox and (wanted is null or exists (
+               select from postrider_identity.email_addresses e
+                where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null and present is null)) then
+            if wanted is not null then
+                raise warning 'postrider: the account % gets no address while another account has the same one', put_account.id;
+            end if;
+            perform set_config('postrider.unlocked_account', account::text, true); -- see put_group
+            return false;
+        end if;
+        -- The row is written even if only the address changes, so that the insert of another call waits.
+        update postrider_identity.accounts a
+           set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
+               language = tag
+         where a.id = account;
+        exit when found; -- otherwise it has just been removed
+    end loop;
+    wanted := null;
     select e.address into present from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
     if mailbox is distinct from present then
         -- The former address stays, so that erase finds the mail that went there.
@@ -5212,7 +5333,7 @@ end
 $$;
 $text$;
 
-execute $text$-- Creates or renames the copy of one of the host's groups. Returns whether anything changed; if not, it records nothing.
+execute $text$-- Creates or renames the copy of one of the host's groups. Returns whether anything changed; if not, it records and locks nothing.
 create or replace function postrider.put_group(id text, name text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -5231,10 +5352,23 @@ begin
         raise exception 'postrider: another group has the name of the group %', put_group.id
             using errcode = 'unique_violation', hint = 'Rename or remove the other group first.';
     end if;
-    insert into postrider_identity.groups as g (id, external_id, name) values (own_id, put_group.id, put_group.name)
-        on conflict on constraint groups_pkey do update set name = excluded.name where g.name <> excluded.name;
+    -- An account is locked before its groups, also if put_account has found it unchanged.
+    perform from postrider_identity.accounts a
+     where a.id = nullif(current_setting('postrider.unlocked_account', true), '')::uuid
+       and not exists (select from postrider_identity.groups g where g.id = own_id and g.name = put_group.name)
+       for no key update;
+    -- This waits for a transaction that changes the group, and locks nothing.
+    insert into postrider_identity.groups (id, external_id, name) values (own_id, put_group.id, put_group.name)
+        on conflict on constraint groups_pkey do nothing;
     if not found then
-        return false;
+        if exists (select from postrider_identity.groups g where g.id = own_id and g.name = put_group.name) then
+            return false;
+        end if;
+        insert into postrider_identity.groups as g (id, external_id, name) values (own_id, put_group.id, put_group.name)
+            on conflict on constraint groups_pkey do update set name = excluded.name where g.name <> excluded.name;
+        if not found then
+            return false;
+        end if;
     end if;
     perform postrider_identity.provision(null, array[own_id]);
     return true;
@@ -5242,7 +5376,8 @@ end
 $$;
 $text$;
 
-execute $text$-- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded.
+execute $text$-- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded
+-- or locked.
 create or replace function postrider.put_member(group_id text, account_id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -5255,16 +5390,19 @@ begin
     if pg_collation_for(group_id) <> '"default"' then
         return postrider.put_member(group_id collate "default", account_id);
     end if;
-    perform from postrider_identity.accounts a where a.id = member for no key update;
-    if not found then
-        raise exception 'postrider: there is no account %', put_member.account_id
-            using errcode = 'foreign_key_violation', hint = 'Call put_account first.';
+    if not exists (select from postrider_identity.group_members m where m.group_id = joined and m.account_id = member) then
+        perform from postrider_identity.accounts a where a.id = member for no key update;
+        if not found then
+            raise exception 'postrider: there is no account %', put_member.account_id
+                using errcode = 'foreign_key_violation', hint = 'Call put_account first. If you did, it has just been removed.';
+        end if;
+        perform from postrider_identity.groups g where g.id = joined for key share;
+        if not found then
+            raise exception 'postrider: there is no group %', put_member.group_id
+                using errcode = 'foreign_key_violation', hint = 'Call put_group first. If you did, it has just been removed.';
+        end if;
     end if;
-    perform from postrider_identity.groups g where g.id = joined for key share;
-    if not found then
-        raise exception 'postrider: there is no group %', put_member.group_id
-            using errcode = 'foreign_key_violation', hint = 'Call put_group first.';
-    end if;
+    -- For a member, this waits for a transaction that removes her, and locks nothing.
     insert into postrider_identity.group_members (group_id, account_id) values (joined, member) on conflict do nothing;
     if not found then
         return false;
@@ -5352,6 +5490,11 @@ begin
     if pg_collation_for(group_id) <> '"default"' then
         return postrider.remove_member(group_id collate "default", account_id);
     end if;
+    -- Every change of an account's groups locks the account first, so that none can deadlock with its removal.
+    perform from postrider_identity.accounts a
+     where a.id = member
+       and exists (select from postrider_identity.group_members m where m.group_id = left_group and m.account_id = member)
+       for no key update;
     delete from postrider_identity.group_members m where m.group_id = left_group and m.account_id = member;
     if not found then
         return false;
@@ -5449,6 +5592,8 @@ declare
     about    jsonb;
     event_id uuid := postrider.new_id();
     told     record;
+    one      postrider.new_delivery;
+    wanted   postrider.new_delivery[];
     ids      uuid[] := '{}';
 begin
     if pg_collation_for(event) <> '"default"' then
@@ -5522,16 +5667,27 @@ begin
                 then jsonb_build_object('session', jsonb_build_object(
                     'user', jsonb_build_object('iss_sub', tell_streams.subject), 'session', sid))
             else jsonb_build_object('user', jsonb_build_object('iss_sub', tell_streams.subject)) end;
+        about := told.payload || jsonb_build_object('subject', about);
         -- Events about one subject are pushed in order. Those that the receiver fetches wait until it does.
-        ids := ids || postrider.record_delivery(
-            case told.method when 'push' then 'ssf_push' else 'ssf_poll' end, told.id, told.destination,
-            told.payload || jsonb_build_object('subject', about),
-            subject => tell_streams.subject,
-            ordering_key => case told.method
-                when 'push' then postrider.key_of_subject(told.id, tell_streams.subject, tell_streams.subject) end,
-            delay => case told.method when 'push' then interval '0' else interval '10 years' end,
-            traceparent => tell_streams.traceparent, event_id => event_id);
+        if one.channel is distinct from 'ssf_' || told.method then
+            one := postrider.checked_delivery(
+                'ssf_' || told.method, told.id, told.destination, about, subject => tell_streams.subject,
+                delay => case told.method when 'push' then interval '0' else interval '10 years' end,
+                traceparent => tell_streams.traceparent);
+        else
+            one.id := postrider.new_id();
+            one.owner := told.id;
+            one.destination := told.destination;
+            one.payload := about;
+        end if;
+        if told.method = 'push' then
+            one.ordering_key := postrider.key_of_subject(told.id, tell_streams.subject, tell_streams.subject);
+        end if;
+        wanted := wanted || one;
     end loop;
+    if wanted is not null then
+        ids := postrider.record_deliveries(event_id, wanted);
+    end if;
     perform set_config('postrider.last_delivery_ids', ids::text, true);
     return cardinality(ids);
 end
@@ -5553,7 +5709,7 @@ as $$
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 12;
+update postrider.compatibility set identity_functions = 13;
 end if;
 
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one
@@ -5574,7 +5730,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) n
           join (select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
@@ -5586,7 +5742,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) o on starts_with(n.signature, left(o.signature, -1) || ',')
           join pg_proc p on p.oid = o.oid
          where n.oid <> all (existing)
@@ -5704,7 +5860,7 @@ begin
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -5736,7 +5892,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own

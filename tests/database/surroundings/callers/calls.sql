@@ -25,6 +25,7 @@ select postrider.enqueue('letters'::label, 'ida', 'home', '1', delay => '200 day
 select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'Once'::label)
 select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'once'::label)
 select * from postrider.find_duplicate('letters', 'ONCE'::label)
+select (postrider.checked_delivery('letters'::label, 'ida', 'home', '1')).channel
 select postrider.record_delivery('letters', 'ida', 'home', '1', ordering_key => 'Key'::label)
 select postrider.record_deliveries(postrider.new_id(), array(select postrider.make_delivery(postrider.new_id(), 'letters', 'ida', 'home', '1', ordering_key => k.o, dedup_key => k.d, delay => '100 days', max_age => '200 days') from (values ('Key'::label, null::label), ('key', null), (null, 'Once'), (null, 'ONCE'), (null, null)) k (o, d)))
 select postrider.last_unfinished_ordinal('letters', 'key'::label)

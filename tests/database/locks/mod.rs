@@ -1,0 +1,175 @@
+//! A call waits only for a transaction that changes the same thing (guarantee 8). The section "Locks" of docs/sql.md has the
+//! same list for hosts.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use postrider::identity::send_announcement;
+use postrider::queue::{self, Waiting};
+use postrider_actors::DeliveryId;
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
+
+use crate::identity::world::World;
+use crate::queue::asked::name;
+use crate::queue::harness::operator;
+use support::eventually;
+
+pub const SITE: &str = include_str!("site.sql");
+
+/// Each public call, with the things that it locks. Two calls may wait for each other only if they share one.
+const CALLS: [(&str, &[&str]); 20] = [
+    ("send_mail('{ada@rcpt.example}', 'Hi', 'Hello')", &[]),
+    ("send_email('ada@rcpt.example', 'address_added', '{\"handle\": \"ada\", \"page\": \"https://id.example\"}')", &[]),
+    ("send_webhook('acme', 'a.b', '{}')", &[]),
+    ("log_out('ada', 'session')", &[]),
+    ("log_out_client('shop', 'https://shop.example/out', 'ada')", &[]),
+    ("enqueue('letters', 'ada', 'home', '1')", &[]),
+    ("results(postrider.last_delivery_ids())", &[]),
+    ("send_webhook('globex', 'a.b', '{}')", &["ordered endpoint"]),
+    ("tell_streams('session-revoked', 'ada')", &["subject at a stream"]),
+    ("enqueue('letters', 'ada', 'home', '1', ordering_key => 'k')", &["ordering key"]),
+    ("send_mail('{ada@rcpt.example}', 'Code', '2', dedup_key => 'code')", &["waiting mail"]),
+    ("send_mail('{ada@rcpt.example}', 'Code', '2', dedup_key => 'code', replace => true)", &["waiting mail"]),
+    ("put_account('bob', 'bob', 'bob@rcpt.example', 'Bob')", &["bob"]),
+    ("put_account('bob', 'robert', 'bob@rcpt.example')", &["bob", "bob's name"]),
+    ("put_group('cooks', 'chefs')", &["cooks"]),
+    ("put_member('cooks', 'bob')", &["bob", "cooks"]),
+    ("remove_member('bakers', 'ada')", &["ada", "bakers"]),
+    ("remove_group('bakers')", &["bakers", "bakers' name"]),
+    ("remove_account('cy')", &["cy's name", "bakers"]),
+    ("erase('ada')", &["ada", "ada's name", "bakers", "waiting mail"]),
+];
+
+/// Calls that change nothing lock nothing. They wait for a transaction that changes the same thing, and may then have to undo that.
+const UNCHANGED: [(&str, &[&str]); 4] = [
+    ("put_account('ada', 'ada', 'ada@rcpt.example')", &["ada's name"]),
+    ("put_group('bakers', 'bakers')", &["bakers' name"]),
+    ("put_member('bakers', 'ada')", &["bakers"]),
+    ("remove_member('cooks', 'ada')", &[]),
+];
+
+/// An operator's acts, in the same way. An announcement keeps its accounts from being renamed or removed.
+const ACTS: [(&str, &[&str]); 8] = [
+    ("hold an owner", &[]),
+    ("release an owner", &[]),
+    ("hold a channel", &[]),
+    ("make due", &[]),
+    ("change an endpoint", &[]),
+    ("cancel a mail", &["waiting mail"]),
+    ("cancel a webhook", &["ordered endpoint"]),
+    ("announce", &["ada's name", "bob's name", "cy's name"]),
+];
+
+async fn run(connection: &mut PgConnection, statements: &str) -> Result<(), sqlx::Error> {
+    sqlx::raw_sql(AssertSqlSafe(statements)).execute(connection).await.map(drop)
+}
+
+async fn until_somebody_waits(world: &World) {
+    let waits =
+        "select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')";
+    let waits = async || sqlx::query_scalar(waits).fetch_one(world.pool()).await.unwrap();
+    eventually(Duration::from_secs(60), "a session waits", waits).await;
+}
+
+async fn act(world: &World, transaction: &mut PgConnection, act: &str) {
+    let (webhook, endpoint, by) = (&name("webhook"), "00000000-0000-0000-0000-000000000002", &operator());
+    let waiting = async |channel| {
+        let id = sqlx::query_scalar("select id from postrider.deliveries where channel = $1").bind(channel);
+        DeliveryId::from_uuid(id.fetch_one(world.pool()).await.unwrap())
+    };
+    match act {
+        "hold an owner" => assert!(queue::hold(transaction, webhook, endpoint, by).await.unwrap()),
+        "release an owner" => {
+            queue::hold(&mut world.connect().await, webhook, endpoint, by).await.unwrap();
+            assert!(queue::release(transaction, webhook, endpoint, by).await.unwrap());
+        }
+        "hold a channel" => assert!(queue::hold_channel(transaction, &name("email"), by).await.unwrap()),
+        "make due" => _ = queue::make_all_due(transaction, webhook, None, Waiting::All, by).await.unwrap(),
+        "change an endpoint" => {
+            run(transaction, "update postrider.webhook_endpoints set url = url || '/new'").await.unwrap()
+        }
+        "cancel a mail" => queue::cancel(transaction, waiting("email").await, by).await.unwrap(),
+        "cancel a webhook" => queue::cancel(transaction, waiting("webhook").await, by).await.unwrap(),
+        "announce" => {
+            _ = send_announcement(transaction, &world.recorder, world.draft(true).await, &mut |_| ()).await.unwrap()
+        }
+        call => run(transaction, &format!("select postrider.{call}")).await.unwrap(),
+    }
+}
+
+#[tokio::test]
+async fn a_call_waits_only_for_a_transaction_that_has_locked_the_same_thing() {
+    let world = World::new().await;
+    let (first, second) = (&mut world.connect().await, &mut world.connect().await);
+    run(first, SITE).await.unwrap();
+    run(second, "set lock_timeout = '50ms'").await.unwrap();
+    let (mut unexpected, mut met) = (Vec::new(), BTreeSet::new());
+    for (open, locked) in CALLS.into_iter().chain(ACTS).chain(UNCHANGED.map(|(call, _)| (call, &[][..]))) {
+        let mut transaction = first.begin().await.unwrap();
+        act(&world, &mut transaction, open).await;
+        for (call, needed) in CALLS.into_iter().chain(UNCHANGED) {
+            let answer = run(second, &format!("begin; select postrider.{call}")).await;
+            run(second, "rollback").await.unwrap();
+            let Err(error) = answer else { continue };
+            assert_eq!(error.as_database_error().unwrap().code().unwrap(), "55P03", "{call}: {error}");
+            let shared: Vec<_> = needed.iter().filter(|thing| locked.contains(thing)).collect();
+            unexpected.extend(shared.is_empty().then(|| format!("{call} waits for {open}")));
+            met.extend(shared);
+        }
+        transaction.rollback().await.unwrap();
+    }
+    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
+    assert_eq!(
+        met,
+        CALLS.iter().flat_map(|(_, things)| *things).collect(),
+        "the list names locks that nothing waits for"
+    );
+}
+
+/// The removal begins after each of the login's calls in turn. With two destinations, each group has two keys.
+#[tokio::test]
+async fn a_login_that_changes_its_groups_in_sorted_order_does_not_deadlock_with_a_removal() {
+    let joins = ["bakers", "cooks", "millers", "weavers"].map(|group| format!("put_member('{group}', 'bob')"));
+    let moves = ["remove_member('bakers', 'cy')", "put_member('cooks', 'cy')"].map(String::from);
+    let rename = "put_account('cy', 'cy', 'cy@rcpt.example'), postrider.put_group('bakers', 'Bakers')";
+    let renames = [rename, "put_member('cooks', 'cy')"].map(String::from);
+    let world = World::new().await;
+    let (login, removal) = (&mut world.connect().await, &mut world.connect().await);
+    run(login, SITE).await.unwrap();
+    run(login, "select postrider.put_member(external_id, 'ada') from postrider_identity.groups").await.unwrap();
+    for (calls, removed) in [(&joins[..], "ada"), (&moves[..], "cy"), (&renames[..], "cy")] {
+        for before in 1..calls.len() {
+            let select =
+                |calls: &[String]| calls.iter().map(|call| format!("select postrider.{call};")).collect::<String>();
+            run(login, &format!("begin; {}", select(&calls[..before]))).await.unwrap();
+            let remove = format!("begin; select postrider.remove_account('{removed}'); rollback");
+            let rest = async {
+                until_somebody_waits(&world).await;
+                run(login, &format!("{} rollback", select(&calls[before..]))).await
+            };
+            tokio::try_join!(run(removal, &remove), rest).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_call_that_would_change_nothing_undoes_a_change_that_commits_meanwhile() {
+    let world = World::new().await;
+    let (first, second) = (&mut world.connect().await, &mut world.connect().await);
+    run(first, SITE).await.unwrap();
+    for (change, call) in [
+        ("put_account('ada', 'ada', 'ada@rcpt.example', active => false)", UNCHANGED[0].0),
+        ("put_account('ada', 'ada', 'new@rcpt.example')", UNCHANGED[0].0),
+        ("remove_member('bakers', 'ada')", UNCHANGED[2].0),
+        ("remove_group('bakers')", UNCHANGED[1].0),
+    ] {
+        run(first, &format!("begin; select postrider.{change}")).await.unwrap();
+        let call =
+            sqlx::query_scalar::<_, bool>(AssertSqlSafe(format!("select postrider.{call}"))).fetch_one(&mut *second);
+        let commit = async {
+            until_somebody_waits(&world).await;
+            run(first, "commit").await
+        };
+        assert!(tokio::try_join!(call, commit).unwrap().0, "{change}");
+    }
+}
