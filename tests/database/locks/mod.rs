@@ -34,10 +34,10 @@ const CALLS: [(&str, &[&str]); 20] = [
     ("put_account('bob', 'robert', 'bob@rcpt.example')", &["bob", "bob's name"]),
     ("put_group('cooks', 'chefs')", &["cooks"]),
     ("put_member('cooks', 'bob')", &["bob", "cooks"]),
-    ("remove_member('bakers', 'ada')", &["ada", "bakers"]),
+    ("remove_member('bakers', 'ada')", &["bakers"]),
     ("remove_group('bakers')", &["bakers", "bakers' name"]),
     ("remove_account('cy')", &["cy's name", "bakers"]),
-    ("erase('ada')", &["ada", "ada's name", "bakers", "waiting mail"]),
+    ("erase('ada')", &["ada's name", "bakers", "waiting mail"]),
 ];
 
 /// Calls that change nothing lock nothing. They wait for a transaction that changes the same thing, and may then have to undo that.
@@ -130,14 +130,14 @@ async fn a_call_waits_only_for_a_transaction_that_has_locked_the_same_thing() {
 #[tokio::test]
 async fn a_login_that_changes_its_groups_in_sorted_order_does_not_deadlock_with_a_removal() {
     let joins = ["bakers", "cooks", "millers", "weavers"].map(|group| format!("put_member('{group}', 'bob')"));
-    let moves = ["remove_member('bakers', 'cy')", "put_member('cooks', 'cy')"].map(String::from);
-    let rename = "put_account('cy', 'cy', 'cy@rcpt.example'), postrider.put_group('bakers', 'Bakers')";
-    let renames = [rename, "put_member('cooks', 'cy')"].map(String::from);
+    let unchanged = "put_account('cy', 'cy', 'cy@rcpt.example'), postrider.";
+    let others = ["remove_member('bakers', 'cy')", "put_group('bakers', 'Bakers')", "remove_group('bakers')"];
+    let others = others.map(|call| [format!("{unchanged}{call}"), "put_member('cooks', 'cy')".to_owned()]);
     let world = World::new().await;
     let (login, removal) = (&mut world.connect().await, &mut world.connect().await);
     run(login, SITE).await.unwrap();
     run(login, "select postrider.put_member(external_id, 'ada') from postrider_identity.groups").await.unwrap();
-    for (calls, removed) in [(&joins[..], "ada"), (&moves[..], "cy"), (&renames[..], "cy")] {
+    for (calls, removed) in others.iter().map(|calls| (&calls[..], "cy")).chain([(&joins[..], "ada")]) {
         for before in 1..calls.len() {
             let select =
                 |calls: &[String]| calls.iter().map(|call| format!("select postrider.{call};")).collect::<String>();
