@@ -32,6 +32,9 @@ use crate::store::Outage;
 /// The smallest limit of one claim. A claim covers at most one sender's slots, or this many if that is more, so that
 /// one half of the slots can be claimed while the other half is recorded.
 const LEAST_HALF: usize = 50;
+/// A success may wait this long for others, because a statement costs ten times as much as a further row in it. If the process
+/// dies meanwhile, the delivery is sent again.
+const GATHERED_FOR: Duration = Duration::from_millis(100);
 /// Full searches take at most one part in this many of the time.
 const SHARE_OF_SEARCHES: u32 = 20;
 
@@ -67,6 +70,8 @@ pub(crate) struct ClaimerState<E: Send + Sync + 'static> {
     all_again_at: Instant,
     stepping: bool,
     draining: bool,
+    /// An actor has died, and the process may follow. So no outcome waits for others until the next recording.
+    hurries: bool,
     _news: Task,
     _poll: Option<Timer>,
     _retry: Option<Timer>,
@@ -127,6 +132,7 @@ impl<Q: Queue> Actor for Claimer<Q> {
             all_again_at: Instant::now(),
             stepping: false,
             draining: false,
+            hurries: self.calls.ledger.unrecorded() > 0,
             _news: news,
             _poll: None,
             _retry: None,
@@ -156,6 +162,8 @@ impl<Q: Queue> Actor for Claimer<Q> {
             ClaimerMsg::SenderGone { sender, actor } => {
                 if state.sender(sender, actor).is_some() {
                     state.senders.remove(&sender);
+                    state.hurries = true;
+                    state.step_soon();
                 }
             }
             ClaimerMsg::Hint => {
@@ -215,20 +223,41 @@ impl<Q: Queue> Claimer<Q> {
             self.queue.aborted(&self.channel.name, &newly_aborted);
             state.look(Search::Ahead);
         }
+        let gathers_for = self.gather(state);
         if state.recording.wait().is_none() {
             self.give_back(state);
-            self.record(state, Call::Record);
+            if gathers_for.is_none() {
+                self.record(state, Call::Record);
+            }
             if state.claiming.wait().is_none() {
                 self.claim(state);
                 self.record_instead_of_claim(state);
             }
         }
-        let wait = [state.recording.wait(), state.claiming.wait(), again_in].into_iter().flatten().min();
+        let wait = [state.recording.wait(), state.claiming.wait(), again_in, gathers_for].into_iter().flatten().min();
         state._retry = wait.map(|wait| state.me.send_after(wait, ClaimerMsg::Step));
         if state.draining && self.calls.are_drained() {
             let child = ChildId::Claimer(self.channel.name.clone());
             self.supervisor.send(SupervisorMsg::Drained { child, actor: state.me.actor().get_id() });
         }
+    }
+
+    /// Returns how long the outcomes may still wait for others. `None` if they must be recorded now.
+    fn gather(&self, state: &mut ClaimerState<Q::Effect>) -> Option<Duration> {
+        state.hurries &= self.calls.ledger.unrecorded() > 0;
+        if state.draining || state.hurries || state.recording.lasts() {
+            return None;
+        }
+        let mut has_freed = false;
+        let wait = self.calls.ledger.gather(LEAST_HALF.min(self.config.batch.get()), |ended| {
+            let waits = self.queue.lets_wait(&self.channel.name, ended);
+            has_freed |= waits;
+            if waits { GATHERED_FOR } else { Duration::ZERO }
+        });
+        if has_freed {
+            self.look_again(state);
+        }
+        Some(wait).filter(|wait| !wait.is_zero())
     }
 
     /// Drops outcomes whose lease has ended while the queue was unreachable. They are logged, but not counted as lost

@@ -26,6 +26,8 @@ pub(crate) struct Unrecorded<E> {
     pub(crate) lease_ends: Instant,
     /// The sender whose slot it takes up.
     pub(crate) sender: Arc<dyn Slots<E>>,
+    /// `None` until the claimer has [seen](Ledger::gather) it.
+    pub(crate) record_at: Option<Instant>,
 }
 
 pub(crate) struct Ledger<E> {
@@ -141,6 +143,28 @@ impl<E> Ledger<E> {
         }
         let again_in = entries.aborted.iter().map(|(from, _)| *from - now).min();
         Review { newly_aborted: std::mem::take(&mut entries.newly_aborted), lapsed, again_in }
+    }
+
+    /// Gives each new outcome the `wait` until its recording, and frees the slots of those that wait. Returns the time until the
+    /// next recording is due. From `most` outcomes on, none waits and all keep their slots, so a slow queue slows the claims.
+    pub(crate) fn gather(&self, most: usize, mut wait: impl FnMut(&Ended<E>) -> Duration) -> Duration {
+        let (now, mut entries) = (Instant::now(), self.entries());
+        if entries.unrecorded.len() >= most {
+            return Duration::ZERO;
+        }
+        let mut freed = Vec::new();
+        for one in entries.unrecorded.iter_mut().filter(|one| one.record_at.is_none()) {
+            let wait = wait(&one.ended);
+            one.record_at = Some(now + wait);
+            freed.extend((!wait.is_zero()).then(|| (Arc::clone(&one.sender), one.ended.token)));
+        }
+        let due = entries.unrecorded.iter().filter_map(|one| one.record_at).min();
+        // A dead sender drops its message, which can enter leases here.
+        drop(entries);
+        for own in freed.chunk_by(|(one, _), (other, _)| Arc::ptr_eq(one, other)) {
+            own[0].0.free(own.iter().map(|(_, token)| *token).collect(), Vec::new());
+        }
+        due.map_or(Duration::ZERO, |at| at - now)
     }
 
     /// Takes the leases whose attempts never began. If giving them back fails, the queue tries again or they run out.

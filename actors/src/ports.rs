@@ -224,6 +224,14 @@ pub trait Queue: Send + Sync + 'static {
         false
     }
 
+    /// Whether an outcome may wait a moment to be recorded together with later ones. If so, its slot is free at once, and the
+    /// queue has freed whatever else it counts for the attempt.
+    #[doc(hidden)]
+    fn lets_wait(&self, channel: &ChannelName, ended: &Ended<Self::Effect>) -> bool {
+        let _ = (channel, ended);
+        false
+    }
+
     /// Notes attempts with an ordering key that died with their sender, so that limits which this process counts can be
     /// freed at once. The leases must stay. Each outcome follows at its attempt's deadline, as a retry with
     /// [`Reason::SENDER_DIED`](crate::Reason::SENDER_DIED).

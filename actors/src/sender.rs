@@ -246,7 +246,7 @@ impl<E: Send + Sync + 'static> Slot<E> {
         let sent_in = self.sending_since.map(|since| since.elapsed());
         let timing = Timing { picked_up_after: self.picked_up_after, sent_in };
         let ended = Ended { effect, timing, ..self.granted.lease.ended(verdict) };
-        Unrecorded { ended, lease_ends: self.running.lease_ends(), sender: Arc::clone(&self.me) as _ }
+        Unrecorded { ended, lease_ends: self.running.lease_ends(), sender: Arc::clone(&self.me) as _, record_at: None }
     }
 }
 

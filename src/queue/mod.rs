@@ -287,7 +287,7 @@ impl PgQueue {
             let failed = |error| queue_error(during, error);
             let mut connection = acquire(&self.pool, &self.kept).await.map_err(failed)?;
             let backend = Backend::of(&mut connection).await.map_err(failed)?;
-            Ok(ConnectionGuard::new(BorrowedConnection::Pooled(connection), backend, during, self.pool.clone()))
+            Ok(ConnectionGuard::new(BorrowedConnection::Pooled(connection), Some(backend), during, self.pool.clone()))
         })
     }
 
@@ -374,6 +374,11 @@ impl Queue for PgQueue {
 
     fn keeps(&self, token: ClaimToken) -> bool {
         self.locked.keeps(token)
+    }
+
+    fn lets_wait(&self, channel: &ChannelName, ended: &Ended<Effect>) -> bool {
+        !ended.effect.as_ref().is_some_and(Effect::has_closure)
+            && self.channel(channel).scheduler(|scheduler, now| scheduler.lets_wait(ended, now))
     }
 
     fn aborted(&self, channel: &ChannelName, tokens: &[ClaimToken]) {

@@ -196,6 +196,10 @@ impl Queue for Watched {
         Ok((recorded, successors))
     }
 
+    fn lets_wait(&self, channel: &ChannelName, ended: &Ended<Effect>) -> bool {
+        self.queue.lets_wait(channel, ended)
+    }
+
     fn aborted(&self, channel: &ChannelName, tokens: &[ClaimToken]) {
         self.queue.aborted(channel, tokens);
     }

@@ -106,6 +106,13 @@ impl Queue for SimQueue {
         Ok(leases)
     }
 
+    /// Half of the successes, so that both kinds meet every fault.
+    fn lets_wait(&self, _: &ChannelName, ended: &Ended<MarkEffect>) -> bool {
+        ended.verdict == postrider_actors::Verdict::Succeeded
+            && !ended.ordered
+            && ended.delivery.as_uuid().as_u128().is_multiple_of(2)
+    }
+
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
         Ok(self.record_with(channel, ended, RecordOptions::default()).await?.0)
     }

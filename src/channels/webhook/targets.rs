@@ -67,7 +67,7 @@ impl Targets {
         if let Some(target) = self.kept(id, asked_at, age) {
             return Ok(Some(target));
         }
-        let mut reading = self.reads.connection().await?;
+        let mut reading = self.reads.for_one_select().await?;
         let (wanted, now): (Vec<_>, _) = (self.known().wanted.drain().map(|id| id.0).collect(), Instant::now());
         let targets = read(reading.get()?, &wanted).await;
         let targets: Vec<Arc<Target>> = reading.end(targets)?.into_iter().map(Arc::new).collect();

@@ -153,7 +153,8 @@ impl Standby {
         let connected = timeout(self.longest().min(COMMIT_TIMEOUT / 2), connecting).await;
         let (backend, connection) =
             connected.unwrap_or(Err(sqlx::Error::PoolTimedOut)).map_err(|error| queue_error(DURING, error))?;
-        let mut held = ConnectionGuard::new(BorrowedConnection::Pooled(connection), backend, DURING, self.pool.clone());
+        let mut held =
+            ConnectionGuard::new(BorrowedConnection::Pooled(connection), Some(backend), DURING, self.pool.clone());
         self.state().waits_since.get_or_insert_with(Instant::now);
         let answer = sqlx::raw_sql(COMMIT).execute(held.get()?).await;
         held.end(answer).map(|_| backend.server)

@@ -267,7 +267,7 @@ impl PgQueue {
         (connected.set_up_for, connected.plans, connected.used) = (of, plans, Instant::now());
         let backend = connected.backend;
         let lent = BorrowedConnection::OfChannel(connected, Arc::clone(&self.kept));
-        Ok(ConnectionGuard::new(lent, backend, of.during(), self.pool.clone()))
+        Ok(ConnectionGuard::new(lent, Some(backend), of.during(), self.pool.clone()))
     }
 
     async fn connect(&self, of: ConnectionKey) -> Result<ChannelConnection, sqlx::Error> {

@@ -30,7 +30,8 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(in crate::queue) struct ConnectionGuard {
     lent: Option<BorrowedConnection>,
-    backend: Backend,
+    /// `None` for one statement that only reads, because its timeout ends it for certain.
+    backend: Option<Backend>,
     during: &'static str,
     pool: PgPool,
     answered: bool,
@@ -71,7 +72,7 @@ impl BorrowedConnection {
 impl ConnectionGuard {
     pub(in crate::queue) fn new(
         lent: BorrowedConnection,
-        backend: Backend,
+        backend: Option<Backend>,
         during: &'static str,
         pool: PgPool,
     ) -> Self {
@@ -115,8 +116,10 @@ impl Drop for ConnectionGuard {
 
 /// Closes the connection when the server has ended its call, as the connection's answer or the server's list of
 /// sessions shows, and after [`LONGEST_WAIT`] at the latest.
-async fn close_when_ended(mut lent: BorrowedConnection, backend: Backend, pool: PgPool) {
+async fn close_when_ended(mut lent: BorrowedConnection, backend: Option<Backend>, pool: PgPool) {
     let is_gone = async {
+        // A statement has as long as a call has to get its connection.
+        let Some(backend) = backend else { return sleep(pool.options().get_acquire_timeout()).await };
         let mut pause = sleep(UNTIL_ASKED);
         loop {
             pause.await;

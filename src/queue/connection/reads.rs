@@ -7,7 +7,8 @@ use postrider_actors::QueueError;
 use sqlx::{PgConnection, PgPool};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::queue::connection::guard::ConnectionGuard;
+use crate::queue::connection::acquire::acquire;
+use crate::queue::connection::guard::{BorrowedConnection, ConnectionGuard};
 use crate::queue::{PgQueue, queue_error};
 
 /// The most connections of the actors' pool that all transports together may hold at once.
@@ -45,6 +46,14 @@ impl Reads {
     pub async fn connection(&self) -> Result<Reading, QueueError> {
         let permit = self.permit().await?;
         Ok(Reading { held: self.queue.connection(DURING).await?, _permit: permit })
+    }
+
+    /// Like [`connection`](Self::connection), for one statement that writes nothing. It saves the statement that identifies the session.
+    pub(crate) async fn for_one_select(&self) -> Result<Reading, QueueError> {
+        let (permit, PgQueue { pool, kept, .. }) = (self.permit().await?, &self.queue);
+        let connection = Box::pin(acquire(pool, kept)).await.map_err(|error| queue_error(DURING, error))?;
+        let held = ConnectionGuard::new(BorrowedConnection::Pooled(connection), None, DURING, pool.clone());
+        Ok(Reading { held, _permit: permit })
     }
 
     pub(in crate::queue) async fn permit(&self) -> Result<OwnedSemaphorePermit, QueueError> {

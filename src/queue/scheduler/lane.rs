@@ -53,7 +53,7 @@ pub(in crate::queue) struct Lane {
     /// The owner's own rate, which replaces that of the channel's limits unless it `only_lowers`.
     pub(in crate::queue) per_second: Option<NonZeroU32>,
     pub(in crate::queue) only_lowers: bool,
-    /// Its attempts in all replicas, if they are counted.
+    /// The owner's attempts in all replicas, if they are counted.
     pub(in crate::queue) under_way: u32,
     /// Due test messages, which pass a hold.
     pub(in crate::queue) tests: Vec<Uuid>,
@@ -65,7 +65,7 @@ pub(in crate::queue) struct Turn {
     /// The time until its next turn.
     pub(in crate::queue) wait: Duration,
     pub(in crate::queue) stands: bool,
-    /// Its slow start begins now.
+    /// The slow start begins now.
     pub(in crate::queue) resumes: bool,
     pub(in crate::queue) begun: u32,
     pub(in crate::queue) tokens: f64,

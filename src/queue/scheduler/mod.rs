@@ -100,7 +100,7 @@ impl Scheduler {
         let owners: Vec<_> = claimed.iter().map(|one| self.turns.add_attempt(&one.lease.delivery.owner)).collect();
         let begin = |(Claimed { lease: mut granted, facts }, owner): (Claimed, Arc<str>)| {
             let destination = granted.delivery.destination.clone();
-            let began = self.turns.begin(&owner, &destination, now + lease);
+            let began = self.turns.begin(&owner, &destination);
             if self.turns.receiver(&owner).is_some_and(|receiver| receiver.is_spared()) {
                 // The wait of a probe says nothing about this process, and must not raise the alert for slow claims.
                 granted.waited = Duration::ZERO;
@@ -150,8 +150,9 @@ impl Scheduler {
             if let (Verdict::Retry { reason: Reason::SENDER_DIED, .. }, Some(attempt)) =
                 (one.verdict, self.attempts.get(&one.token))
             {
-                // The delivery has kept its place.
+                // The delivery has kept its place. A claim that is under way may deal its slot, so the owners go back at once.
                 self.cursors.go_back(Some(attempt.facts.ready_at), true);
+                self.turns.go_back(Some(attempt.facts.ready_at));
             }
             self.free_slot(one.token, Some((one.verdict, one.timing.sent_in.unwrap_or_default())), now);
             // No sooner, because the next suspect may end this process before the outcome is written.
@@ -162,6 +163,25 @@ impl Scheduler {
         let leases = if successors.is_empty() { Vec::new() } else { self.begin(successors, lease, now) };
         self.look_at_next_turn(now);
         leases
+    }
+
+    /// Frees the slot of a success before it is recorded, unless other deliveries or replicas wait for that recording, as a
+    /// person's next mail would.
+    pub(super) fn lets_wait<E>(&mut self, ended: &Ended<E>, now: Instant) -> bool {
+        let Policy { limits, adapts, .. } = self.policy;
+        let waits = adapts
+            && limits.owner_in_flight.or(limits.hold_after).is_none()
+            && ended.verdict == Verdict::Succeeded
+            && !ended.ordered
+            && self.attempts.get(&ended.token).is_some_and(|attempt| !attempt.facts.is_suspect)
+            && !self.turns.receiver(&ended.owner).is_some_and(|receiver| receiver.is_spared());
+        if waits {
+            self.free_slot(ended.token, Some((ended.verdict, ended.timing.sent_in.unwrap_or_default())), now);
+            if self.turns.must_yield(&ended.owner) {
+                self.look_in(Duration::ZERO, now);
+            }
+        }
+        waits
     }
 
     /// Gives an attempt's slot to another delivery of its owner. Without a verdict, the window keeps its size.

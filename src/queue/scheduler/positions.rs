@@ -95,7 +95,7 @@ impl Sweep {
     }
 }
 
-/// A walk along the line of an owner of which only some deliveries may go. At its end it goes on with new ones, and later starts
+/// A walk along the line of an owner if only some of its deliveries may go. At its end it goes on with new ones, and later starts
 /// over, for those that were committed late or have waited long enough.
 #[derive(Debug, Default)]
 pub(super) struct Lap {

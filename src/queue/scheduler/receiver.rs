@@ -121,7 +121,7 @@ pub(super) struct Receiver {
     pub(super) compared_at: Option<Instant>,
     dead: Option<Dead>,
     pub(super) lap: Lap,
-    /// Its last turn went to a probe.
+    /// The owner's last turn went to a probe.
     was_probed: bool,
 }
 
@@ -130,8 +130,9 @@ struct Dead {
     destination: Arc<str>,
     tried_at: Instant,
     probe_at: Instant,
-    /// The end of its Retry-After.
-    asked_until: Instant,
+    /// The end of the wait after its last real answer.
+    rests_until: Instant,
+    under_way: u32,
 }
 
 impl Receiver {
@@ -153,10 +154,10 @@ impl Receiver {
     }
 
     /// `under_way` includes the attempt that begins.
-    pub(super) fn begin(&mut self, destination: &str, under_way: u32, lease_ends: Instant) -> Began {
+    pub(super) fn begin(&mut self, destination: &str, under_way: u32) -> Began {
         let mut began = self.window.begin(under_way);
         if let Some(dead) = self.dead(destination) {
-            (began.condition, dead.probe_at) = (Condition::Silent, lease_ends);
+            (began.condition, dead.under_way) = (Condition::Silent, dead.under_way + 1);
         }
         began
     }
@@ -191,13 +192,12 @@ impl Receiver {
         now: Instant,
     ) {
         if let Some(dead) = self.dead(destination) {
-            if let Some((Verdict::Retry { owner_waits: Some(asked), .. }, _)) = end {
-                dead.asked_until = now + asked.min(LONGEST_WAIT);
+            // An expired delivery has tested nothing, so the next probe need not wait for it.
+            if let Some((verdict, _)) = end.filter(|(verdict, _)| Answer::of(verdict) != Answer::NotAsked) {
+                let asked = if let Verdict::Retry { owner_waits, .. } = verdict { owner_waits } else { None };
+                dead.rests_until = now + asked.unwrap_or_default().clamp(BETWEEN_PROBES, LONGEST_WAIT);
             }
-            // An expired delivery has tested nothing, so the next probe may follow at once.
-            let was_asked = end.is_some_and(|(verdict, _)| Answer::of(&verdict) != Answer::NotAsked);
-            (dead.tried_at, dead.probe_at) =
-                (now, dead.asked_until.max(if was_asked { now + BETWEEN_PROBES } else { now }));
+            (dead.tried_at, dead.probe_at, dead.under_way) = (now, dead.rests_until, dead.under_way.saturating_sub(1));
         } else if let Some((verdict, took)) = end {
             self.window.end(began, &verdict, took, largest);
         }
@@ -212,7 +212,13 @@ impl Receiver {
     /// Starts afresh without the destination that is down, unless that has answered meanwhile.
     pub(super) fn set_aside(&mut self, now: Instant) {
         if let Some(destination) = self.down(now).cloned() {
-            self.dead = Some(Dead { destination, tried_at: now, probe_at: now + BETWEEN_PROBES, asked_until: now });
+            self.dead = Some(Dead {
+                destination,
+                tried_at: now,
+                probe_at: now + BETWEEN_PROBES,
+                rests_until: now,
+                under_way: 0,
+            });
             (self.doubted, self.streak.failures) = (None, None);
             self.window.start_afresh();
         }
@@ -235,7 +241,10 @@ impl Receiver {
         may_hang: bool,
         now: Instant,
     ) -> Option<Choice> {
-        let until_dead = self.dead.as_ref().map(|dead| if may_hang { dead.probe_at - now } else { BETWEEN_PROBES });
+        let until_dead = self
+            .dead
+            .as_ref()
+            .map(|dead| if may_hang && dead.under_way == 0 { dead.probe_at - now } else { BETWEEN_PROBES });
         // The probes would go to the dead destination, and say nothing about the other. So its retries go as usual.
         allowance.until_retry.take_if(|_| until_dead.is_some());
         allowance.wait = until_dead.or(allowance.until_retry)?;

@@ -18,7 +18,7 @@ pub(in crate::queue) const ROWS: usize = 256;
 /// The newest deliveries of an owner whose destinations are compared.
 pub(in crate::queue) const COMPARED: usize = 64;
 
-/// In the order in which a claim runs them. Most claims need only `Take`, or `Find` and `Take`.
+/// A claim runs them in this order. Most claims need only `Take`, or `Find` and `Take`.
 #[derive(Debug)]
 pub(in crate::queue) enum Statement {
     /// Reads the newest due deliveries, back to `from`, and skips those whose body has more bytes than `largest`.
@@ -169,7 +169,7 @@ pub(in crate::queue) struct Claimed {
 pub(in crate::queue) struct RowFacts {
     pub(in crate::queue) ready_at: DateTime<Utc>,
     pub(in crate::queue) claimed_at: DateTime<Utc>,
-    /// Its last two leases ran out.
+    /// The delivery's last two leases ran out.
     pub(in crate::queue) is_suspect: bool,
     /// These three are read only if the owners are people.
     pub(in crate::queue) body_bytes: i32,

@@ -279,7 +279,7 @@ impl Turns {
 /// Asking receivers, and counting their attempts.
 impl Turns {
     pub(super) fn receiver(&mut self, owner: &str) -> Option<&mut Receiver> {
-        self.owners.get_mut(owner).map(|owner| &mut owner.receiver)
+        self.owners.get_mut(owner).or_else(|| self.idle.get_mut(owner)).map(|owner| &mut owner.receiver)
     }
 
     /// The owners in line whose destination is down, each with that destination.
@@ -313,9 +313,9 @@ impl Turns {
     }
 
     /// Begins an attempt that was added.
-    pub(super) fn begin(&mut self, name: &str, destination: &str, lease_ends: Instant) -> Option<Began> {
+    pub(super) fn begin(&mut self, name: &str, destination: &str) -> Option<Began> {
         let owner = self.owners.get_mut(name)?;
-        let began = owner.receiver.begin(destination, owner.under_way, lease_ends);
+        let began = owner.receiver.begin(destination, owner.under_way);
         self.load[began.condition as usize] += 1;
         Some(began)
     }

@@ -124,3 +124,21 @@ async fn keys_that_wait_after_a_senders_death_leave_the_window_to_other_keys() {
     site.kill_the_senders_after(4).await;
     eventually(SOON, "the other keys are sent", async || ids.iter().all(|id| site.script.sent(*id) == 1)).await;
 }
+
+#[tokio::test]
+async fn successes_free_their_slots_before_one_statement_records_them_and_a_shutdown_loses_none() {
+    let site = Site::start(1, 0, 0, Outcome::Succeeded).await;
+    let number =
+        async |query| sqlx::query_scalar::<_, i64>(query).fetch_one(site.postgres.database.pool()).await.unwrap();
+    let largest = "select coalesce(max(n), 0)
+                     from (select count(*) from postrider.deliveries where status = 'succeeded' group by status_since) s (n)";
+    let mut asked = 0;
+    eventually(SOON, "one statement records more outcomes than there are slots", async || {
+        asked += site.postgres.ask("laws", vec![delivery("healthy", "subject"); 10]).await.len();
+        number(largest).await > 2
+    })
+    .await;
+    eventually(SOON, "all are sent", async || site.script.log().len() == asked).await;
+    site.subsystem.shut_down().await;
+    assert_eq!(number("select count(*) from postrider.deliveries where status <> 'succeeded'").await, 0);
+}
