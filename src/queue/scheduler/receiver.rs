@@ -157,7 +157,7 @@ impl Receiver {
     pub(super) fn begin(&mut self, destination: &str, under_way: u32) -> Began {
         let mut began = self.window.begin(under_way);
         if let Some(dead) = self.dead(destination) {
-            (began.condition, dead.under_way) = (Condition::Silent, dead.under_way + 1);
+            (began.condition, began.is_probe, dead.under_way) = (Condition::Silent, true, dead.under_way + 1);
         }
         began
     }
@@ -197,7 +197,8 @@ impl Receiver {
                 let asked = if let Verdict::Retry { owner_waits, .. } = verdict { owner_waits } else { None };
                 dead.rests_until = now + asked.unwrap_or_default().clamp(BETWEEN_PROBES, LONGEST_WAIT);
             }
-            (dead.tried_at, dead.probe_at, dead.under_way) = (now, dead.rests_until, dead.under_way.saturating_sub(1));
+            (dead.tried_at, dead.probe_at) = (now, dead.rests_until);
+            dead.under_way = dead.under_way.saturating_sub(began.is_probe.into());
         } else if let Some((verdict, took)) = end {
             self.window.end(began, &verdict, took, largest);
         }

@@ -284,7 +284,8 @@ impl Turns {
 
     /// The owners in line whose destination is down, each with that destination.
     pub(super) fn doubted_destinations(&mut self, now: Instant) -> Vec<(Arc<str>, Arc<str>)> {
-        let waiting = self.owners.iter_mut().filter(|(_, owner)| owner.waiting.is_some());
+        let adapts = self.policy.adapts;
+        let waiting = self.owners.iter_mut().filter(|(_, owner)| adapts && owner.waiting.is_some());
         let doubted = waiting.filter_map(|(name, owner)| Some((name, owner.receiver.down(now).cloned()?, owner)));
         let mut doubted: Vec<_> = doubted.collect();
         doubted.sort_by_key(|(.., owner)| owner.receiver.compared_at);

@@ -40,6 +40,8 @@ pub(super) struct Began {
     /// At least half of it was in use, so a success says something about its size.
     was_used: bool,
     pub(super) condition: Condition,
+    /// Its destination counted as dead then.
+    pub(super) is_probe: bool,
 }
 
 impl Default for Window {
@@ -66,7 +68,7 @@ impl Window {
 
     /// `under_way` includes the attempt that begins.
     pub(super) const fn begin(&self, under_way: u32) -> Began {
-        Began { falls: self.falls, was_used: under_way >= self.size() / 2, condition: self.condition }
+        Began { falls: self.falls, was_used: under_way >= self.size() / 2, condition: self.condition, is_probe: false }
     }
 
     /// The window doubles with each round of successes, and after its first fall it grows by one. Attempts that began
