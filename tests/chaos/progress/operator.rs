@@ -64,14 +64,15 @@ async fn hold(world: &World, receiver: usize, time: Duration) -> Fallible<()> {
 }
 
 /// Makes the waiting deliveries two days older, as if the hold had lasted that long. A maximum age of seconds would
-/// instead expire deliveries whenever the machine is busy.
+/// instead expire deliveries whenever the machine is busy. The removal of an endpoint may have ended the hold.
 async fn age(world: &World, channel: &ChannelName, owner: &str) -> Fallible<u64> {
     let age = sqlx::query(
         "update postrider.deliveries
             set created_at = created_at - interval '2 days', status_since = status_since - interval '2 days'
           where id in (select id from postrider.deliveries
                         where channel = $1 and owner = $2 and status = 'pending' and claim_token is null
-                          for update skip locked)",
+                          for update skip locked)
+            and exists (select from postrider.delivery_holds where channel = $1 and owner = $2)",
     );
     Ok(age.bind(channel.as_str()).bind(owner).execute(&world.pool).await?.rows_affected())
 }
