@@ -40,7 +40,7 @@ pub(super) struct Began {
     /// At least half of it was in use, so a success says something about its size.
     was_used: bool,
     pub(super) condition: Condition,
-    /// Its destination counted as dead then.
+    /// The attempt went to a destination that counted as dead.
     pub(super) is_probe: bool,
 }
 

@@ -52,14 +52,14 @@ impl World {
         arrivals
     }
 
-    /// The time by which a message must have had its first attempt. `None` if its receiver is never there for it.
+    /// The deadline for a message's first attempt. `None` if its receiver is never there for it.
     fn first_attempt_by(&self, id: usize, run: &Run) -> Option<Duration> {
         let message = &self.messages[id];
         let receiver = &self.receivers[message.owner];
         let mut from =
             message.after.map_or(Some(message.committed), |before| arrival(&run.sent[before]))?.max(message.committed);
         let siblings = receiver.messages;
-        // Its owner's other messages may come first, with a retry each, at the pace that the receiver has shown.
+        // The owner's other messages may come first, with a retry each, at the pace that the receiver has shown.
         let is_overloaded = receiver.fault.as_ref().is_some_and(|(fault, _)| *fault != Fault::Broken)
             || receiver.new_url_down.is_some();
         let each = (receiver.takes + Duration::from_millis(10)) / if is_overloaded { 3 } else { 4 };
