@@ -106,7 +106,7 @@ impl Primary {
     pub(crate) fn keep_no_connections(&self) {
         self.keeper.keeps_none.store(true, std::sync::atomic::Ordering::Relaxed);
         if let Some(pools) = &self.keeper.pools {
-            pools.lock().unwrap_or_else(PoisonError::into_inner).iter().for_each(drop_idle);
+            pools.lock().unwrap_or_else(PoisonError::into_inner).iter().for_each(pools::empty);
         }
     }
 

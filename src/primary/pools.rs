@@ -43,6 +43,23 @@ pub(crate) fn drop_idle(pool: &PgPool) {
     }
 }
 
+/// Closes the idle connections of a pool that keeps no more. sqlx tests a connection once more after the pool has agreed to keep it,
+/// so one may still arrive.
+#[cfg(feature = "embed")]
+pub(super) fn empty(pool: &PgPool) {
+    drop_idle(pool);
+    let pool = pool.clone();
+    let late_ones = async move {
+        while pool.size() > 0 {
+            sleep(FRESH).await;
+            if pool.is_closed() { pool.close().await } else { drop_idle(&pool) }
+        }
+    };
+    if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+        runtime.spawn(async { timeout(LONGEST_RELEASE, late_ones).await });
+    }
+}
+
 /// The owner of the pools that a [`Primary`](super::Primary) and its clones create. They follow for as long as it lives.
 #[derive(Default)]
 pub(super) struct Keeper {

@@ -227,6 +227,7 @@ impl PgQueue {
 
     /// Closes the connections that no call uses, without a wait and without a runtime.
     pub(crate) fn drop_idle_connections(&self) {
+        self.kept.is_closed.store(true, Ordering::Relaxed);
         self.kept.idle().clear();
         drop_idle(&self.pool);
     }
