@@ -157,9 +157,7 @@ impl Claiming<'_> {
                 let (found, last) = search::sweep(connection, channel, &after, largest).await?;
                 Report::Swept(found, last)
             }
-            Statement::Compare(owners) => {
-                Report::Compared(search::with_other_destination(connection, channel, &owners).await?)
-            }
+            Statement::Compare(all) => Report::Compared(search::compare(connection, channel, &all).await?),
             Statement::AskLanes(owners) => {
                 let is_counted = self.state.policy.limits.owner_in_flight.is_some();
                 Report::Lanes(lanes::ask(connection, channel, names(&owners), is_counted).await?)

@@ -3,14 +3,12 @@
 //! The [`newest`] due deliveries usually are all that there are. Beside a backlog they are not, and then a [`sweep`] steps
 //! from owner to owner, at a cost that does not depend on the backlog's size.
 
-use std::sync::Arc;
-
 use chrono::{DateTime, Utc};
 use postrider_actors::ChannelName;
 use sqlx::{FromRow, PgConnection, Row};
 
 use crate::queue::rows::unsigned;
-use crate::queue::scheduler::{COMPARED, ChannelFacts, Found, Newest, Position, ROWS};
+use crate::queue::scheduler::{COMPARED, ChannelFacts, Compared, Comparison, Found, Newest, Position, ROWS};
 use crate::queue::sql::{channel_facts, is_paced, is_ready};
 
 pub(in crate::queue) async fn newest(
@@ -91,20 +89,24 @@ pub(in crate::queue) async fn sweep(
     Ok((visited.into_iter().filter_map(due).collect(), last))
 }
 
-/// Selects the owners with another destination than the one beside them, among their newest due deliveries.
-pub(in crate::queue) async fn with_other_destination(
+pub(in crate::queue) async fn compare(
     connection: &mut PgConnection,
     channel: &ChannelName,
-    owners: &[(Arc<str>, Arc<str>)],
-) -> Result<Vec<String>, sqlx::Error> {
-    let (owners, destinations): (Vec<_>, Vec<_>) = owners.iter().map(|(owner, one)| (&**owner, &**one)).unzip();
-    let other = sqlx::query_scalar(concat!(
-        "select o.owner
-           from unnest($2::text[], $3::text[]) as o (owner, destination)
-          where (select bool_or(last.destination <> o.destination)
-                   from (select d.destination from postrider.deliveries d where ",
+    comparisons: &[Comparison],
+) -> Result<Vec<Compared>, sqlx::Error> {
+    let compared = sqlx::query_as(concat!(
+        "select o.owner, bool_or(last.destination <> o.destination) is true, case when count(*) = $5 then min(last.ready_at) end
+           from unnest($2::text[], $3::text[], $4::timestamptz[]) with ordinality as o (owner, destination, before, nth)
+           left join lateral (select d.destination, d.ready_at from postrider.deliveries d where ",
         is_ready!("$1", "o.owner"),
-        " and d.ready_at <= statement_timestamp() order by d.ready_at desc limit $4) last)"
-    ));
-    other.bind(channel.as_str()).bind(owners).bind(destinations).bind(COMPARED as i64).fetch_all(connection).await
+        " and d.ready_at < coalesce(o.before, statement_timestamp()) order by d.ready_at desc limit $5) last on true
+          group by o.nth, o.owner order by o.nth"
+    ))
+    .bind(channel.as_str())
+    .bind(Vec::from_iter(comparisons.iter().map(|one| &*one.owner)))
+    .bind(Vec::from_iter(comparisons.iter().map(|one| &*one.destination)))
+    .bind(Vec::from_iter(comparisons.iter().map(|one| one.before)))
+    .bind(COMPARED as i64);
+    let compared = compared.fetch_all(connection).await?.into_iter();
+    Ok(compared.map(|(owner, has_other, reached)| Compared { owner, has_other, reached }).collect())
 }

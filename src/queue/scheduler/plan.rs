@@ -146,7 +146,7 @@ impl Scheduler {
         Some(match step {
             Step::Find => Statement::Find { from, rows: claim.rows(), largest },
             Step::Sweep => Statement::Sweep { after: self.turns.next_sweep(now)?, largest },
-            Step::Compare if claim.is_full_search => Statement::Compare(some(self.turns.doubted_destinations(now))?),
+            Step::Compare if claim.is_full_search => Statement::Compare(some(self.turns.comparisons(now))?),
             Step::Compare => return None,
             Step::AskLanes => {
                 let owners = some(self.turns.paced(claim.prefer, slots.saturating_add(SPARE), now))?;
@@ -198,7 +198,7 @@ impl Scheduler {
         match report {
             Report::Found(newest) => self.found(claim, newest, now),
             Report::Swept(found, last) => self.turns.swept(&found, last, now - claim.step.1, now),
-            Report::Compared(owners) => owners.iter().for_each(|owner| self.turns.has_other_destination(owner, now)),
+            Report::Compared(all) => all.iter().for_each(|compared| self.turns.compared(compared, now)),
             Report::Lanes(lanes) => {
                 for lane in lanes {
                     self.turns.receiver(&lane.owner).into_iter().for_each(|receiver| receiver.note_lane(&lane));

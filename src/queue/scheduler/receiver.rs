@@ -15,7 +15,7 @@ use postrider_actors::Verdict;
 
 use super::lane::{Allowance, BETWEEN_PROBES, Lane, LaneState};
 use super::positions::Lap;
-use super::statement::{Choice, Chosen};
+use super::statement::{Choice, Chosen, Position};
 use super::window::{Began, Condition, Window};
 use crate::model::answer::Answer;
 
@@ -117,8 +117,8 @@ pub(super) struct Receiver {
     streak: Streak,
     /// The last destination that was down, and how often in a row.
     doubted: Option<(Arc<str>, u32)>,
-    /// When a claim last looked for deliveries to another one.
-    pub(super) compared_at: Option<Instant>,
+    /// When a claim last looked for deliveries to another one, and how far back in the line it came.
+    pub(super) compared: Option<(Instant, Position)>,
     dead: Option<Dead>,
     pub(super) lap: Lap,
     /// The owner's last turn went to a probe.

@@ -15,7 +15,7 @@ pub(in crate::queue) type Position = Option<DateTime<Utc>>;
 /// The deliveries or owners that one search reads.
 pub(in crate::queue) const ROWS: usize = 256;
 
-/// The newest deliveries of an owner whose destinations are compared.
+/// The deliveries that one comparison of destinations reads.
 pub(in crate::queue) const COMPARED: usize = 64;
 
 /// A claim runs them in this order. Most claims need only `Take`, or `Find` and `Take`.
@@ -32,8 +32,7 @@ pub(in crate::queue) enum Statement {
         after: String,
         largest: Option<i32>,
     },
-    /// Selects the owners that have a due delivery to another destination than the one beside them.
-    Compare(Vec<(Arc<str>, Arc<str>)>),
+    Compare(Vec<Comparison>),
     /// Reads and locks lanes. The rest of the claim is one transaction.
     AskLanes(Vec<Arc<str>>),
     /// Fails the expired deliveries of owners that are held automatically.
@@ -52,7 +51,8 @@ pub(in crate::queue) enum Report {
     Found(Newest),
     /// The owners with a due delivery, and the last of all owners that were read, if more may follow.
     Swept(Vec<Found>, Option<String>),
-    Compared(Vec<String>),
+    /// In the order of the comparisons.
+    Compared(Vec<Compared>),
     /// A lane is left out if another session has locked it.
     Lanes(Vec<Lane>),
     Expired(Vec<DeliveryId>),
@@ -88,6 +88,22 @@ pub(in crate::queue) struct Found {
     pub(in crate::queue) last: DateTime<Utc>,
     pub(in crate::queue) seen: u32,
     pub(in crate::queue) is_paced: bool,
+}
+
+/// Asks whether an owner has a delivery to another destination, among the last [`COMPARED`] that were ready `before` a time or now.
+#[derive(Debug)]
+pub(in crate::queue) struct Comparison {
+    pub(in crate::queue) owner: Arc<str>,
+    pub(in crate::queue) destination: Arc<str>,
+    pub(in crate::queue) before: Option<DateTime<Utc>>,
+}
+
+#[derive(Debug)]
+pub(in crate::queue) struct Compared {
+    pub(in crate::queue) owner: String,
+    pub(in crate::queue) has_other: bool,
+    /// The position of the earliest delivery that was read, unless the line begins there.
+    pub(in crate::queue) reached: Position,
 }
 
 #[derive(Debug)]

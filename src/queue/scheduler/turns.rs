@@ -13,7 +13,7 @@ use super::Policy;
 use super::lane::Allowance;
 use super::positions::Sweep;
 use super::receiver::Receiver;
-use super::statement::{Choice, Found, Position, Share};
+use super::statement::{Choice, Compared, Comparison, Found, Position, Share};
 use super::window::{Began, Condition, LARGEST, Window};
 
 /// If more owners than this are in line, the sweep waits, and each owner that was served makes room for the next.
@@ -282,20 +282,24 @@ impl Turns {
         self.owners.get_mut(owner).or_else(|| self.idle.get_mut(owner)).map(|owner| &mut owner.receiver)
     }
 
-    /// The owners in line whose destination is down, each with that destination.
-    pub(super) fn doubted_destinations(&mut self, now: Instant) -> Vec<(Arc<str>, Arc<str>)> {
-        let adapts = self.policy.adapts;
-        let waiting = self.owners.iter_mut().filter(|(_, owner)| adapts && owner.waiting.is_some());
-        let doubted = waiting.filter_map(|(name, owner)| Some((name, owner.receiver.down(now).cloned()?, owner)));
+    /// Looks for another destination of the owners in line whose destination is down: among their newest deliveries, and a step
+    /// further back than last time, because retries can hide it.
+    pub(super) fn comparisons(&mut self, now: Instant) -> Vec<Comparison> {
+        let waiting = self.owners.iter().filter(|(_, owner)| self.policy.adapts && owner.waiting.is_some());
+        let doubted = waiting.filter_map(|(name, one)| Some((one.receiver.compared, name, one.receiver.down(now)?)));
         let mut doubted: Vec<_> = doubted.collect();
-        doubted.sort_by_key(|(.., owner)| owner.receiver.compared_at);
-        doubted.truncate(MOST_COMPARED);
-        doubted.iter_mut().for_each(|(.., owner)| owner.receiver.compared_at = Some(now));
-        doubted.into_iter().map(|(name, down, _)| (Arc::clone(name), down)).collect()
+        doubted.sort();
+        let both = doubted.into_iter().take(MOST_COMPARED).flat_map(|(compared, owner, down)| {
+            let befores = [None].into_iter().chain(compared.and_then(|(_, reached)| reached).map(Some));
+            befores.map(|before| Comparison { owner: Arc::clone(owner), destination: Arc::clone(down), before })
+        });
+        both.collect()
     }
 
-    pub(super) fn has_other_destination(&mut self, owner: &str, now: Instant) {
-        if let Some(Owner { receiver, waiting: Some(waiting), .. }) = self.owners.get_mut(owner) {
+    pub(super) fn compared(&mut self, compared: &Compared, now: Instant) {
+        let Some(Owner { receiver, waiting, .. }) = self.owners.get_mut(compared.owner.as_str()) else { return };
+        receiver.compared = Some((now, compared.reached));
+        if let Some(waiting) = waiting.as_mut().filter(|_| compared.has_other) {
             receiver.set_aside(now);
             (waiting.is_paced, waiting.rests_until) = (true, None);
         }

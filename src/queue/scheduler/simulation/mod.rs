@@ -202,7 +202,9 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
 
 #[test]
 fn no_world_starves_an_owner_or_loses_a_message() {
-    let broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..100), None);
+    let mut broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..100), None);
+    // Here retries to a dead URL hide the only delivery to the new one.
+    broken.extend(check(67_915..67_916, None));
     let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
         format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(12)])
     };

@@ -202,15 +202,7 @@ impl<'a> Table<'a> {
                 let found = firsts.iter().filter(|id| self.rows[**id].ready_at <= self.now).map(|id| self.found(*id));
                 Report::Swept(found.collect(), firsts.get(ROWS - 1).map(|id| name(self.world.messages[*id].owner)))
             }
-            Statement::Compare(owners) => {
-                let has_other = |(owner, down): &&(Arc<str>, Arc<str>)| {
-                    self.ready(&self.by_owner[number(owner)], None)
-                        .rev()
-                        .take(COMPARED)
-                        .any(|id| self.destination(id) != &**down)
-                };
-                Report::Compared(owners.iter().filter(has_other).map(|(owner, _)| owner.to_string()).collect())
-            }
+            Statement::Compare(all) => Report::Compared(all.iter().map(|one| self.compare(one)).collect()),
             Statement::AskLanes(_) if self.asking.is_some() => Report::Lanes(Vec::new()),
             Statement::AskLanes(owners) => {
                 self.asking = Some((replica, owners.iter().map(|owner| number(owner)).collect()));
@@ -259,6 +251,14 @@ impl<'a> Table<'a> {
             per_second: self.world.receivers[owner].per_second.and_then(NonZeroU32::new),
             ..Lane::default()
         }
+    }
+
+    fn compare(&self, Comparison { owner, destination, before }: &Comparison) -> Compared {
+        let position = |id: &usize| time(self.rows[*id].ready_at);
+        let line = self.ready(&self.by_owner[number(owner)], None).rev();
+        let read: Vec<_> = line.filter(|id| before.is_none_or(|before| position(id) < before)).take(COMPARED).collect();
+        let has_other = read.iter().any(|id| self.destination(*id) != &**destination);
+        Compared { owner: owner.to_string(), has_other, reached: read.get(COMPARED - 1).map(position) }
     }
 
     fn probe(&self, owner: &str) -> Probe {
