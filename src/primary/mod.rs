@@ -32,7 +32,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::database_url::{DatabaseUrl, UrlError};
 pub(crate) use self::follow::Server;
-pub(crate) use self::pools::{Adapt, LONGEST_RELEASE, answers, drop_idle};
+pub(crate) use self::pools::{Adapt, LONGEST_RELEASE, answers, drop_idle, is_outside_a_transaction};
 use self::pools::{Keeper, Pools};
 pub use self::search::NoPrimary;
 pub(crate) use self::search::{Unfit, judge};

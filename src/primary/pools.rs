@@ -29,11 +29,14 @@ pub(crate) type Adapt = fn(PgConnectOptions) -> PgConnectOptions;
 
 /// Tests an idle connection.
 pub(crate) async fn answers(connection: &mut PgConnection) -> bool {
-    answers_within(PING_TIMEOUT, connection).await
+    matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(())))
 }
 
-async fn answers_within(deadline: Duration, connection: &mut PgConnection) -> bool {
-    matches!(timeout(deadline, connection.ping()).await, Ok(Ok(())))
+/// Tests a connection that comes back to its pool. If a call is given up during its `begin`, sqlx does not know of the transaction
+/// and leaves it open. Later calls would then commit nothing, and keep their locks.
+pub(crate) async fn is_outside_a_transaction(connection: &mut PgConnection) -> bool {
+    // An empty statement costs no more than a ping, and sqlx then asks the server's own status.
+    matches!(connection.begin_with("").await, Err(sqlx::Error::BeginFailed))
 }
 
 /// Closes the idle connections of a pool. It needs no runtime, so it also works while one ends.
@@ -122,7 +125,9 @@ impl Server {
                 let keeps_none = Arc::clone(&keeps_none);
                 Box::pin(async move {
                     let is_current = || server.is_current(about.age + released.elapsed());
-                    let is_usable = is_current() && answers_within(release_timeout, connection).await && is_current();
+                    let is_usable = is_current()
+                        && timeout(release_timeout, is_outside_a_transaction(connection)).await == Ok(true)
+                        && is_current();
                     Ok(is_usable && !keeps_none.load(Ordering::Relaxed))
                 })
             })

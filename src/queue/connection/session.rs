@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row};
 
-use crate::primary::{LONGEST_RELEASE, Primary, answers};
+use crate::primary::{LONGEST_RELEASE, Primary, answers, is_outside_a_transaction};
 #[cfg(feature = "http")]
 use crate::queue::connection::silence::LONGEST_SILENCE;
 use crate::queue::pooler;
@@ -48,7 +48,9 @@ pub fn connect_options(options: PgConnectOptions) -> PgConnectOptions {
 /// - No commit waits for a standby: one connection confirms them for the whole process.
 pub fn pool_options(queue_timeout: Duration) -> PgPoolOptions {
     let settings = Settings::new(queue_timeout);
-    PgPoolOptions::new().acquire_timeout(queue_timeout).after_connect(move |connection, _| {
+    let options = PgPoolOptions::new()
+        .after_release(|connection, _| Box::pin(async { Ok(is_outside_a_transaction(connection).await) }));
+    options.acquire_timeout(queue_timeout).after_connect(move |connection, _| {
         let settings = settings.clone();
         Box::pin(async move { settings.set_up(connection).await })
     })

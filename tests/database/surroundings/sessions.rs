@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use postrider::primary::Primary;
 use postrider::queue::{connect_options, pool_options};
 use postrider::{Subsystem, SubsystemConfig};
-use sqlx::ConnectOptions;
 use sqlx::postgres::PgConnectOptions;
+use sqlx::{ConnectOptions, Connection, FromRow};
 
 use crate::surroundings::job::{Letters, PATIENCE, host, migrate_and_work};
 use crate::surroundings::settings::set;
@@ -62,5 +63,24 @@ async fn a_search_path_stays_unless_it_names_pg_catalog_behind_another_schema() 
     ] {
         set(&database, &[&format!("search_path = {path}")]).await;
         assert_eq!(show(&database.options(), &["search_path"]).await, [Some(expected.to_owned())], "{path}");
+    }
+}
+
+/// An attempt that ends while it begins to renew its lease leaves such a transaction.
+#[tokio::test]
+async fn a_transaction_that_was_given_up_during_its_begin_reaches_no_later_call() {
+    let database = support::database().await;
+    let primary = Primary::find(database.url().parse().unwrap(), PATIENCE).await.unwrap();
+    let plain = pool_options(PATIENCE).max_connections(1).connect_lazy_with(database.options());
+    for pool in [plain, postrider::queue::pool(&primary, PATIENCE, 1)] {
+        let session = async || {
+            let asked = sqlx::raw_sql("select pg_backend_pid(), now() = statement_timestamp()");
+            <(i32, bool)>::from_row(&asked.fetch_one(&pool).await.unwrap()).unwrap()
+        };
+        assert_eq!(session().await, session().await, "a sound connection is kept");
+        let mut connection = pool.acquire().await.unwrap();
+        tokio::select! { biased; _ = connection.begin() => {}, () = async {} => {} }
+        drop(connection);
+        assert!(session().await.1);
     }
 }
