@@ -245,17 +245,31 @@ async fn a_receiver_that_was_down_and_now_refuses_messages_gets_their_first_atte
 }
 
 /// The old destination fails slowly, so no pause begins.
-#[tokio::test]
-async fn deliveries_to_a_new_destination_do_not_wait_for_the_backlog_of_one_that_is_down() {
-    let postgres = postgres().await;
-    let old = postgres.ask("laws", vec![delivery("moved", "old"); BACKLOG]).await;
-    let script = Script::new(|lease| async move {
+fn only_the_new_destination_answers() -> Script {
+    Script::new(|lease| async move {
         if lease.delivery.destination == "new" {
             return Outcome::Succeeded;
         }
         tokio::time::sleep(Duration::from_secs(2)).await;
         Outcome::retry(Reason::Timeout)
-    });
+    })
+}
+
+#[tokio::test]
+async fn a_delivery_to_a_new_destination_is_found_in_the_middle_of_a_backlog() {
+    let (postgres, script) = (postgres().await, only_the_new_destination_answers());
+    postgres.ask("laws", vec![delivery("moved", "old"); BACKLOG]).await;
+    let new = postgres.ask("laws", vec![NewDelivery::new("moved", "new", &()).unwrap()]).await[0];
+    postgres.ask("laws", vec![delivery("moved", "old"); 100]).await;
+    let subsystem = replica(&postgres, &script).await;
+    eventually(SOON, "it is sent", async || script.sent(new) == 1).await;
+    subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn deliveries_to_a_new_destination_do_not_wait_for_the_backlog_of_one_that_is_down() {
+    let (postgres, script) = (postgres().await, only_the_new_destination_answers());
+    let old = postgres.ask("laws", vec![delivery("moved", "old"); BACKLOG]).await;
     let subsystem = replica(&postgres, &script).await;
     let new = postgres.ask("laws", vec![NewDelivery::new("moved", "new", &()).unwrap(); 100]).await;
     eventually(SOON, "the new ones are sent", async || new.iter().all(|id| script.sent(*id) == 1)).await;
