@@ -61,7 +61,8 @@ pub async fn send_newsletter(world: &World, receiver: usize) {
     );
     let start = world.log.now();
     send.bind(receiver.to_string()).bind(BEFORE_MARK).bind(&marks).execute(&world.pool).await.unwrap();
-    let messages = marks.into_iter().map(|mark| Message { receiver, mark, key: None, commit: start..world.log.now() });
+    let end = world.log.now();
+    let messages = marks.into_iter().map(|mark| Message { receiver, mark, key: None, commit: start..end });
     world.history.borrow_mut().messages.extend(messages);
 }
 

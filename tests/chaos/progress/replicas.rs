@@ -113,7 +113,10 @@ impl Shared<'_> {
         let keys = LinkKeys::new(&[LinkKey::from_bytes(&[3; 32]).unwrap()]).unwrap();
         let links = Links { pages: Pages::new(ISSUER).unwrap(), keys };
         let relay = Relay::parse(&format!("smtp+plain://{}", self.relay)).unwrap();
-        let smtp = (!unlike.no_relay).then(|| Smtp::new(SmtpConfig::new(vec![relay], "id.example")).unwrap());
+        // As in `serve`. A longer time would let the engine cut attempts off before they ask for more.
+        let total_timeout = self.timing.timeout - Duration::from_millis(500);
+        let config = SmtpConfig { total_timeout, ..SmtpConfig::new(vec![relay], "id.example") };
+        let smtp = (!unlike.no_relay).then(|| Smtp::new(config).unwrap());
         let (bulk, mailer) = (self.mailer(&links, smtp.clone()), self.mailer(&links, smtp));
         let channels: Vec<Arc<dyn Channel>> = vec![
             Arc::new(Webhook::new(self.client(), webhook_key(unlike.other_webhook_key))),

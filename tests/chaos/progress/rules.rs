@@ -83,7 +83,8 @@ impl<'a> Seen<'a> {
         let messages = history.messages.iter().filter(|one| one.receiver == receiver);
         let mut messages: Vec<_> =
             messages.map(|one| (one, receipts.iter().position(|receipt| receipt.mark == one.mark))).collect();
-        messages.sort_by_key(|(one, _)| one.commit.end);
+        // The mails of one newsletter have no order, so the first to arrive counts as the first.
+        messages.sort_by_key(|(one, first)| (one.commit.end, first.unwrap_or(usize::MAX)));
         Self { messages, receipts }
     }
 
