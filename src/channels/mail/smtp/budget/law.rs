@@ -191,7 +191,9 @@ impl Law {
         }
         let is_urgent = ticket.priority.is_urgent();
         let is_overdue = is_urgent && now - ticket.since >= HELD_UP_AFTER;
-        let is_held_up = is_overdue || (is_urgent && self.urgent().count() >= BACKLOG);
+        // Recent mail has waited before this attempt.
+        let is_held_up =
+            is_overdue || ticket.priority == Priority::Recent || (is_urgent && self.urgent().count() >= BACKLOG);
         let (held, one_more) = (self.held_until(ticket, now), self.one_more_at(is_held_up));
         if held > now {
             self.pacer.is_needed(now);
