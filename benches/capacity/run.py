@@ -32,7 +32,7 @@ select postrider.send_webhook('customer-' || :customer::int, 'user.updated',
     jsonb_build_object('user', gen_random_uuid(), 'session', gen_random_uuid(), 'name', md5(random()::text),
                        'email', md5(random()::text) || '@rcpt.example', 'changed', array['name', 'email']));
 """
-WEEK = Path(__file__).parents[1] / "figures/week.sql"
+WEEK = "".join((Path(__file__).parents[1] / "history" / name).read_text() for name in ("load.sql", "small.sql"))
 SIZE = """select sum(pg_total_relation_size(oid)) from pg_class
            where relnamespace = 'postrider'::regnamespace and relkind = 'r'"""
 
@@ -79,7 +79,7 @@ class Bench:
                     select gen_random_uuid(), 'customer-' || n, '{self.receiver.url}/' || n, array['*']
                       from generate_series(1, {ENDPOINTS}) as n"""
             )
-            session.run(f"set statement_timeout = '10min'; {WEEK.read_text()}; vacuum analyze")
+            session.run(f"set statement_timeout = '10min'; {WEEK} vacuum analyze")
         # The CPU time and the WAL of cleanup and vacuum for one message, in the latest busy case.
         self.upkeep = (0.0, 0.0)
 

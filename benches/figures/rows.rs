@@ -80,7 +80,7 @@ pub async fn database(all: &[Rows]) -> TestDatabase {
 }
 
 /// A million finished deliveries.
-pub const WEEK: &str = include_str!("week.sql");
+pub const WEEK: &str = concat!(include_str!("../history/load.sql"), include_str!("../history/small.sql"));
 
 /// Creates a database with a [`WEEK`] of history. The first call loads it, and later ones copy it.
 pub async fn database_after_a_week() -> TestDatabase {

@@ -1,4 +1,4 @@
-"""Migrates an empty database, and fills it with a week of successful deliveries. rows.sql describes them.
+"""Migrates an empty database, and fills it with a week of successful deliveries. large.sql describes them.
 
 The webhooks belong to 2,000 endpoints, one for each of `customer-0` to `customer-1999`. A million rows take about 4 GB.
 """
@@ -17,12 +17,9 @@ def load(program: Path, url: str, rows: int, receiver: str) -> None:
     migrate = [str(program), "migrate", "--database-url", url]
     subprocess.run(migrate, env={"POSTRIDER_SETTINGS": os.devnull}, check=True, stdout=subprocess.DEVNULL)
     variables = ["--set=ON_ERROR_STOP=1", f"--set=rows={rows}", f"--set=receiver={receiver}"]
-    files = [f"--file={HERE / name}" for name in ("messages.sql", "rows.sql")]
-    # rows.sql empties the tables, so it must never meet real deliveries.
-    guard = "do $$ begin assert not exists (select from postrider.deliveries), 'the queue is not empty'; end $$"
-    subprocess.run(
-        ["psql", "-qX", *variables, f"--command={guard}", *files, url], check=True, stdout=subprocess.DEVNULL
-    )
+    files = [f"--file={HERE / name}" for name in ("load.sql", "messages.sql", "large.sql")]
+    psql = ["psql", "-qX", *variables, *files, "--command=vacuum analyze", url]
+    subprocess.run(psql, check=True, stdout=subprocess.DEVNULL)
 
 
 def main() -> None:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Times each kind of search on the admin page and in the HTTP API beside many deliveries, and the cost of its indexes.
-# usage: POSTRIDER_PG_STATEMENTS=yes scripts/with-postgres.sh benches/search/run.sh [PROGRAM [ROWS]]
+# usage: make search [PROGRAM=FILE] [ROWS=N]
 set -euo pipefail
 program=${1:-target/release/postrider} rows=${2:-5000000} repeats=11 here=$(dirname "$0") folder=$(mktemp -d)
 export DATABASE_URL=$POSTRIDER_TEST_DATABASE_URL
@@ -8,10 +8,11 @@ sql() { psql -Xq -v ON_ERROR_STOP=1 -v "rows=$rows" "$DATABASE_URL" "$@"; }
 
 "$program" migrate >/dev/null
 "$program" keys generate-secret "$folder/key" >/dev/null
-[ "$(sql -Atc 'select exists (select from postrider.deliveries)')" = t ] || sql -f "$here/rows.sql"
+[ "$(sql -Atc 'select exists (select from postrider.deliveries)')" = t ] ||
+    sql -f "$here/../history/load.sql" -f "$here/../history/searchable.sql" -c 'vacuum analyze postrider.deliveries'
 sql -c 'create extension if not exists pg_stat_statements'
 
-"$program" serve --send off --webhook-key "$folder/key" --listen 127.0.0.1:0 --name-server 127.0.0.1:9 \
+"$program" serve --send off --webhook-key "$folder/key" --listen 127.0.0.1:0 --name-server "${POSTRIDER_NAME_SERVER:-127.0.0.1:9}" \
     --api-per-second 1000 --keep-succeeded 30d 2>"$folder/log" &
 serve=$!
 trap 'kill $serve 2>/dev/null || true; wait; rm -r "$folder"' EXIT
