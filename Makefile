@@ -1,5 +1,6 @@
 # Targets: make demo, dist, deb, image, packages, test, test-peers, test-postgres, test-install, interop, chaos, progress,
-# upgrades, rolling-upgrade, simulate, fuzz, api, bench, lint, clean.
+# upgrades, rolling-upgrade, simulate, fuzz, api, bench, capacity, history, large-mail, limited-relay, scim-sync, search,
+# lint, clean.
 
 CARGO ?= cargo
 # .ci/run adds --locked.
@@ -207,21 +208,37 @@ bench: prerequisites
 		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" POSTRIDER_BENCH_FULL="$(FULL)" \
 		scripts/with-postgres.sh $(BENCH) --quiet
 
-# Prints the two tables of docs/scaling.md. It takes four minutes on two cores that do nothing else, after the build.
-# PROGRAM=FILE measures a release that is already built.
-.PHONY: capacity
-capacity: prerequisites
+# The other benchmarks of benches/README.md measure the release program. PROGRAM=FILE measures one that is already built.
+.PHONY: measured-program capacity history large-mail limited-relay scim-sync search
+MEASURED = $(or $(PROGRAM),target/release/postrider)
+WITH_POSTGRES = PATH="$$(scripts/find-postgres.sh):$$PATH" scripts/with-postgres.sh
+measured-program: prerequisites
 	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
-	@PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes \
-		scripts/with-postgres.sh python3 -B benches/capacity/run.py $(or $(PROGRAM),target/release/postrider)
 
-# Prints the WAL and the buffers of messages, `erase` and cleanup beside a week of history: benches/README.md.
-# PROGRAM=FILE measures a release that is already built, and ROWS=N a history of another size than a million.
-.PHONY: history
-history: prerequisites
-	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
-	@PATH="$$(scripts/find-postgres.sh):$$PATH" PYTHONPATH=benches/capacity POSTRIDER_PG_DURABLE=yes scripts/with-postgres.sh \
-		python3 -B benches/history/run.py $(or $(PROGRAM),target/release/postrider) $(if $(ROWS),--rows $(ROWS))
+# Prints the two tables of docs/scaling.md. It takes four minutes on two cores that do nothing else, after the build.
+capacity: measured-program
+	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/capacity/run.py $(MEASURED)
+
+# Prints the WAL and the buffers of messages, `erase` and cleanup beside a week of history. ROWS=N replaces its million rows.
+history: measured-program
+	@PYTHONPATH=benches:benches/capacity POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) \
+		python3 -B benches/history/run.py $(MEASURED) $(if $(ROWS),--rows $(ROWS))
+
+# Prints the memory of `serve`, and the delay of small mail, while 200 mails of 10 MB go out.
+large-mail: measured-program
+	@$(WITH_POSTGRES) python3 -B benches/large_mail.py $(MEASURED)
+
+# Prints the delay of password resets beside a newsletter, at four relays with limits.
+limited-relay: measured-program
+	@$(WITH_POSTGRES) python3 -B benches/limited_relay.py $(MEASURED)
+
+# Prints the requests and the memory of `scim sync`. USERS="N ..." replaces the sizes of 10,000 and 100,000 users.
+scim-sync: measured-program
+	@$(WITH_POSTGRES) python3 -B benches/scim_sync.py $(MEASURED) $(USERS)
+
+# Prints the time of each kind of search, and the cost of its indexes. ROWS=N replaces the 5 million deliveries.
+search: measured-program
+	@POSTRIDER_PG_STATEMENTS=yes $(WITH_POSTGRES) benches/search/run.sh $(MEASURED) $(ROWS)
 
 # Lists what no longer works for users of earlier releases: in the crates, in the HTTP API, and in the packages for Python
 # and Node.js. It also fails on a public item that no list names: make api RENEW=yes adds it to tests/data/unreleased.

@@ -1,19 +1,20 @@
 """Measures the memory of `serve`, and the delay of small mail, while 200 messages with a file of 10 MB go out.
 
-usage: scripts/with-postgres.sh python3 benches/large_mail.py PROGRAM
+usage: make large-mail [PROGRAM=FILE]
 
 `serve` has its default settings and a DKIM key. The relay answers each message after 100 ms.
 """
 
 import asyncio
 import os
-import re
 import socket
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
+
+from relay import Relay
 
 MESSAGES: int = 200
 DATABASE: str = os.environ["POSTRIDER_TEST_DATABASE_URL"]
@@ -23,39 +24,25 @@ RECORD_LARGE: str = f"""
            (select jsonb_build_array(jsonb_build_object(
                        'filename', 'invoice.pdf', 'content', encode(string_agg(sha256(int4send(b)), ''), 'base64')))
               from generate_series(1, 10000000 / 32) b) as f (files)"""
-# The time of each message's arrival, by the part before the @ of its recipient.
-arrivals: dict[str, float] = {}
-
-
-async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    writer.write(b"220 relay\r\n")
-    recipient = ""
-    while line := (await reader.readline()).decode():
-        if line.startswith("RCPT"):
-            recipient = re.split("[<@]", line)[1]
-        elif line.startswith("DATA"):
-            writer.write(b"354 go on\r\n")
-            await reader.readuntil(b"\r\n.\r\n")
-            arrivals[recipient] = time.monotonic()
-            await asyncio.sleep(0.1)
-        writer.write(b"250-relay\r\n250 PIPELINING\r\n" if line.startswith("EHLO") else b"250 ok\r\n")
 
 
 def sql(statement: str) -> None:
     subprocess.run(["psql", "-qX", DATABASE, "-c", statement], check=True, stdout=subprocess.DEVNULL)
 
 
-async def delays_of_small_mail() -> list[float]:
+async def delays_of_small_mail(relay: Relay) -> list[float]:
     """Records one small mail after another, until the large ones have arrived."""
     delays: list[float] = []
     async with asyncio.timeout(1200):
-        while len(arrivals) - len(delays) < MESSAGES:
+        while len(relay.arrivals) - len(delays) < MESSAGES:
             name, began = f"small{len(delays)}", time.monotonic()
             await asyncio.to_thread(sql, f"select postrider.send_mail('{{{name}@rcpt.example}}', 'Reset', 'Link')")
-            while name not in arrivals:
+            while name not in relay.arrivals:
                 await asyncio.sleep(0.01)
-            delays.append(arrivals[name] - began)
-            await asyncio.sleep(0.5)
+            # The relay's own time is no part of the delay.
+            received = relay.arrivals[name] - relay.answer_seconds
+            delays.append(received - began)
+            await asyncio.sleep(received + 0.5 - time.monotonic())
     return delays
 
 
@@ -64,14 +51,13 @@ async def main(program: str, key: Path, silent_name_server: str) -> None:
     for command in (["migrate"], ["keys", "generate", "--algorithm", "RS256", str(key)]):
         await asyncio.to_thread(subprocess.run, [program, *command], env=environment, check=True, capture_output=True)
     sql(RECORD_LARGE)
-    server = await asyncio.start_server(relay, "127.0.0.1", 0, limit=32 << 20)
-    port = server.sockets[0].getsockname()[1]
-    mail = ["--smtp-url", f"smtp+plain://127.0.0.1:{port}", "--mail-from", "post@idp.example"]
+    relay = Relay()
+    mail = ["--smtp-url", await relay.start(), "--mail-from", "post@idp.example"]
     flags = [*mail, "--dkim-key", str(key), "--dkim-selector", "s1", "--listen", "127.0.0.1:0"]
     began = time.monotonic()
     serve = await asyncio.create_subprocess_exec(program, "serve", *flags, env=environment, stderr=subprocess.DEVNULL)
     try:
-        delays = await delays_of_small_mail()
+        delays = await delays_of_small_mail(relay)
         status = await asyncio.to_thread(Path(f"/proc/{serve.pid}/status").read_text)
     finally:
         serve.terminate()

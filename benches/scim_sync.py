@@ -1,6 +1,6 @@
 """Measures the memory and the requests of `scim sync` at a destination with 10,000 and with 100,000 users.
 
-usage: scripts/with-postgres.sh python3 benches/scim_sync.py PROGRAM [USERS...]
+usage: make scim-sync [PROGRAM=FILE] [USERS="N ..."]
 
 It fails if a run takes more than 128 MiB, if the requests grow faster than the users, or if the sync finds other
 differences than those that the destination has.
@@ -10,6 +10,7 @@ import base64
 import hashlib
 import json
 import os
+import socket
 import ssl
 import subprocess
 import sys
@@ -142,13 +143,13 @@ def fill(url: str, destination: str, users: int) -> None:
     psql(url, "analyze")
 
 
-def measure(program: str, users: int, folder: Path) -> Iterator[tuple[str, int, float, float]]:
+def measure(program: str, users: int, folder: Path, name_server: int) -> Iterator[tuple[str, int, float, float]]:
     """Yields the name, the requests, the MiB and the seconds of each case."""
     name, parts, server = f"scim_sync_{users}", urlsplit(CLUSTER), Destination(users, folder)
     url = f"{parts.scheme}://{parts.netloc}/{name}?{parts.query}"
     environment = {"DATABASE_URL": url, "POSTRIDER_SECRET_APP": "Bearer bench", "POSTRIDER_OPERATOR": "bench"}
     # The URL has an address, so nothing asks the name server.
-    environment |= {"POSTRIDER_EXTRA_ROOTS": str(folder / "roots"), "POSTRIDER_NAME_SERVER": "127.0.0.1:9"}
+    environment |= {"POSTRIDER_EXTRA_ROOTS": str(folder / "roots"), "POSTRIDER_NAME_SERVER": f"127.0.0.1:{name_server}"}
     here = ["--allow-network-for-tests-and-demos", "127.0.0.1/32"]
 
     def sync(case: str, expected: str, *flags: str) -> tuple[str, int, float, float]:
@@ -184,8 +185,9 @@ def main() -> None:
     is_missed = False
     print("| flags | users | requests | memory | time |\n| --- | --- | --- | --- | --- |")
     for users in sizes:
-        with tempfile.TemporaryDirectory() as folder:
-            for case, requests, mib, seconds in measure(program, users, Path(folder)):
+        with tempfile.TemporaryDirectory() as folder, socket.socket(type=socket.SOCK_DGRAM) as names:
+            names.bind(("127.0.0.1", 0))
+            for case, requests, mib, seconds in measure(program, users, Path(folder), names.getsockname()[1]):
                 print(f"| `{case}` | {users:,} | {requests:,} | {mib:.0f} MiB | {seconds:.0f} s |", flush=True)
                 is_missed |= mib > MOST_MIB or requests * sizes[0] > first.setdefault(case, requests) * users
     sys.exit("a goal is missed" if is_missed else 0)

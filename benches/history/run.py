@@ -18,8 +18,8 @@ from pathlib import Path
 
 from meters import Session
 from receiver import Receiver
+from relay import Relay
 
-import relay
 from load import load
 
 BETWEEN_CHECKPOINTS = 500
@@ -52,7 +52,7 @@ class Bench:
             "POSTRIDER_EXTRA_ROOTS": str(receiver.roots),
             "POSTRIDER_WEBHOOK_KEY": str(folder / "webhook.key"),
         }
-        self.mail = ["--smtp-url", relay.start(), "--mail-from", "post@idp.example"]
+        self.mail = ["--smtp-url", Relay(answer_seconds=0).start_in_thread(), "--mail-from", "post@idp.example"]
         generate = [str(program), "keys", "generate-secret", self.env["POSTRIDER_WEBHOOK_KEY"]]
         subprocess.run(generate, env=self.env, check=True, capture_output=True)
         load(program, url, rows, receiver.url)
