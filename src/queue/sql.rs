@@ -1,4 +1,4 @@
-//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions. `claim.sql` and `outcome.sql`
+//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions. `claim.sql` and `go_on.sql`
 //! spell them out, and a test compares the two.
 
 /// The condition of the index `deliveries_ready` for a delivery `d`: it is pending and waits behind no other. With an
@@ -120,12 +120,12 @@ pub(super) use cause;
 #[test]
 fn the_statements_in_files_have_the_shared_rules_word_for_word() {
     let bare = |text: &str| text.split_whitespace().collect::<String>();
-    let (claim, outcome) = (include_str!("claim/claim.sql"), include_str!("outcome/outcome.sql"));
+    let (claim, outcome) = (include_str!("claim/claim.sql"), include_str!("outcome/go_on.sql"));
     for (file, rule) in [
         (claim, channel_facts!()),
         (claim, is_ready!("$1", "s.owner")),
         (claim, is_paced!("$1", "s.owner")),
-        (outcome, is_paced!("$9", "n.owner")),
+        (outcome, is_paced!("$10", "n.owner")),
         (outcome, key_times!()),
     ] {
         assert!(bare(file).contains(&bare(rule)), "{rule}");

@@ -1,123 +1,32 @@
--- Writes outcomes, and lets their ordering keys go on. write.rs explains the handover.
+-- Writes outcomes.
 --
--- $1 to $7: the outcomes, as columns   $8: the replica   $9: the channel   $10: the maximum age
--- $11: keys go on in this statement   $12: the lease of successors, or null for no handover
--- $13: attempts are counted over all replicas   $14: owners that get no handover   $15: the mark of new tokens
-with written as (
-    update postrider.deliveries d
-       set (status, status_since, due_at, ready_at) = (
-               select case when t.is_too_late then 'failed' else o.status end,
-                      case when t.is_too_late or o.status <> 'pending' then statement_timestamp() else d.status_since end,
-                      case when o.status = 'pending' then least(o.next_at, t.last_at) else d.due_at end,
-                      -- A dead sender's delivery has had its turn, so it does not queue behind a backlog again.
-                      case when o.error = 'sender_died' and o.next_at = statement_timestamp() then d.ready_at
-                           when o.status = 'pending' then least(o.next_at, t.last_at) else d.ready_at end
-                 -- A retry after the maximum age is a failure. A deferral is due at that age at the latest.
-                 from (select l.last_at, o.outcome = 'retried' and o.next_at > l.last_at as is_too_late
-                         from (select least(d.status_since + $10, d.expires_at) as last_at) l) t),
-           claim_token = null,
-           parked = d.parked and o.status <> 'pending',
-           attempt = d.attempt - (o.outcome = 'deferred')::integer,
-           last_error = split_part(o.error, ' ', 1),
-           success_millis = case when o.status = 'succeeded' then o.took end,
-           success_code = case when o.status = 'succeeded' then o.code end,
-           -- A first attempt that succeeds needs no entry, because its row says everything.
-           history = case when o.status <> 'succeeded' or d.history is not null
-                          then postrider.with_attempt(
-                              history => d.history, attempt => d.attempt, took => o.took, outcome => o.outcome, replica => $8,
-                              error => o.error, code => o.code) end
-      from (select e.id, e.token, e.outcome, e.error, e.took, e.code, statement_timestamp() + e.wait as next_at,
-                   case when e.outcome in ('retried', 'deferred') then 'pending' else e.outcome end as status
-              from unnest($1::uuid[], $2::uuid[], $3::text[], $4::interval[], $5::text[], $6::integer[], $7::smallint[])
-                   as e (id, token, outcome, wait, error, took, code)) o
-     where d.id = any (array[o.id])
-       and d.claim_token = o.token -- the fence
- returning o.token, d.status, d.ordering_key, d.attempts_at_retry > 0 as retried, d.ordinal, d.owner, d.due_at),
-
--- The keys whose head has ended, each with its row if no host has locked it, and with its next delivery.
-ended as materialized (
-    select w.token, w.ordering_key, w.retried, k.key_row, k.held_until, n.ctid as next_row,
-           case when w.retried then statement_timestamp() else k.ages_from end as ages_from,
-           -- Only a claim waits for a standby.
-           (select $12::interval is not null and current_setting('synchronous_standby_names') = ''
-               and not exists (select from postrider.channels c where c.name = $9 and c.held_since is not null))
-           and greatest(n.due_at, k.held_until) <= statement_timestamp()
-           -- The owner's limit holds if one of its attempts replaces another that still counts.
-           and (not $13 or (n.owner = w.owner and w.due_at > statement_timestamp()))
-           and n.owner not in (select unnest($14::text[]))
-           -- The owner is not paced.
-           and not coalesce((select true from postrider.delivery_holds h where h.channel = $9 and h.owner = n.owner),
-                            (select true from postrider.owner_rates r where r.channel = $9 and r.owner = n.owner),
-                            (select postrider.lane_state(l) <> 'free'
-                               from postrider.delivery_lanes l where l.channel = $9 and l.owner = n.owner),
-                            false) as hands_over
-      from written w
-      left join lateral (
-           select t.held_until, t.ages_from,
-                  (select case when free.ctid = k.ctid then k.ctid end
-                     from postrider.delivery_orderings free
-                    where free.ctid = k.ctid
-                      for update skip locked) as key_row
-             from postrider.delivery_orderings k
-            -- The key's times, with those of its postponed ends.
-            cross join lateral (
-                  select greatest(k.held_until, pg_catalog.max(r.held_until)) as held_until,
-                         greatest(k.ages_from, pg_catalog.max(r.postponed_at) filter (where r.restarts_ages)) as ages_from
-                    from (select r.held_until, r.postponed_at, r.restarts_ages
-                            from postrider.delivery_releases r
-                           where r.channel = k.channel and r.ordering_key = k.ordering_key and r.due_at = '-infinity'
-                             and (r.restarts_ages or r.held_until > '-infinity') > false
-                           order by r.restarts_ages or r.held_until > '-infinity') r) t
-            where k.channel = $9 and k.ordering_key = w.ordering_key
-           offset 0) k on true
-      left join lateral (
-           select n.ctid, n.owner, n.due_at
-             from postrider.deliveries n
-            where n.channel = $9 and n.ordering_key = w.ordering_key
-              and n.ordinal > w.ordinal and n.status in ('pending', 'failed')
-            order by n.ordinal
-            limit 1) n on true
-     where $11 and w.ordering_key is not null and w.status in ('succeeded', 'cancelled')
-       -- Evaluated first. Otherwise a key could be locked while a later outcome still waits for its row.
-       and (select count(*) from written) > 0),
-
--- Rows are updated by their physical position. A row that has changed since the statement's snapshot has moved, so the update
--- misses it and the end is postponed. This matters most for a key that seems to have no next delivery: a host may just have
--- committed one.
-next as (
-    update postrider.deliveries d
-       set claimable = true,
-           claim_token = case when e.hands_over then encode($15::bytea || tidsend(d.ctid), 'hex')::uuid end,
-           attempt = d.attempt + e.hands_over::integer,
-           lapsed_leases = 0,
-           parked = e.hands_over and $13,
-           status_since = (select a from postrider.age_start(since => greatest(d.status_since, e.ages_from), channel => $9, owner => d.owner) a),
-           due_at = case when e.hands_over then statement_timestamp() + $12 else greatest(d.due_at, e.held_until) end,
-           ready_at = greatest(d.due_at, e.held_until, statement_timestamp())
-      from ended e
-     where d.ctid = e.next_row
-       and (d.status = 'pending' and not d.claimable and not d.parked and d.claim_token is null) is true
- returning d.claim_token, d.id, d.owner, d.subject, d.ordering_key, d.destination, d.payload::text as payload,
-           d.traceparent, d.attempt, d.attempts_at_retry, d.ready_at, statement_timestamp() as claimed_at,
-           d.lapsed_leases >= 2 as suspect,
-           (date_part('epoch', case when d.expires_at <= statement_timestamp() then interval '1000 years'
-                                    else statement_timestamp() - d.status_since end) * 1000000)::bigint as age_micros,
-           e.token as after),
-
-counted as (
-    update postrider.delivery_orderings k
-       set unfinished = k.unfinished - 1, released_at = statement_timestamp(), ages_from = e.ages_from
-      from ended e
-     where k.ctid = e.key_row and (e.next_row is null or e.token in (select next.after from next))
- returning e.token),
-
-postponed as (
-    insert into postrider.delivery_releases (channel, ordering_key, restarts_ages)
-    select $9, e.ordering_key, e.retried from ended e where e.token not in (select counted.token from counted)
- returning 1)
-
--- A full join is never made by a nested loop, which would take quadratic time.
-select w.token, w.status, w.ordering_key, w.retried, next.after is not null as unblocked,
-       (select count(*) from postponed) as postponed, next.*
-  from written w
-  full join next on next.after = w.token
+-- $1 to $7: the outcomes, as columns   $8: the replica   $9: the maximum age
+update postrider.deliveries d
+   set (status, status_since, due_at, ready_at) = (
+           select case when t.is_too_late then 'failed' else o.status end,
+                  case when t.is_too_late or o.status <> 'pending' then statement_timestamp() else d.status_since end,
+                  case when o.status = 'pending' then least(o.next_at, t.last_at) else d.due_at end,
+                  -- A dead sender's delivery has had its turn, so it does not queue behind a backlog again.
+                  case when o.error = 'sender_died' and o.next_at = statement_timestamp() then d.ready_at
+                       when o.status = 'pending' then least(o.next_at, t.last_at) else d.ready_at end
+             -- A retry after the maximum age is a failure. A deferral is due at that age at the latest.
+             from (select l.last_at, o.outcome = 'retried' and o.next_at > l.last_at as is_too_late
+                     from (select least(d.status_since + $9, d.expires_at) as last_at) l) t),
+       claim_token = null,
+       parked = d.parked and o.status <> 'pending',
+       attempt = d.attempt - (o.outcome = 'deferred')::integer,
+       last_error = split_part(o.error, ' ', 1),
+       success_millis = case when o.status = 'succeeded' then o.took end,
+       success_code = case when o.status = 'succeeded' then o.code end,
+       -- A first attempt that succeeds needs no entry, because its row says everything.
+       history = case when o.status <> 'succeeded' or d.history is not null
+                      then postrider.with_attempt(
+                          history => d.history, attempt => d.attempt, took => o.took, outcome => o.outcome, replica => $8,
+                          error => o.error, code => o.code) end
+  from (select e.id, e.token, e.outcome, e.error, e.took, e.code, statement_timestamp() + e.wait as next_at,
+               case when e.outcome in ('retried', 'deferred') then 'pending' else e.outcome end as status
+          from unnest($1::uuid[], $2::uuid[], $3::text[], $4::interval[], $5::text[], $6::integer[], $7::smallint[])
+               as e (id, token, outcome, wait, error, took, code)) o
+ where d.id = any (array[o.id])
+   and d.claim_token = o.token -- the fence
+returning o.token, d.status, d.ordering_key, d.attempts_at_retry > 0 as retried, d.ordinal, d.owner, d.due_at

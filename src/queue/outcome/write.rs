@@ -1,6 +1,6 @@
-//! Runs `outcome.sql`, the one statement that writes outcomes. Each is written only if its claim token still holds the row.
+//! Runs `outcome.sql`, which writes outcomes. Each is written only if its claim token still holds the row.
 //!
-//! If the head of an ordering key has ended, the same statement lets the next delivery go one of three ways:
+//! If an outcome has an ordering key, `go_on.sql` extends the statement. It lets the key's next delivery go one of three ways:
 //!
 //! - It is **handed over**: claimed here, for the slot of the delivery before it. This needs a claimer that asks for it,
 //!   and an owner that is not paced and has no other delivery that waits for a slot.
@@ -16,8 +16,8 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ClaimToken, Ended, Settled, Status, Verdict};
-use sqlx::PgConnection;
 use sqlx::postgres::types::PgInterval;
+use sqlx::{FromRow, PgConnection, Row};
 use uuid::Uuid;
 
 use crate::queue::claim::claimed_row;
@@ -27,7 +27,9 @@ use crate::queue::outcome::effect::{Effect, cause_of, code_of};
 use crate::queue::rows::interval;
 use crate::queue::scheduler::Claimed;
 
-/// The position of `next.*` among the statement's columns.
+const WRITE_AND_GO_ON: &str =
+    concat!("with written as (", include_str!("outcome.sql"), "),", include_str!("go_on.sql"));
+/// The position of `next.*` among its columns.
 const NEXT: usize = 6;
 
 /// Lets keys go on in the statement itself, which waits if another session has locked a key's next delivery.
@@ -76,7 +78,8 @@ pub(super) async fn write(
     going_on: Option<GoingOn<'_>>,
 ) -> Result<Written, sqlx::Error> {
     let (ids, words, waits, errors, took, codes) = columns(outcomes);
-    let rows = sqlx::query(include_str!("outcome.sql"))
+    let going_on = going_on.filter(|_| outcomes.iter().any(|one| one.ordered));
+    let statement = sqlx::query(if going_on.is_some() { WRITE_AND_GO_ON } else { include_str!("outcome.sql") })
         .bind(ids)
         .bind(outcomes.iter().map(|one| one.token.as_uuid()).collect::<Vec<_>>())
         .bind(words)
@@ -85,28 +88,27 @@ pub(super) async fn write(
         .bind(took)
         .bind(codes)
         .bind(replica)
-        .bind(channel.name.as_str())
-        .bind(interval(channel.max_age))
-        .bind(going_on.is_some())
-        .bind(going_on.as_ref().and_then(|going_on| going_on.lease).map(interval))
-        .bind(going_on.as_ref().is_some_and(|going_on| going_on.is_counted))
-        .bind(going_on.as_ref().map_or(&[][..], |going_on| &going_on.yielding))
-        .bind(going_on.as_ref().map(|going_on| going_on.mark))
-        .fetch_all(connection)
-        .await?;
+        .bind(interval(channel.max_age));
+    let statement = match &going_on {
+        Some(GoingOn { lease, mark, is_counted, yielding }) => {
+            statement.bind(channel.name.as_str()).bind(lease.map(interval)).bind(is_counted).bind(yielding).bind(mark)
+        }
+        None => statement,
+    };
     let mut written = Written::default();
-    for row in &rows {
-        let (token, status, key, retried, unblocked, postponed): (Uuid, &str, Option<&str>, bool, bool, i64) =
-            sqlx::FromRow::from_row(row)?;
+    for row in &statement.fetch_all(connection).await? {
+        let (token, status, key, retried): (Uuid, &str, Option<&str>, bool) = FromRow::from_row(row)?;
         let status = status.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
         written.statuses.insert(token, status);
-        written.released.postponed = usize::try_from(postponed).unwrap_or_default();
-        if let Some(mut next) = claimed_row::read(row, NEXT, &channel.name)? {
-            next.lease.waited = Duration::ZERO;
-            written.successors.push((ClaimToken::from_uuid(token), next));
-        } else if unblocked {
-            written.released.claimable += 1;
-        } else if let (Some(key), Status::Succeeded | Status::Cancelled, None) = (key, status, &going_on) {
+        if going_on.is_some() {
+            written.released.postponed = usize::try_from(row.try_get::<i64, _>("postponed")?).unwrap_or_default();
+            if let Some(mut next) = claimed_row::read(row, NEXT, &channel.name)? {
+                next.lease.waited = Duration::ZERO;
+                written.successors.push((ClaimToken::from_uuid(token), next));
+            } else if row.try_get("unblocked")? {
+                written.released.claimable += 1;
+            }
+        } else if let (Some(key), Status::Succeeded | Status::Cancelled) = (key, status) {
             let ended = EndedOrdered::now(channel.name.as_str(), key);
             written.to_unblock.push(EndedOrdered { restarts_ages: retried, ..ended });
         }
