@@ -12,7 +12,7 @@ use super::positions::LATE_COMMIT;
 const BUSY: usize = 50;
 const SECOND: Duration = Duration::from_secs(1);
 /// The wait between looks that were promised grows by this for each delivery in a second, because larger claims cost less.
-const LOOK_BY_RATE: Duration = Duration::from_micros(100);
+const LOOK_BY_RATE: Duration = Duration::from_micros(150);
 const SHORTEST_LOOK: Duration = Duration::from_millis(5);
 const LONGEST_LOOK: Duration = Duration::from_millis(20);
 /// How long a promise lasts. It is renewed after half of that.
@@ -59,7 +59,7 @@ mod tests {
         assert_eq!(attention.claimed(BUSY, now), None);
         assert!(attention.takes_promise(now) && !attention.takes_promise(now));
         let mut claimed = |deliveries, now| attention.claimed(deliveries, now).map(|wait| wait.as_millis());
-        assert_eq!([claimed(0, now), claimed(70, now), claimed(5000, now)], [Some(5), Some(12), Some(20)]);
+        assert_eq!([claimed(0, now), claimed(70, now), claimed(5000, now)], [Some(7), Some(18), Some(20)]);
         for wait in [20, 5] {
             now += SECOND + SHORTEST_LOOK;
             assert_eq!(claimed(0, now), Some(wait));
