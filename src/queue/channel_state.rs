@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use postrider_actors::{ChannelName, ClaimToken, DeliveryId};
 
+use crate::queue::claim::due::Forms;
 use crate::queue::claim::give_back::{Mark, Unreturned};
 use crate::queue::scheduler::{Policy, Scheduler};
 
@@ -15,6 +16,7 @@ pub(super) struct ChannelState {
     pub(super) policy: Policy,
     /// With the time that a test has skipped.
     scheduler: Mutex<(Scheduler, Duration)>,
+    pub(super) forms: Forms,
     pub(super) unreturned: Unreturned<(DeliveryId, ClaimToken)>,
     pub(super) unanswered: Unreturned<Mark>,
 }
@@ -22,7 +24,13 @@ pub(super) struct ChannelState {
 impl ChannelState {
     fn new(policy: Policy) -> Arc<Self> {
         let scheduler = Mutex::new((Scheduler::new(policy), Duration::ZERO));
-        Arc::new(Self { policy, scheduler, unreturned: Unreturned::new(), unanswered: Unreturned::new() })
+        Arc::new(Self {
+            policy,
+            scheduler,
+            forms: Forms::default(),
+            unreturned: Unreturned::new(),
+            unanswered: Unreturned::new(),
+        })
     }
 
     pub(super) fn scheduler<T>(&self, with: impl FnOnce(&mut Scheduler, Instant) -> T) -> T {

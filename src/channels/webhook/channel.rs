@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
-use uuid::Uuid;
 
 use super::credentials::Unopened;
-use crate::channels::webhook::{EndpointId, Failures, Target, Targets, WebhookKey};
+use crate::channels::webhook::{Failures, Target, Targets, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::model::answer::WEBHOOK_KEY;
 use crate::model::delivery::NewDelivery;
@@ -112,7 +111,7 @@ struct WebhookTransport {
 #[async_trait]
 impl Transport<Effect> for WebhookTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        match self.target(lease).await {
+        match self.targets.of(lease).await {
             Ok(Some(target)) => {
                 // A missing key is not the endpoint's failure, so it does not lead to a hold.
                 let Ok(headers) = self.sending.headers(lease, &target) else {
@@ -127,20 +126,6 @@ impl Transport<Effect> for WebhookTransport {
                 tracing::warn!(delivery = %lease.delivery.id, error = %error, "cannot read the endpoint; the delivery waits and is tried again");
                 Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }.into()
             }
-        }
-    }
-}
-
-impl WebhookTransport {
-    async fn target(&self, lease: &Lease) -> Result<Option<Arc<Target>>, QueueError> {
-        // An owner that is not a UUID gives the nil id, which no endpoint has.
-        let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
-        match self.targets.get(id, lease.age).await? {
-            // The delivery may have just been redirected, and then needs the headers of the new URL.
-            Some(kept) if kept.credentials.url != lease.delivery.destination => {
-                self.targets.get(id, Duration::ZERO).await
-            }
-            target => Ok(target),
         }
     }
 }

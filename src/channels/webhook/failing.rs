@@ -33,12 +33,13 @@ impl Failures {
     pub(crate) fn change(
         &self,
         targets: &Targets,
-        &Target { id, failing_for, .. }: &Target,
+        target: &Target,
         lease: &Lease,
         outcome: &Outcome,
         hold_after: Option<Duration>,
     ) -> Option<Effect> {
-        let failing_for = failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
+        let id = target.credentials.id;
+        let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
         match Answer::of_outcome(outcome) {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
             Answer::Accepted if failing_for.is_some() => {

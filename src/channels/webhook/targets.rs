@@ -1,26 +1,49 @@
-//! Reads the endpoints that attempts need, many in one statement, and keeps them for a second.
+//! Gets the endpoints that attempts need. A message is never signed by a state that is older than itself, so one that follows a
+//! rotation has the new secret.
 //!
-//! A message is never signed by a state that is older than itself, so one that follows a rotation has the new secret.
+//! The claim of a new message brings its endpoint along. Those of a backlog are read many in one statement, and kept for a second.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use postrider_actors::QueueError;
+use postrider_actors::{Lease, QueueError};
 use sqlx::PgConnection;
+use uuid::Uuid;
 
-use super::EndpointId;
 use super::credentials::{Credentials, credential_columns};
+use super::{EndpointId, Webhook};
 use crate::queue::Reads;
 
 /// A change of an endpoint reaches attempts after this time at the latest.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
+/// Selects a [`Target`] as JSON, for the endpoints whose id meets the condition.
+macro_rules! targets {
+    ($condition:literal) => {
+        concat!(
+            "select pg_catalog.row_to_json(t)::text
+               from (select ", credential_columns!(), ", e.customer_url,
+                            pg_catalog.date_part('epoch', pg_catalog.statement_timestamp())::bigint as now,
+                            pg_catalog.date_part('epoch', pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for
+                       from postrider.webhook_endpoints e where e.id ", $condition, ") t"
+        )
+    };
+}
+
+/// A caller of `enqueue` may have chosen an owner that is no UUID.
+const WITH_CLAIMS: &str = concat!(
+    "case when d.status_since > pg_catalog.statement_timestamp() - interval '1 s'
+           and pg_catalog.translate(d.owner, '123456789abcdef', '000000000000000') = '00000000-0000-0000-0000-000000000000'
+          then (",
+    targets!("= d.owner::uuid"),
+    ") end"
+);
+
 /// The part of an endpoint that a send needs.
-#[derive(Debug, sqlx::FromRow)]
+#[derive(Debug, serde::Deserialize)]
 pub(crate) struct Target {
-    pub(crate) id: EndpointId,
-    #[sqlx(flatten)]
+    #[serde(flatten)]
     pub(super) credentials: Credentials,
     /// The database's time, in seconds since 1970. Receivers refuse a message whose time is minutes off.
     pub(crate) now: i64,
@@ -53,12 +76,26 @@ struct Known {
 
 impl Targets {
     pub(crate) fn new(reads: Reads) -> Self {
+        reads.bring_with_claims(&Webhook::channel_name(), WITH_CLAIMS);
         Self { reads, known: Mutex::default(), reading: tokio::sync::Mutex::default() }
     }
 
-    /// The endpoint for a message of this `age`, or `None` if it was removed. That answer is never kept, because it
-    /// cancels a delivery.
-    pub(crate) async fn get(&self, id: EndpointId, age: Duration) -> Result<Option<Arc<Target>>, QueueError> {
+    /// The endpoint of a delivery, or `None` if it was removed.
+    pub(super) async fn of(&self, lease: &Lease) -> Result<Option<Arc<Target>>, QueueError> {
+        if let Some(target) = self.reads.take_brought(lease).and_then(|text| serde_json::from_str(&text).ok()) {
+            return Ok(Some(Arc::new(target)));
+        }
+        // An owner that is not a UUID gives the nil id, which no endpoint has.
+        let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
+        match self.get(id, lease.age).await? {
+            // The delivery may have just been redirected, and then needs the headers of the new URL.
+            Some(kept) if kept.credentials.url != lease.delivery.destination => self.get(id, Duration::ZERO).await,
+            target => Ok(target),
+        }
+    }
+
+    /// The endpoint for a message of this `age`. The answer `None` is never kept, because it cancels a delivery.
+    async fn get(&self, id: EndpointId, age: Duration) -> Result<Option<Arc<Target>>, QueueError> {
         let asked_at = Instant::now();
         if let Some(target) = self.kept(id, asked_at, age) {
             return Ok(Some(target));
@@ -73,8 +110,8 @@ impl Targets {
         let targets: Vec<Arc<Target>> = reading.end(targets)?.into_iter().map(Arc::new).collect();
         let mut known = self.known();
         known.kept.retain(|_, (_, read_at)| now - *read_at < KEPT_FOR);
-        known.kept.extend(targets.iter().map(|target| (target.id, (Arc::clone(target), now))));
-        Ok(targets.into_iter().find(|target| target.id == id))
+        known.kept.extend(targets.iter().map(|target| (target.credentials.id, (Arc::clone(target), now))));
+        Ok(targets.into_iter().find(|target| target.credentials.id == id))
     }
 
     /// Makes the next attempt read the endpoint, because an outcome changes it.
@@ -100,19 +137,9 @@ impl Targets {
     }
 }
 
-async fn read(connection: &mut PgConnection, ids: &[uuid::Uuid]) -> Result<Vec<Target>, sqlx::Error> {
-    sqlx::query_as(concat!(
-        "select ",
-        credential_columns!(),
-        ",
-                extract(epoch from pg_catalog.statement_timestamp())::bigint as now,
-                extract(epoch from pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for,
-                e.customer_url
-           from postrider.webhook_endpoints e where e.id = any ($1)",
-    ))
-    .bind(ids)
-    .fetch_all(connection)
-    .await
+async fn read(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<Target>, sqlx::Error> {
+    let texts: Vec<String> = sqlx::query_scalar(targets!("= any ($1)")).bind(ids).fetch_all(connection).await?;
+    texts.iter().map(|text| serde_json::from_str(text).map_err(|error| sqlx::Error::Decode(error.into()))).collect()
 }
 
 #[cfg(test)]
@@ -124,8 +151,7 @@ mod tests {
         let trusted = |customer_url: Option<&str>, current: &str| {
             let (id, url, sealed) = (EndpointId(uuid::Uuid::nil()), current.to_owned(), Default::default());
             let credentials = Credentials { id, url, generation: 1, rotations: 0, header_names: Vec::new(), sealed };
-            let target =
-                Target { id, credentials, now: 0, failing_for: None, customer_url: customer_url.map(Into::into) };
+            let target = Target { credentials, now: 0, failing_for: None, customer_url: customer_url.map(Into::into) };
             ["first", "second", "third"].map(|url| target.is_operators(url))
         };
         assert_eq!(trusted(None, "third"), [true, true, true]);

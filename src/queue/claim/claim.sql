@@ -1,12 +1,14 @@
 -- Leases due deliveries, each under a claim token of its own. due.rs explains what it costs.
 --
 -- $1: the channel   $2: the lease   $3, $4: the id and token of this process's last suspect
--- $5: attempts are counted over all replicas
--- Either $6, $7: the slots for the longest due, and the cursor
--- or $8 to $11: the shares of owners, as columns, and $16: the slots of all, if they are fewer than the shares
--- $12: the mark that all new tokens begin with; see give_back.rs
--- $13: deliveries that were chosen one by one, because their owners are held or paused
--- If the owners are people, $14: the bytes above which a body is large   $15: a large one may begin
+-- $5: attempts are counted over all replicas   $12: the mark that all new tokens begin with; see give_back.rs
+--
+-- The words in braces become true or false, so that PostgreSQL leaves the unused branches out of its plan.
+-- longest_due: $6, $7: the slots, and the cursor
+-- shares: $8 to $11: the shares of owners, as columns   $16: the slots of all, if they are fewer than the shares
+-- listed: $13: deliveries that were chosen one by one, because their owners are held or paused
+-- for_people: $14: the bytes above which a body is large   $15: a large one may begin
+-- The channel can also give an expression for the `receiver`: see `Reads::bring_with_claims`.
 with channel as materialized (
     select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,
            exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
@@ -25,15 +27,15 @@ found as (
     select oldest.ctid, oldest.ready_at, oldest.event_id, oldest.is_suspect
       from (select d.ctid, d.ready_at, d.event_id, d.claim_token is not null and d.lapsed_leases > 0 as is_suspect
               from postrider.deliveries d
-             where d.channel = $1 and d.status = 'pending' and d.claimable
+             where {longest_due} and d.channel = $1 and d.status = 'pending' and d.claimable
                and (select not (channel.is_held or channel.has_lanes) from channel)
                and d.ready_at >= coalesce($7, '-infinity'::timestamptz) and d.ready_at <= statement_timestamp()
                -- Only a case fixes the order. The tokens of all leases that still run could fill the server's lock table.
                and case when d.due_at > statement_timestamp() then false
-                        when $14::integer is not null and not $15 and (
+                        when {for_people} and not $15 and (
                              select octet_length(b.content) > $14 from postrider.bodies b where b.id = d.event_id) then false
                         -- Past its maximum age it waits for no other, because it will only fail.
-                        when $14 is not null and postrider.earlier_mail(
+                        when {for_people} and postrider.earlier_mail(
                              of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14,
                              is_claim => true) is not null
                              and (least(d.expires_at, (
@@ -47,6 +49,7 @@ found as (
              order by d.ready_at
              limit $6
                for update skip locked) oldest
+     where {longest_due}
      union all
     -- Otherwise: the longest due of each owner that has a share, by the same rules.
    (select first.ctid, first.ready_at, first.event_id, first.is_suspect
@@ -54,14 +57,14 @@ found as (
      cross join lateral (
            select d.ctid, d.ready_at, d.event_id, d.claim_token is not null and d.lapsed_leases > 0 as is_suspect
              from postrider.deliveries d
-            where (d.status = 'pending' and (d.claimable or d.parked)) is true
+            where {shares} and (d.status = 'pending' and (d.claimable or d.parked)) is true
               and d.channel = $1 and d.owner collate "C" = s.owner
               and (select not channel.is_held from channel)
               and d.ready_at >= coalesce(s.ready_from, '-infinity'::timestamptz) and d.ready_at <= statement_timestamp()
               and case when d.due_at > statement_timestamp() then false
-                       when $14::integer is not null and not $15 and (
+                       when {for_people} and not $15 and (
                             select octet_length(b.content) > $14 from postrider.bodies b where b.id = d.event_id) then false
-                       when $14 is not null and postrider.earlier_mail(
+                       when {for_people} and postrider.earlier_mail(
                             of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14,
                             is_claim => true) is not null
                             and (least(d.expires_at, (
@@ -75,7 +78,8 @@ found as (
             limit s.most
               for update skip locked) first
      -- The owner may have been held or paced since its share was dealt.
-     where case when (select not channel.has_lanes from channel) then true
+     where {shares}
+       and case when (select not channel.has_lanes from channel) then true
                 when s.is_allowed
                 then (select h.is_probed from postrider.delivery_holds h where h.channel = $1 and h.owner = s.owner) is not false
                 else not coalesce((select true from postrider.delivery_holds h where h.channel = $1 and h.owner = s.owner),
@@ -88,7 +92,7 @@ found as (
     select listed.ctid, listed.ready_at, listed.event_id, false
       from (select d.ctid, d.ready_at, d.event_id
               from postrider.deliveries d
-             where d.id = any ($13::uuid[]) and (select not channel.is_held from channel)
+             where {listed} and d.id = any ($13::uuid[]) and (select not channel.is_held from channel)
                and case when not (d.status = 'pending' and d.claimable and d.due_at <= statement_timestamp()) then false
                         when (select not h.is_probed and (d.id = any (h.tests)) is not true
                                 from postrider.delivery_holds h where h.channel = $1 and h.owner = d.owner) then false
@@ -96,12 +100,13 @@ found as (
                         when d.lapsed_leases > 0 then false
                         else pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)) end
              limit cardinality($13::uuid[])
-               for update skip locked) listed),
+               for update skip locked) listed
+     where {listed}),
 
 -- A claim takes only one delivery that is a suspect or large.
 due as materialized (
     select f.ctid, f.ready_at,
-           f.is_suspect or ($14 is not null and (
+           f.is_suspect or ({for_people} and (
                select octet_length(b.content) > $14 from postrider.bodies b where b.id = f.event_id) is true) as is_single
       from found f),
 
@@ -134,14 +139,15 @@ claimed as (
            -- Past its own maximum age it counts as older than any channel allows.
            (date_part('epoch', case when d.expires_at <= statement_timestamp() then interval '1000 years'
                                     else statement_timestamp() - d.status_since end) * 1000000)::bigint as age_micros,
-           case when $14 is not null
+           case when {for_people}
                 then (select octet_length(b.content) from postrider.bodies b where b.id = d.event_id) end as body_bytes,
-           case when $14 is not null
+           case when {for_people}
                 then (date_part('epoch', least(d.expires_at, d.status_since + (select c.max_age from postrider.channels c where c.name = $1))
                                          - statement_timestamp()) * 1000000)::bigint end as left_micros,
            -- An earlier attempt may have reached the receiver.
-           $14 is not null and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
-               as was_unanswered)
+           {for_people} and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
+               as was_unanswered,
+           {receiver} as receiver)
 
 select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.server, claimed.*, beside.searched_at,
        -- Evaluated once, before the commit.

@@ -1,4 +1,4 @@
-//! Reads the columns that `claim.sql` and the handover of `outcome.sql` return, and makes a lease of them.
+//! Reads the columns that `claim.sql` and the handover of `go_on.sql` return, and makes a lease of them.
 
 use postrider_actors::{ChannelName, ClaimToken, Delivery, DeliveryId, Lease};
 use sqlx::Row;
@@ -29,5 +29,5 @@ pub(in crate::queue) fn read(row: &PgRow, first: usize, channel: &ChannelName) -
     // The age starts over when a hold ends, so the delivery may have been ready for longer than that.
     let waited = (facts.claimed_at - facts.ready_at).to_std().unwrap_or_default().min(age);
     let lease = Lease { token: ClaimToken::from_uuid(token), attempt, attempt_since_retry, age, waited, delivery };
-    Ok(Some(Claimed { lease, facts }))
+    Ok(Some(Claimed { lease, facts, receiver: None }))
 }

@@ -14,18 +14,43 @@
 //! sent before that attempt ends, so the commit waits. If commits must wait for a standby, the caller does that after
 //! every claim: see [`standby`](super::standby).
 
-use sqlx::{FromRow, PgConnection, Row};
+use std::sync::{Arc, OnceLock};
+
+use sqlx::{AssertSqlSafe, FromRow, PgConnection, Row};
 
 use crate::queue::claim::{Claiming, claimed_row};
 use crate::queue::rows::{from_micros, interval};
 use crate::queue::scheduler::{ChannelFacts, LARGE, Take, Taken};
+
+/// The forms of `claim.sql` that one channel has used.
+#[derive(Debug, Default)]
+pub(in crate::queue) struct Forms {
+    pub(super) receiver: OnceLock<&'static str>,
+    texts: [OnceLock<Arc<str>>; 16],
+}
+
+impl Forms {
+    fn of(&self, take: &Take) -> Arc<str> {
+        let branches = [
+            ("{longest_due}", take.longest_due > 0),
+            ("{shares}", !take.shares.is_empty()),
+            ("{listed}", !take.listed.is_empty()),
+            ("{for_people}", take.room_for_large.is_some()),
+        ];
+        let form = branches.iter().fold(0, |form, (_, is_used)| form * 2 + usize::from(*is_used));
+        Arc::clone(self.texts[form].get_or_init(|| {
+            let text = include_str!("claim.sql").replace("{receiver}", self.receiver.get().unwrap_or(&"null::text"));
+            branches.iter().fold(text, |text, (word, is_used)| text.replace(word, &is_used.to_string())).into()
+        }))
+    }
+}
 
 impl Claiming<'_> {
     pub(super) async fn take(self, connection: &mut PgConnection, take: &Take) -> Result<Taken, sqlx::Error> {
         let shares =
             take.shares.iter().map(|share| (&*share.owner, i64::from(share.most), share.from, share.is_allowed));
         let (owners, most, from, are_allowed): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = shares.collect();
-        let rows = sqlx::query(include_str!("claim.sql"))
+        let rows = sqlx::query(AssertSqlSafe(self.state.forms.of(take)))
             .bind(self.channel.as_str())
             .bind(interval(self.lease))
             .bind(take.suspect.map(|(delivery, _)| delivery.as_uuid()))
@@ -57,6 +82,7 @@ impl Claiming<'_> {
                 one.facts.left = row.try_get::<Option<_>, _>("left_micros")?.map(from_micros);
                 one.facts.was_unanswered = row.try_get("was_unanswered")?;
             }
+            one.receiver = row.try_get("receiver")?;
             claimed.push(one);
         }
         let facts = ChannelFacts { has_lanes, has_postponed };

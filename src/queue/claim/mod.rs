@@ -2,8 +2,9 @@
 //! [`Scheduler`] plans. Before that, it returns leases that are owed, asks the channel's rate, and unblocks the ordering keys that
 //! could not be unblocked earlier.
 
+mod brought;
 pub(super) mod claimed_row;
-mod due;
+pub(super) mod due;
 pub(super) mod give_back;
 mod postponed_cancels;
 pub(super) mod promise;

@@ -84,6 +84,7 @@ struct Attempt {
     lease_ends: Instant,
     claimed_at: Instant,
     facts: RowFacts,
+    receiver: Option<String>,
 }
 
 impl Scheduler {
@@ -98,7 +99,7 @@ impl Scheduler {
         }
         // All of them count first, so that each sees how much of its window is in use.
         let owners: Vec<_> = claimed.iter().map(|one| self.turns.add_attempt(&one.lease.delivery.owner)).collect();
-        let begin = |(Claimed { lease: mut granted, facts }, owner): (Claimed, Arc<str>)| {
+        let begin = |(Claimed { lease: mut granted, facts, receiver }, owner): (Claimed, Arc<str>)| {
             let destination = granted.delivery.destination.clone();
             let began = self.turns.begin(&owner, &destination);
             if self.turns.receiver(&owner).is_some_and(|receiver| receiver.is_spared()) {
@@ -106,7 +107,8 @@ impl Scheduler {
                 granted.waited = Duration::ZERO;
             }
             self.suspect = facts.is_suspect.then_some((granted.delivery.id, granted.token)).or(self.suspect);
-            let attempt = Attempt { owner, destination, began, lease_ends: now + lease, claimed_at: now, facts };
+            let attempt =
+                Attempt { owner, destination, began, lease_ends: now + lease, claimed_at: now, facts, receiver };
             self.attempts.insert(granted.token, attempt);
             granted
         };
@@ -216,6 +218,10 @@ impl Scheduler {
         self.attempts.get(&token).map(|attempt| (attempt.facts, attempt.claimed_at))
     }
 
+    pub(super) fn take_receiver(&mut self, token: ClaimToken) -> Option<String> {
+        self.attempts.get_mut(&token)?.receiver.take()
+    }
+
     /// Whether a key of this owner must give its slot back, and gets no handover.
     pub(super) fn must_yield(&self, owner: &str) -> bool {
         self.turns.must_yield(owner)
@@ -297,7 +303,7 @@ mod tests {
             scheduler
                 .room_for_large(now)
                 .unwrap()
-                .then(|| scheduler.begin(vec![Claimed { lease, facts }], LEASE, now)[0].token)
+                .then(|| scheduler.begin(vec![Claimed { lease, facts, receiver: None }], LEASE, now)[0].token)
         };
         (0..10).map_while(begin).collect()
     }

@@ -72,7 +72,7 @@ impl Claim {
     /// For each owner, the number of deliveries that were taken and the position of the last one.
     fn taken(&self) -> HashMap<&str, (u32, Position)> {
         let mut taken = HashMap::<_, (u32, Position)>::new();
-        for Claimed { lease, facts } in &self.claimed {
+        for Claimed { lease, facts, .. } in &self.claimed {
             let (count, last) = taken.entry(lease.delivery.owner.as_str()).or_default();
             (*count, *last) = (*count + 1, Some(facts.ready_at));
         }

@@ -178,6 +178,8 @@ pub(in crate::queue) struct Taken {
 pub(in crate::queue) struct Claimed {
     pub(in crate::queue) lease: Lease,
     pub(in crate::queue) facts: RowFacts,
+    /// The settings of its receiver, if the channel asks for them.
+    pub(in crate::queue) receiver: Option<String>,
 }
 
 /// The facts about a claimed delivery that its lease does not carry.

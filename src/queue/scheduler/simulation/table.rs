@@ -317,6 +317,7 @@ impl<'a> Table<'a> {
         Claimed {
             lease,
             facts: RowFacts { ready_at: time(row.ready_at), claimed_at: time(self.now), ..RowFacts::default() },
+            receiver: None,
         }
     }
 

@@ -1,0 +1,18 @@
+//! Lets a channel's claims bring the settings of receivers along, which saves its attempts a statement.
+
+use postrider_actors::{ChannelName, Lease};
+
+use crate::queue::connection::reads::Reads;
+
+impl Reads {
+    /// Makes claims evaluate `receiver`, an SQL expression of the type `text`, for each delivery `d`. It must not fail for any row.
+    /// Call this before the first claim.
+    pub(crate) fn bring_with_claims(&self, channel: &ChannelName, receiver: &'static str) {
+        let _ = self.queue().channel(channel).forms.receiver.set(receiver); // a restarted transport has the same
+    }
+
+    /// The value that came with this lease. A handover brings none.
+    pub(crate) fn take_brought(&self, lease: &Lease) -> Option<String> {
+        self.queue().channel(&lease.delivery.channel).scheduler(|scheduler, _| scheduler.take_receiver(lease.token))
+    }
+}
