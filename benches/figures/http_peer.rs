@@ -30,6 +30,6 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 }
 
 fn set_receiver(command: &mut Command, listening: &Listening) {
-    command.arg(listening.url_by_address(Kind::Fast));
+    command.arg(listening.endpoint(Kind::Fast, 0));
     command.env("SSL_CERT_FILE", &listening.roots).env("NO_PROXY", "127.0.0.1");
 }

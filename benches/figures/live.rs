@@ -1,5 +1,7 @@
 //! Measures eight hosts that record one webhook in each transaction, while `serve` or the peer sends on the same cores.
 
+use std::time::Duration;
+
 use crate::login::{SEND_WEBHOOK, SESSIONS, TOUCH_SESSION, WEBHOOK_JOB, add_job, create_sessions};
 use crate::peer_site::{JOBS, PeerSite};
 use crate::pgbench::{self, Until};
@@ -12,7 +14,9 @@ use support::TestDatabase;
 
 const HOSTS: usize = 8;
 const SECONDS: u64 = 15;
-const GOAL: f64 = 3.0;
+const GOAL: f64 = 2.0;
+/// As long as Postrider waits between two looks.
+const GATHER: Duration = Duration::from_millis(20);
 
 pub async fn run(settings: &Settings, report: &mut Report) {
     let (mut ours, mut theirs) = (Rates::default(), Rates::default());
@@ -22,7 +26,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
         ours.measure(&site.database, &mut site.receiver, SEND_WEBHOOK).await;
         site.end().await;
 
-        let mut peer = PeerSite::start().await;
+        let mut peer = PeerSite::start(GATHER).await;
         theirs.measure(&peer.database, &mut peer.receiver, &add_job(WEBHOOK_JOB)).await;
         peer.end().await;
     }

@@ -25,6 +25,9 @@ use uuid::Uuid;
 use crate::process::{Moments, Part, Process, now, tell};
 use support::outbound::dns::{Dns, Found};
 
+/// Each endpoint has a port of its own, or a sender could share its connections among all of them.
+pub const ENDPOINTS: i64 = 200;
+
 /// The behaviour of a client's logout URI.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Kind {
@@ -53,7 +56,7 @@ impl Kind {
 /// The addresses of the receiver, and the certificates to trust.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Listening {
-    port: u16,
+    ports: Vec<u16>,
     pub name_server: SocketAddr,
     /// The path of a PEM file with the root certificate.
     pub roots: String,
@@ -62,12 +65,12 @@ pub struct Listening {
 impl Listening {
     /// The logout URI of clients of one kind. `%` stands for a digit.
     pub fn url(&self, kind: Kind) -> String {
-        format!("https://client-%.receivers.example:{}/{kind:?}/logout", self.port)
+        format!("https://client-%.receivers.example:{}/{kind:?}/logout", self.ports[0])
     }
 
-    /// A URL for a sender that cannot use the receiver's name server.
-    pub fn url_by_address(&self, kind: Kind) -> String {
-        format!("https://127.0.0.1:{}/{kind:?}/logout", self.port)
+    /// The URL of one endpoint. It needs no name server.
+    pub fn endpoint(&self, kind: Kind, number: i64) -> String {
+        format!("https://127.0.0.1:{}/{kind:?}/{number}", self.ports[(number % ENDPOINTS) as usize])
     }
 }
 
@@ -108,15 +111,17 @@ pub async fn run() {
     let ca = Ca::new();
     let mut tls = ca.certify(&["*.receivers.example", "127.0.0.1"]).server_config();
     tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    // It stands for hundreds of servers, which all may get a connection at once.
-    let listener = socket.listen(4096).unwrap();
-    let dns = Dns::saying(Found::at(&["127.0.0.1"])).await;
-    let (port, roots) = (listener.local_addr().unwrap().port(), ca.path().to_str().unwrap().to_owned());
-    let state = Arc::new(State::default());
-    tokio::spawn(listen(listener, TlsAcceptor::from(Arc::new(tls)), Arc::clone(&state)));
-    tell(&Listening { port, name_server: dns.address(), roots });
+    let (tls, state) = (TlsAcceptor::from(Arc::new(tls)), Arc::new(State::default()));
+    let open = |_| {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let port = socket.local_addr().unwrap().port();
+        // The first port stands for hundreds of clients, which all may get a connection at once.
+        tokio::spawn(listen(socket.listen(4096).unwrap(), tls.clone(), Arc::clone(&state)));
+        port
+    };
+    let (ports, dns) = ((0..ENDPOINTS).map(open).collect(), Dns::saying(Found::at(&["127.0.0.1"])).await);
+    tell(&Listening { ports, name_server: dns.address(), roots: ca.path().to_str().unwrap().to_owned() });
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Some(line) = lines.next_line().await.unwrap() {
         match serde_json::from_str(&line).unwrap() {

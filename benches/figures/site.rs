@@ -89,7 +89,7 @@ impl Site {
         let policy = AddressPolicy::allowing_networks_for_tests_and_demos(vec![LOOPBACK.parse().unwrap()]);
         let connection = &mut self.database.connect().await;
         for number in numbers {
-            let (id, url) = (&number.to_string(), &format!("{}/{number}", self.listening.url_by_address(kind)));
+            let (id, url) = (&number.to_string(), &self.listening.endpoint(kind, number));
             match self.message {
                 Message::Webhook => {
                     let event_types = &["*".to_owned()];

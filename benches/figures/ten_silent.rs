@@ -9,13 +9,12 @@ use crate::login::add_job;
 use crate::peer_site::PeerSite;
 use crate::pickup::Latency;
 use crate::process::{Moments, now};
-use crate::receiver::{self, Kind};
+use crate::receiver::{self, ENDPOINTS, Kind};
 use crate::report::Report;
 use crate::settings::Settings;
 use crate::site::{Message, PACE, Site};
 use support::eventually;
 
-const ENDPOINTS: i64 = 200;
 const SILENT: i64 = 10;
 const MESSAGES: usize = 1_000;
 const ANSWERED: usize = MESSAGES * (ENDPOINTS - SILENT) as usize / ENDPOINTS as usize;
@@ -47,7 +46,7 @@ async fn postrider() -> Latency {
 }
 
 async fn peer() -> Latency {
-    let mut peer = PeerSite::start().await;
+    let mut peer = PeerSite::start(Duration::ZERO).await;
     let (mut connection, add) = (peer.database.connect().await, add_job("'id', $1, 'url', $2"));
     let (mut pace, mut called) = (tokio::time::interval(PACE), Moments::new());
     for endpoint in (0..ENDPOINTS).cycle().take(MESSAGES) {
@@ -56,7 +55,7 @@ async fn peer() -> Latency {
         if kind == Kind::Fast {
             called.insert(id, now());
         }
-        let url = format!("{}/{endpoint}", peer.listening.url_by_address(kind));
+        let url = peer.listening.endpoint(kind, endpoint);
         sqlx::query(AssertSqlSafe(&*add)).bind(id).bind(url).execute(&mut connection).await.unwrap();
     }
     let all_answered = async || receiver::accepted_at_once(&mut peer.receiver).await.len() == ANSWERED;
