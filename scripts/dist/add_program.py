@@ -26,8 +26,6 @@ def into_wheel(library: Path, program: bytes, notices: bytes | None, glibc: str)
     info, script = f"{name}.dist-info", f"{name}.data/scripts/postrider"
     with zipfile.ZipFile(library) as wheel:
         files = {script: program} | {path: wheel.read(path) for path in wheel.namelist() if path != f"{info}/RECORD"}
-    # Its only entry is the launcher, which pip would write over the program.
-    del files[f"{info}/entry_points.txt"]
     files[f"{info}/WHEEL"] = files[f"{info}/WHEEL"].replace(b"py3-none-any", tag.encode())
     if notices:
         files[f"{info}/licenses/{NOTICES}"] = notices

@@ -73,6 +73,7 @@ def passes_with(libraries: str) -> bool:
 
 wheel = build("python")
 run(sys.executable, "-m", "pip", "install", "--no-index", "--no-deps", "--target", "installed", wheel)
+assert not Path("installed/bin").exists(), "pip would write this command over an installed program"
 os.environ["PYTHONPATH"] = str(Path("installed").resolve())
 # Otherwise each process compiles Django again. None of them writes into the checkout, apart from target/.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
