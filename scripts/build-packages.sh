@@ -39,8 +39,7 @@ build_node() {
         cd "$work/node"
         export npm_config_offline=true npm_config_loglevel=error npm_config_cache=$work/cache
         node build.mjs
-        # The tarball has no sources, so the build would fail where npm runs it again, as for an unpacked copy.
-        npm pkg delete scripts devDependencies
+        npm pkg delete devDependencies
         npm pack --pack-destination "$folder" >/dev/null
     )
     echo "$folder/postrider-$version.tgz"

@@ -60,6 +60,17 @@ ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/clients)
 "$tools/bin/ruff" check "${ruff[@]}"
 "$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node tests/clients/portal.ts
 
+# An installation from git uses the compiled files as they are committed.
+fresh=$(mktemp -d)
+trap 'rm -rf "$fresh"' EXIT
+cp -r packaging/node/{src,build.mjs,*.json} "$fresh"
+ln -s "$tools/node_modules" "$fresh/node_modules"
+node "$fresh/build.mjs"
+if ! diff --recursive --brief "$fresh/dist" packaging/node/dist; then
+    echo "check-packages.sh: packaging/node/dist is stale; run node packaging/node/build.mjs, and commit the result" >&2
+    exit 1
+fi
+
 cd packaging/node
 "$tools/node_modules/.bin/biome" ci --error-on-warnings src ./*.json build.mjs ../../package.json "$tests"
 "$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path . ../../tests/install/app

@@ -1,5 +1,5 @@
-// Compiles src into dist for `import`, and into dist/cjs for `require`. npm runs this when it packs the package, and when
-// it installs it from a folder or a git URL.
+// Compiles src into dist for `import`, and into dist/cjs for `require`. Run it after a change of src, and commit dist:
+// many installers run no script of a dependency. scripts/check-packages.sh fails if dist is stale.
 //
 // Two copies in one application would each have their own classes, which breaks `instanceof`. So package.json gives
 // `require` the ES modules too wherever that works: "module-sync" in newer Node.js, and "module" in bundlers.
@@ -12,7 +12,6 @@ import { fileURLToPath } from "node:url";
 const COMPILER = "node_modules/typescript/bin/tsc";
 
 process.chdir(fileURLToPath(new URL(".", import.meta.url)));
-// npm installs no devDependencies for a folder that it links. The flags overrule those of the npm that runs this script.
 if (!existsSync(COMPILER)) {
   const only = "--prefix . --global=false --dry-run=false --include=dev --include=optional";
   execSync(`npm install ${only} --ignore-scripts --no-package-lock --no-audit --no-fund`, { stdio: ["ignore", 2, 2] });

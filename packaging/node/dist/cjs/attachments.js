@@ -1,0 +1,51 @@
+"use strict";
+/** Files that go with a mail, and their form in JSON. */
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.encodedBytes = encodedBytes;
+exports.encoded = encoded;
+exports.decoded = decoded;
+exports.checkAttachments = checkAttachments;
+const addresses_js_1 = require("./addresses.js");
+const errors_js_1 = require("./errors.js");
+const sql_js_1 = require("./sql.js");
+const TOKEN = "[!#$%&'*+.0-9A-Z^_`a-z{|}~-]+";
+const MEDIA_TYPE = new RegExp(`^${TOKEN}/${TOKEN}( *; *${TOKEN}=(${TOKEN}|"[ !#-:<-[^-~]*"))*$`);
+/** The size of the content in base64. */
+function encodedBytes(attachment) {
+    const { filename, content, contentType, contentId, ...unknown } = attachment;
+    // Otherwise nodemailer's `encoding` or `cid` would be ignored, and the file would arrive damaged.
+    if (Object.keys(unknown).length > 0 || !(typeof content === "string" || content instanceof Uint8Array)) {
+        throw new TypeError("An attachment has a filename, its content as bytes or a string, and perhaps a contentType and a contentId. " +
+            "For other attachments of nodemailer, use the transport in postrider/nodemailer.");
+    }
+    return Math.ceil(Buffer.byteLength(content) / 3) * 4;
+}
+function encoded({ filename, content, contentType, contentId }) {
+    const given = (text) => (text ? (0, sql_js_1.wellFormed)(String(text)) : undefined);
+    const isRecoded = typeof content === "string" && Buffer.byteLength(content) > content.length;
+    const type = isRecoded ? given(contentType)?.replace(/(; *charset=)[^;]+/i, "$1utf-8") : given(contentType);
+    const names = { filename: given(filename) ?? "", content_type: type, content_id: given(contentId) };
+    return { ...names, content: Buffer.from(content).toString("base64") };
+}
+function decoded(stored) {
+    const { filename, content_type: contentType, content_id: contentId } = stored;
+    const content = Buffer.from(stored.content, "base64");
+    return { filename, content, ...(contentType && { contentType }), ...(contentId && { contentId }) };
+}
+/** The rules of `postrider.check_mail_attachments`. */
+function checkAttachments(attachments) {
+    if (attachments.length > 100) {
+        (0, errors_js_1.refuse)("attachments is not a list of at most 100 files", "Put them into an archive.");
+    }
+    for (const [index, { filename, content_type: type, content_id: id = "" }] of attachments.entries()) {
+        if (!filename || !(0, addresses_js_1.isLine)(filename, 255)) {
+            (0, errors_js_1.refuse)(`the filename of attachment number ${index + 1} is empty, too long or not one line`, "Pass 1 to 255 bytes without a control character.");
+        }
+        if (type && !(type.length <= 200 && MEDIA_TYPE.test(type))) {
+            (0, errors_js_1.refuse)(`the content_type of attachment number ${index + 1} is not a media type`, "Pass up to 200 bytes, such as application/pdf or text/calendar; method=REQUEST.");
+        }
+        if (!/^[!-;=?-~]{0,200}$/.test(id)) {
+            (0, errors_js_1.refuse)(`the content_id of attachment number ${index + 1} is malformed`, "Pass what follows cid: in the HTML, such as logo. Use up to 200 ASCII characters without <, > or a space.");
+        }
+    }
+}

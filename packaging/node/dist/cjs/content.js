@@ -1,0 +1,91 @@
+"use strict";
+/** Turns the content of a mail into arguments of `send_mail`, or into the plaintext of a seal. */
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.contentArguments = contentArguments;
+exports.plaintextOf = plaintextOf;
+const attachments_js_1 = require("./attachments.js");
+const content_rules_js_1 = require("./content-rules.js");
+const errors_js_1 = require("./errors.js");
+const mime_js_1 = require("./mime.js");
+const sql_js_1 = require("./sql.js");
+const templates_js_1 = require("./templates.js");
+const MOST_BYTES = 16 * 1024 * 1024;
+function contentArguments(content) {
+    const { subject, text, html, replyTo, headers, template, fields, language, mime, attachments, ...unknown } = content;
+    const names = Object.keys(unknown);
+    // Otherwise a mail would go out without a misspelt part, or with the default sender instead of `from`.
+    if (names.length > 0) {
+        const isNodemailers = names.some((name) => ["from", "cc", "bcc"].includes(name));
+        const other = isNodemailers ? " For a message of nodemailer, use the transport in postrider/nodemailer." : "";
+        throw new TypeError(`A mail has no ${names.join(", ")}. The type Mail lists what it may have.${other}`);
+    }
+    // Before anything is encoded, so that a mail of any size is refused at once.
+    const bodies = [text, html, mime].map((body) => typeof body === "string" || body instanceof Uint8Array ? Buffer.byteLength(body) : 0);
+    checkSize([...bodies, ...(attachments ?? []).map(attachments_js_1.encodedBytes)].reduce((sum, size) => sum + size));
+    return {
+        subject: ["text", subject],
+        text: ["text", text],
+        html: ["text", html],
+        reply_to: ["text", replyTo],
+        headers: ["jsonb", asJson(headers)],
+        template: ["text", template],
+        // A template needs each of its fields, and JSON would leave out an undefined one.
+        fields: ["jsonb", asJson(fields, null)],
+        language: ["text", language],
+        mime: ["bytea", typeof mime === "string" ? Buffer.from(mime) : mime],
+        attachments: ["jsonb", attachments?.length ? attachments.map(attachments_js_1.encoded) : undefined],
+    };
+}
+/**
+ * Throws if `send_mail` would refuse this content in clear. Also returns the arguments that let the database check the
+ * senders' domains and the template.
+ */
+function plaintextOf(content) {
+    const given = Object.entries(content).flatMap(([name, [type, value]]) => {
+        const sent = type === "text" && (value ?? null) !== null ? (0, sql_js_1.wellFormed)(String(value)) : value;
+        return isAbsent(name, sent) ? [] : [[name, sent]];
+    });
+    const { mime, ...parts } = Object.fromEntries(given);
+    if (mime === undefined) {
+        const withoutEscapedBackslashes = JSON.stringify({ ...parts, attachments: undefined }).replaceAll("\\\\", "");
+        if (withoutEscapedBackslashes.includes("\\u0000")) {
+            (0, errors_js_1.refuse)("the content has a NUL character", "Remove it, or pass a MIME message that encodes it.");
+        }
+        (0, content_rules_js_1.checkParts)(parts);
+        const plaintext = Buffer.from(`J${JSON.stringify(parts)}`);
+        checkSize(plaintext.length - 1);
+        const { template, fields } = parts;
+        return [plaintext, template ? { template: ["text", template], fields: ["jsonb", (0, templates_js_1.blanked)(fields)] } : {}];
+    }
+    if (given.length > 1) {
+        const others = Object.keys(parts).join(", ");
+        throw new TypeError(`A finished MIME message cannot be combined with ${others}. Put that into the message.`);
+    }
+    const plaintext = Buffer.concat([Buffer.from("M"), mime]);
+    return [plaintext, { headers: ["jsonb", (0, mime_js_1.checkedOrigin)(plaintext.subarray(1))] }];
+}
+function checkSize(size) {
+    if (size > MOST_BYTES) {
+        (0, errors_js_1.refuseSize)(`the message has ${size} bytes`, `Use at most ${MOST_BYTES}, with attachments in base64, and send a link to the rest.`);
+    }
+}
+/** `send_mail` takes most empty values as missing. */
+function isAbsent(name, value) {
+    if (value === undefined || value === null) {
+        return true;
+    }
+    if (name === "headers" || name === "fields") {
+        return JSON.stringify(value) === "{}";
+    }
+    return value === "" && name !== "subject" && name !== "template";
+}
+/** The value as a reader of its JSON gets it. `missing` stands in for each undefined property. */
+function asJson(value, missing) {
+    const replace = (each) => {
+        if ((0, templates_js_1.isObject)(each) && Object.keys(each).some((name) => name !== (0, sql_js_1.wellFormed)(name))) {
+            return Object.fromEntries(Object.entries(each).map(([name, member]) => [(0, sql_js_1.wellFormed)(name), member]));
+        }
+        return typeof each === "string" ? (0, sql_js_1.wellFormed)(each) : each === undefined ? missing : each;
+    };
+    return value === undefined ? undefined : JSON.parse((0, sql_js_1.toJson)(value, replace));
+}

@@ -1,0 +1,6 @@
+/** The errors of the SQL functions, for mistakes that the package finds before the database could. */
+export declare const ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>.";
+/** An error with the fields that those of pg and postgres.js have. */
+export declare function databaseError(code: string, message: string, detail: string, hint: string): Error;
+export declare function refuse(message: string, hint: string, detail?: string): never;
+export declare function refuseSize(message: string, hint: string): never;

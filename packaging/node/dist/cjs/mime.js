@@ -1,0 +1,37 @@
+"use strict";
+/** The rules of `postrider.sender_of_mime` for a finished message. */
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.checkedOrigin = checkedOrigin;
+const node_buffer_1 = require("node:buffer");
+const addresses_js_1 = require("./addresses.js");
+const errors_js_1 = require("./errors.js");
+const FIELD = /^[0-9A-Za-z][!-9;-~]*:/;
+/** Returns the headers From and Sender with nothing but their domains, which only the database can check. */
+function checkedOrigin(mime) {
+    // One character for each byte, without the byte-order mark.
+    const message = mime.toString("latin1").replace(/^\xef\xbb\xbf/, "");
+    if (!FIELD.test(message)) {
+        (0, errors_js_1.refuse)("the MIME message does not begin with a header", "Pass the bytes of the whole message, not encoded again.");
+    }
+    const lines = message.split(/\r?\n/);
+    if (lines.some((line) => line.length > 998 || line.includes("\0") || line.includes("\r"))) {
+        (0, errors_js_1.refuse)("the MIME message has a NUL, a lone CR or a line of over 998 bytes", "Encode its parts as quoted-printable or base64.");
+    }
+    const head = lines.slice(0, lines.includes("") ? lines.indexOf("") : undefined).join("\n");
+    const fields = head.replaceAll("\t", " ").replaceAll("\n ", " ").split("\n");
+    if (!fields.every((field) => FIELD.test(field))) {
+        (0, errors_js_1.refuse)("the MIME message has a malformed header", "Put an empty line between the headers and the body.");
+    }
+    const origin = ["Sender", "From"].flatMap((name) => {
+        const [field, second] = fields.filter((each) => each.toLowerCase().startsWith(`${name.toLowerCase()}:`));
+        if (field === undefined) {
+            return [];
+        }
+        const value = Buffer.from(field.slice(name.length + 1), "latin1");
+        if (second !== undefined || !(0, node_buffer_1.isUtf8)(value) || !(0, addresses_js_1.isMailbox)(value.toString())) {
+            (0, errors_js_1.refuse)(`the header ${name} of the MIME message is not one e-mail address`, errors_js_1.ONE_ADDRESS);
+        }
+        return [[name, `a@${(0, addresses_js_1.addressIn)(value.toString())?.split("@").at(-1)}`]];
+    });
+    return Object.fromEntries(origin);
+}

@@ -1,0 +1,41 @@
+"use strict";
+/** A transport for nodemailer. Nodemailer composes the message, and the transport records it. */
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.mailTransport = mailTransport;
+const recorder_js_1 = require("./recorder.js");
+/** Returns a transport that records each message, sealed unless `seal` is false. */
+function mailTransport(recorder, options = {}) {
+    function verify(done) {
+        const verified = recorder.results([]).then(() => true);
+        return done ? report(verified, done) : verified;
+    }
+    // No class, because Auth.js copies the enumerable properties into an object of its own.
+    return {
+        name: "Postrider",
+        version: "1",
+        send: (mail, done) => void report(record(recorder, options, mail), done),
+        verify,
+    };
+}
+async function record(recorder, options, mail) {
+    const { message } = mail;
+    const data = mail.data;
+    const given = { ...options, ...data.postrider };
+    const { transaction, ...rest } = given;
+    // An undefined transaction is refused, because on the pool the mail would outlast a rollback.
+    const own = "transaction" in given ? recorder.on(transaction) : recorder;
+    const [envelope, messageId] = [message.getEnvelope(), message.messageId()];
+    // Without From, nodemailer takes the address of Reply-To, which is often a visitor's.
+    const sender = data.envelope || message.getHeader("From") ? envelope.from || undefined : undefined;
+    const composed = new Promise((built, failed) => {
+        message.build((error, bytes) => (error ? failed(error) : built(bytes)));
+    });
+    const ids = await own[recorder_js_1.SEND_COMPOSED](composed.then((mime) => ({ ...rest, to: envelope.to, sender, mime })));
+    const response = `Recorded as ${ids.join(", ")}`;
+    return { ids, envelope, messageId, accepted: [...envelope.to], rejected: [], pending: [], response };
+}
+/** Calls `done` once, also if it throws. */
+function report(work, done) {
+    work.then((value) => done(null, value), (error) => done(error, undefined));
+    return work;
+}

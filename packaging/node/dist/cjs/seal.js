@@ -1,0 +1,122 @@
+"use strict";
+/** The seal that keeps the content of a mail from the database. The manual's page on mail has the format. */
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.SealKey = exports.SealError = void 0;
+exports.keyInEnvironment = keyInEnvironment;
+const node_crypto_1 = require("node:crypto");
+const node_fs_1 = require("node:fs");
+const shown_js_1 = require("./shown.js");
+const VERSION = 1;
+const NONCE_BYTES = 12;
+const TAG_BYTES = 16;
+const MAKE_ONE = "Create a key with `postrider keys generate-secret FILE`.";
+const TEXT = "If you have the text of a key, use `new SealKey(text)`.";
+/** A key is missing or unusable, or does not open a mail. The message never repeats a part of the key. */
+class SealError extends Error {
+    name = "SealError";
+}
+exports.SealError = SealError;
+/** The secret that `postrider serve --seal-key` has too. */
+class SealKey {
+    #key;
+    #head;
+    /** Takes one line with 32 to 1024 bytes, in hex or base64. */
+    constructor(text) {
+        const secret = decode(text.trim());
+        if (secret === undefined || secret.length < 32 || secret.length > 1024) {
+            throw new SealError(`The seal key is not one line of 32 to 1024 bytes in hex or base64. ${MAKE_ONE}`);
+        }
+        const derive = (info, bytes) => Buffer.from((0, node_crypto_1.hkdfSync)("sha256", secret, "", info, bytes));
+        this.#key = (0, node_crypto_1.createSecretKey)(derive("postrider mail key", 32));
+        this.#head = Buffer.concat([Buffer.of(VERSION), derive("postrider mail key id", 8)]);
+    }
+    /** Reads the key from a file in UTF-8, or in UTF-16 with a byte-order mark. */
+    static fromFile(path) {
+        try {
+            const content = (0, node_fs_1.readFileSync)(path);
+            const encoding = { fffe: "utf-16le", feff: "utf-16be" }[content.toString("hex", 0, 2)];
+            return new SealKey(new TextDecoder(encoding).decode(content));
+        }
+        catch (error) {
+            const { code, message } = error;
+            const name = (0, shown_js_1.shown)(path instanceof URL ? path.pathname : String(path));
+            throw new SealError(code ? `Cannot read the seal key ${name}: ${code}. ${MAKE_ONE} ${TEXT}` : `${name}: ${message}`);
+        }
+    }
+    /** Reads POSTRIDER_SEAL_KEY, as a recorder without a key does for each mail. This finds a mistake earlier. */
+    static fromEnv() {
+        const key = keyInEnvironment();
+        if (key === undefined) {
+            throw new SealError(`POSTRIDER_SEAL_KEY is not set. Set it to the key, or to its file. ${MAKE_ONE}`);
+        }
+        return key;
+    }
+    /** The id by which `serve` names a missing key. It is not secret. */
+    get id() {
+        return this.#head.toString("hex", 1);
+    }
+    /** Returns the argument `sealed` for a call of `postrider.send_mail` with this sender and these recipients. */
+    seal(plaintext, sender, recipients) {
+        const nonce = (0, node_crypto_1.randomBytes)(NONCE_BYTES);
+        const cipher = (0, node_crypto_1.createCipheriv)("aes-256-gcm", this.#key, nonce).setAAD(this.#bound(sender, recipients));
+        return Buffer.concat([this.#head, nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
+    }
+    /** Returns the plaintext that `seal` was given. */
+    open(sealed, sender, recipients) {
+        if (!this.#head.equals(sealed.subarray(0, this.#head.length))) {
+            throw new SealError(`The mail was not sealed with the key ${this.id}. Pass the key that recorded it.`);
+        }
+        const body = sealed.subarray(this.#head.length);
+        try {
+            const nonce = body.subarray(0, NONCE_BYTES);
+            const cipher = (0, node_crypto_1.createDecipheriv)("aes-256-gcm", this.#key, nonce, { authTagLength: TAG_BYTES });
+            cipher.setAAD(this.#bound(sender, recipients)).setAuthTag(body.subarray(-TAG_BYTES));
+            return Buffer.concat([cipher.update(body.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]);
+        }
+        catch {
+            throw new SealError("The mail, its sender or its recipients have changed since it was sealed.");
+        }
+    }
+    #bound(sender, recipients) {
+        return Buffer.concat([this.#head, Buffer.from(`${[sender ?? "", ...recipients].join("\n")}\n`)]);
+    }
+}
+exports.SealKey = SealKey;
+/** The first key in POSTRIDER_SEAL_KEY. As for the program, each is a key or a path, and quotes do not count. */
+function keyInEnvironment() {
+    const value = (process.env.POSTRIDER_SEAL_KEY ?? "").trim().replace(/^(["'])(.*)\1$/s, "$2");
+    const first = value
+        .split(/[,\n]/)
+        .map((part) => part.trim())
+        .find(Boolean);
+    if (first === undefined) {
+        return undefined;
+    }
+    const isKey = (/^[0-9a-f]+$|=$/i.test(first) || isRandom(first)) && !(0, node_fs_1.existsSync)(first);
+    try {
+        return isKey ? new SealKey(first) : SealKey.fromFile(first);
+    }
+    catch (error) {
+        const message = error.message.replace(TEXT, "If it is a key in base64, add = at its end.");
+        throw new SealError(`Cannot use the variable POSTRIDER_SEAL_KEY. ${message}`);
+    }
+}
+/** Tells base64 without padding from the path of a missing file, which must not pass for a key that anyone can guess. */
+function isRandom(text) {
+    const folder = text.match(/^\/*[^/]+\//)?.[0];
+    if (!/^[\w+/-]{43,}$/.test(text) || (folder && (0, node_fs_1.existsSync)(folder))) {
+        return false;
+    }
+    const cases = [/[A-Z]/g, /[a-z]/g].map((letter) => text.match(letter)?.length ?? 0);
+    return 7 * Math.min(...cases, (0, shown_js_1.switches)(text)) >= text.length;
+}
+/** A text that is valid as both hex and base64 counts as hex, as it does for `serve`. */
+function decode(line) {
+    if (/^[0-9a-f]*$/i.test(line)) {
+        return line.length % 2 === 0 ? Buffer.from(line, "hex") : undefined;
+    }
+    // Node skips what it cannot decode, so encode the result again and compare.
+    const secret = Buffer.from(line, "base64");
+    const bare = line.replace(/=+$/, "").replaceAll("+", "-").replaceAll("/", "_");
+    return secret.toString("base64url") === bare ? secret : undefined;
+}

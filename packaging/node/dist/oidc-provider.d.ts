@@ -1,0 +1,1 @@
+export * from "./cjs/oidc-provider.js";

@@ -1,0 +1,100 @@
+/** Builds the statements. Every argument travels as text and the result as JSON, because drivers differ in all else. */
+import { isPool, isUnproven, textFrom } from "./drivers.js";
+import { databaseError } from "./errors.js";
+/** Calls a function that returns one value. */
+export function valueCall(name, all) {
+    const [call, parameters] = invocation(name, all);
+    return { statement: (parameter) => `select to_jsonb(${call(parameter)})`, parameters };
+}
+/** Calls a function that returns a table. */
+export function rowsCall(name, all) {
+    const [call, parameters] = invocation(name, all);
+    return { statement: (parameter) => `select coalesce(jsonb_agg(r), '[]') from ${call(parameter)} r`, parameters };
+}
+/**
+ * Calls a function once with each set of arguments, and reads the list of its values. All calls are one statement, so they
+ * succeed or fail together, even outside a transaction.
+ */
+export function eachOf(name, each, shared, read) {
+    const own = Object.entries(each[0] ?? {}).map(([argument, [type]]) => `${argument} => (c.given ->> '${argument}')::${type}`);
+    const [call, parameters] = invocation(name, shared, own);
+    const given = each.map((all) => Object.fromEntries(Object.entries(all).map(([argument, [type, value]]) => [argument, asText(type, value)])));
+    const statement = (parameter) => `select jsonb_agg(${call(parameter)} order by c.nth)
+    from jsonb_array_elements(${parameter(parameters.length)}::jsonb) with ordinality as c (given, nth)`;
+    return { statement, parameters: [...parameters, JSON.stringify(given)], read };
+}
+/**
+ * Runs a call that writes. It is sent at once and as one statement, so it keeps its place among the caller's own.
+ *
+ * That is impossible if the call is still being built, or if the connection has yet to show that it returns rows. Then
+ * a first statement takes that place and asks for the transaction's id. The call does nothing if that one has rolled back.
+ */
+export async function record(connection, call) {
+    if (isPool(connection) || !(call instanceof Promise || isUnproven(connection))) {
+        return run(connection, call instanceof Promise ? await call : call);
+    }
+    const asked = textFrom(connection, "select pg_current_xact_id()::text as result", []);
+    const [transaction, built] = await Promise.all([asked, call]);
+    return run(connection, built, transaction);
+}
+/** Runs a call so that its error leaves the caller's transaction usable. */
+export async function run(connection, call, transaction) {
+    const { statement, parameters, read = (value) => value } = call;
+    // PostgreSQL would refuse it before `try_call` runs.
+    if (parameters.some((parameter) => parameter?.includes("\0"))) {
+        throw databaseError("22021", "postrider: a text has the character U+0000", "", "Remove it.");
+    }
+    if (isPool(connection)) {
+        const direct = statement((index) => `$${index + 1}::text`);
+        return read(await json(connection, direct, parameters));
+    }
+    const array = parameters.map((_, index) => `$${index + 2}::text`).join(", ");
+    const tried = `postrider.try_call($1::text, array[${array}]::text[])`;
+    const values = [statement((index) => `$1[${index + 1}]`), ...parameters];
+    const unlessUndone = `select ${tried} where pg_xact_status($${values.length + 1}::text::xid8) <> 'aborted'`;
+    const answer = await (transaction === undefined
+        ? json(connection, tried, values)
+        : json(connection, unlessUndone, [...values, transaction]));
+    if (answer === null) {
+        throw new Error("Nothing was recorded, because the transaction was rolled back. Await the call before it ends.");
+    }
+    if (answer.error) {
+        throw databaseError(answer.error.code, answer.error.message, answer.error.detail, answer.error.hint);
+    }
+    return read(answer.value);
+}
+async function json(connection, value, parameters) {
+    return JSON.parse(await textFrom(connection, `select coalesce((${value})::text, 'null') as result`, parameters));
+}
+function invocation(name, all, further = []) {
+    const given = Object.entries(all).filter(([, [, value]]) => value !== undefined);
+    const call = (parameter) => {
+        const named = given.map(([argument, [type]], index) => `${argument} => ${parameter(index)}::${type}`);
+        return `postrider.${name}(${[...named, ...further].join(", ")})`;
+    };
+    return [call, given.map(([, [type, value]]) => (value === null ? null : asText(type, value)))];
+}
+function asText(type, value) {
+    switch (type) {
+        case "text":
+        case "boolean":
+            return String(value);
+        case "text[]":
+        case "uuid[]":
+            return `{${value.map((item) => `"${item.replace(/["\\]/g, "\\$&")}"`).join(",")}}`;
+        case "jsonb":
+            return toJson(value);
+        case "bytea":
+            return `\\x${Buffer.from(value).toString("hex")}`;
+        case "interval":
+            return `${value} seconds`;
+    }
+}
+/** Like `JSON.stringify`, but a bigint becomes a string, because many readers round a large number. */
+export function toJson(value, replace = (each) => each) {
+    return JSON.stringify(value, (_, each) => (typeof each === "bigint" ? String(each) : replace(each)));
+}
+/** Replaces half a surrogate pair, which `slice` can leave behind. Neither PostgreSQL nor `serve` reads it in JSON. */
+export function wellFormed(text) {
+    return text.replace(/\p{Surrogate}/gu, "\ufffd");
+}
