@@ -1,6 +1,7 @@
 """The checks that need no cluster: what the chart refuses, and what its rules say."""
 
 import json
+import re
 from pathlib import Path
 
 from cluster import Cluster, Json
@@ -18,19 +19,59 @@ REFUSED: list[tuple[Json, str]] = [
     ({"settings": {"POSTRIDER_SECRET_OKTA": "hunter2"}}, "put other variables in `env`"),
     ({"settings": {"POSTRIDER_SMTP_URLS": ["smtps://ada:hunter2@relay.example"]}}, "has a password"),
     ({"settings": {"POSTRIDER_SERVICE_NAME": "a\nPOSTRIDER_SEND=off"}}, "has a line break"),
-    ({"settings": {"POSTRIDER_SEAL_KEY": "hunter2" * 6 + "A="}}, "names no file"),
-    ({"settings": {"POSTRIDER_LINK_KEYS": "/hunter2/Qx" * 4}}, "names no file"),
-    ({"settings": {"POSTRIDER_WEBHOOK_KEY": ["/etc/postrider/credentials/webhook.key", "0f" * 32]}}, "names no file"),
-    ({"settings": {"POSTRIDER_SIGNING_KEY": '{"kid": "a.b", "d": "hunter2"}'}}, "names no file"),
-    ({"settings": {"POSTRIDER_ADMIN_CREDENTIALS": "ada:hunter2"}}, "names no file"),
-    ({"databases": [EU | {"settings": {"POSTRIDER_DKIM_KEY": "hunter2"}}]}, "names no file"),
 ]
+KEYS: Json = {
+    "POSTRIDER_SEAL_KEY": "hunter2" * 6 + "A=",
+    "POSTRIDER_LINK_KEYS": "/hunter2/Qx" * 4,
+    "POSTRIDER_WEBHOOK_KEY": ["/etc/postrider/credentials/webhook.key", "0f" * 32],
+    "POSTRIDER_SIGNING_KEY": '{"kid": "a.b", "d": "hunter2"}',
+    "POSTRIDER_ADMIN_CREDENTIALS": "ada:hunter2",
+}
+PATHS: Json = {"POSTRIDER_SEAL_KEYS": "/vault/secrets/SEAL_KEY", "POSTRIDER_SIGNING_KEYS": ["/Key#a=", "keys/Old.pem"]}
 
 
 def wrong_values_are_refused(cluster: Cluster, chart: Path, example: Path) -> None:
     for values, reason in REFUSED:
         done = cluster.helm("template", "postrider", chart, "--values", example, values=values)
         assert done.returncode != 0 and reason in done.stdout and "hunter2" not in done.stdout, (values, done.stdout)
+
+
+def a_key_in_the_settings_gets_a_warning_and_a_path_gets_none(cluster: Cluster, chart: Path, example: Path) -> None:
+    values = {"settings": KEYS | PATHS}
+    done = cluster.helm("install", "notes", chart, "--dry-run=client", "--values", example, values=values)
+    assert done.returncode == 0, done.stdout
+    notes = done.stdout.partition("\nNOTES:")[2]
+    assert set(re.findall(r"WARNING: (\w+)", notes)) == set(KEYS) and "hunter2" not in notes, notes
+
+
+def the_migration_waits_for_no_object_of_the_release(cluster: Cluster, chart: Path, example: Path) -> None:
+    volumes: Json = {
+        "logins": {"secret": {"secretName": "logins"}},
+        "templates": {"configMap": {"name": "templates"}},
+        "both": {"projected": {"sources": [{"secret": {"name": "a"}}, {"configMap": {"name": "b"}}]}},
+        "named": {"persistentVolumeClaim": {"claimName": "named"}},
+        "unnamed": {"persistentVolumeClaim": {"claimName": "unnamed"}},
+    }
+    values: Json = {
+        "databases": [EU],
+        "env": [
+            {"name": "PGPASSFILE", "value": "/run/named/pgpass"},
+            {"name": "POSTRIDER_SECRET_OKTA", "valueFrom": {"secretKeyRef": {"name": "okta", "key": "token"}}},
+        ],
+        "volumes": [{"name": name} | source for name, source in volumes.items()],
+        "volumeMounts": [{"name": name, "mountPath": f"/run/{name}"} for name in volumes],
+    }
+
+    def rendered(template: str, *flags: str) -> str:
+        only = f"--show-only=templates/{template}.yaml"
+        done = cluster.helm("template", "postrider", chart, only, *flags, "--values", example, values=values)
+        assert done.returncode == 0, done.stdout
+        return done.stdout
+
+    first = rendered("migration")
+    assert first.count("optional: true") == 5 and "claimName: named" in first and "unnamed" not in first, first
+    assert "claimName: unnamed" in rendered("migration", "--is-upgrade")
+    assert "optional: true" not in rendered("deployment")
 
 
 def the_migration_has_a_deadline_and_the_variables(cluster: Cluster, chart: Path, example: Path) -> None:

@@ -110,6 +110,14 @@ class Scenario:
     def wrong_values_are_refused(self) -> None:
         rendering.wrong_values_are_refused(self.cluster, self.chart, self.values_of("Install"))
 
+    def a_key_in_the_settings_gets_a_warning_and_a_path_gets_none(self) -> None:
+        example = self.values_of("Install")
+        rendering.a_key_in_the_settings_gets_a_warning_and_a_path_gets_none(self.cluster, self.chart, example)
+
+    def the_migration_waits_for_no_object_of_the_release(self) -> None:
+        example = self.values_of("Install")
+        rendering.the_migration_waits_for_no_object_of_the_release(self.cluster, self.chart, example)
+
     def the_migration_has_a_deadline_and_the_variables(self) -> None:
         rendering.the_migration_has_a_deadline_and_the_variables(self.cluster, self.chart, self.values_of("Install"))
 
@@ -262,6 +270,8 @@ def main() -> None:
         steps = [
             scenario.the_chart_is_packaged_under_the_version_of_the_program,
             scenario.wrong_values_are_refused,
+            scenario.a_key_in_the_settings_gets_a_warning_and_a_path_gets_none,
+            scenario.the_migration_waits_for_no_object_of_the_release,
             scenario.the_migration_has_a_deadline_and_the_variables,
             scenario.the_namespace_refuses_a_pod_that_is_not_restricted,
             scenario.an_installation_migrates_each_database_and_then_serves_it,

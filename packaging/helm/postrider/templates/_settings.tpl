@@ -27,23 +27,29 @@
   {{- if regexMatch "://[^/@,]*:[^/@,]*@" $text }}
     {{- fail (printf "%s has a password, which every reader of pods would see: put it in one of `secrets`, such as the key smtp-urls" $name) }}
   {{- end }}
-  {{- if and (regexMatch "_(KEYS?|CREDENTIALS)$" $name) (ne $name "POSTRIDER_SSF_TOKEN_KEYS") }}
-    {{- range splitList "," $text | compact }}
-      {{- /* Base64 has slashes too, but no dot, and is unlikely to begin with a mounted folder. */}}
-      {{- $path := trim . }}
-      {{- $isFile := regexMatch "^[\\w/.@ -]*[.][\\w/.@ -]+(#.*)?$" $path }}
-      {{- range append $.volumeMounts (dict "mountPath" "/etc/") }}
-        {{- $isFile = or $isFile (hasPrefix .mountPath $path) }}
-      {{- end }}
-      {{- if not (or $isFile (regexMatch "^(/[a-z0-9_-]+){2,}(#.*)?$" $path)) }}
-        {{- fail (printf "%s names no file, and every reader of pods would see a key here: put the key in one of `secrets`, and name its file in /etc/postrider/credentials" $name) }}
-      {{- end }}
-    {{- end }}
-  {{- end }}
   {{- $quote := ternary "\"" "'" (contains "'" $text) }}
   {{- if or (contains "\n" $text) (contains $quote $text) }}
     {{- fail (printf "%s has a line break or both kinds of quotes, which a settings file cannot hold: put it in `env`" $name) }}
   {{- end }}
   {{- printf "%s=%s%s%s\n" $name $quote $text $quote }}
+{{- end }}
+{{- end }}
+
+{{/* Warns of a database's settings that seem to hold a key. A path can look like a key, so the chart refuses neither. */}}
+{{- define "postrider.keyWarnings" -}}
+{{- range $name, $value := .settings }}
+  {{- if and $value (regexMatch "_(KEYS?|CREDENTIALS)$" $name) (ne $name "POSTRIDER_SSF_TOKEN_KEYS") }}
+    {{- $hasKey := false }}
+    {{- range join "," $value | splitList "," | compact }}
+      {{- /* Base64 has slashes too, but no dot or underscore, and a key takes over 40 characters. */}}
+      {{- $isPath := regexMatch "^(/.*|[\\w/.@ -]*[.][\\w/.@ -]+(#.*)?)$" (trim .) }}
+      {{- $isBase64 := and (regexMatch "^[A-Za-z0-9+/]{43,}=*$" (trim .)) (regexMatch "[A-Z]" .) }}
+      {{- $hasKey = or $hasKey $isBase64 (not $isPath) }}
+    {{- end }}
+    {{- if $hasKey }}
+WARNING: {{ $name }} of {{ $.name }} seems to hold a key, which every reader of pods can see. If so, put a new key in one
+of `secrets`, and name its file in /etc/postrider/credentials.
+    {{- end }}
+  {{- end }}
 {{- end }}
 {{- end }}

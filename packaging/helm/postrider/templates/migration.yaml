@@ -1,5 +1,6 @@
 {{- range include "postrider.databases" . | fromJsonArray }}
 {{- if .migration.enabled }}
+{{- $inherited := include "postrider.inherited" (list . $.Release.IsInstall) | fromJson }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -32,20 +33,18 @@ spec:
           {{- include "postrider.container" . | nindent 10 }}
           args: [migrate]
           env:
-            {{- with ternary .migration.env .env (hasKey .migration "env") }}
+            {{- with .migration.env | default $inherited.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
             {{- include "postrider.env" (.ownerUrl | default .url) | nindent 12 }}
-          {{- /* The pods' variables may name files on the pods' volumes. */}}
-          {{- $inherits := and .env (not (hasKey .migration "env")) }}
           volumeMounts:
             {{- include "postrider.volumeMounts" . | nindent 12 }}
-            {{- with and $inherits .volumeMounts }}
+            {{- with $inherited.volumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
         {{- include "postrider.volumes" . | nindent 8 }}
-        {{- with and $inherits .volumes }}
+        {{- with $inherited.volumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
 {{- end }}
