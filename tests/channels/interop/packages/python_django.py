@@ -4,6 +4,7 @@ import logging
 import os
 import unittest
 import warnings
+from importlib.resources import files
 from unittest import mock
 from urllib.parse import urlsplit
 
@@ -16,7 +17,7 @@ from django.core import checks, mail
 from django.core.exceptions import SynchronousOnlyOperation
 from django.core.mail import EmailMessage, EmailMultiAlternatives, mail_admins, send_mail, send_mass_mail
 from django.core.management import call_command
-from django.db import DataError, IntegrityError, connection, transaction
+from django.db import DataError, IntegrityError, ProgrammingError, connection, transaction
 from django.test import Client, TestCase, TransactionTestCase, override_settings
 from postrider import Attachment, SealKey
 from postrider.django import EmailBackend, recorder, seal_key
@@ -242,6 +243,23 @@ class Committed(TransactionTestCase):
         call_command("migrate", "postrider", "zero", verbosity=0)
         call_command("migrate", "postrider", verbosity=0)
         self.assertEqual([mail.subject for mail in recorded_mail(connection, seal_key())], ["a"])
+
+    def test_a_role_that_only_records_migrates_unless_the_schema_lacks_a_function(self) -> None:
+        def migrates(change: str) -> None:
+            role = f"recorder_{os.urandom(6).hex()}"
+            with transaction.atomic(), connection.cursor() as cursor:
+                call_command("migrate", "postrider", "zero", verbosity=0)
+                cursor.execute(f"create role {role}; grant usage on schema postrider to {role}; {change}")
+                cursor.execute(f"grant all on all tables in schema public to {role}; set local role {role}")
+                call_command("migrate", "postrider", verbosity=0)
+                transaction.set_rollback(True)
+
+        migrates("")
+        with self.assertRaisesRegex(ProgrammingError, "lacks try_call.*`postrider migrate`"):
+            migrates("alter function postrider.try_call rename to gone")
+
+    def test_the_printed_sql_has_no_placeholder_of_flyway(self) -> None:
+        self.assertEqual(files("postrider.django").joinpath("schema.sql").read_text("utf-8").count("${"), 0)
 
     def test_the_search_for_secrets_finds_one_that_was_not_sealed(self) -> None:
         recorder().send_mail("ada@club.test", subject="a", text="Code:\n493817", seal=False)
