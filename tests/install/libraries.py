@@ -127,6 +127,18 @@ with sqlalchemy.create_engine(url).connect() as connection:
     context.configure(connection, target_metadata=sqlalchemy.MetaData(), include_schemas=True, %s)
     context.run_migrations()
 """
+IN_ALEMBIC = """
+import os
+from pathlib import Path
+import sqlalchemy
+from alembic.migration import MigrationContext
+from alembic.operations import Operations
+
+url = sqlalchemy.make_url(os.environ["DATABASE_URL"]).set(drivername="postgresql+psycopg")
+with sqlalchemy.create_engine(url).begin() as connection:
+    op = Operations(MigrationContext.configure(connection))
+    %s
+"""
 
 
 class Python(unittest.TestCase):
@@ -146,14 +158,8 @@ class Python(unittest.TestCase):
         project.saves("on_postgres.py", block("django.md", "from django.core.mail import send_mail"))
         project.types("python manage.py migrate --settings shop.postgres")
 
-    def test_the_command_finds_the_program_or_says_how_to_get_it(self) -> None:
-        self.project.checks_command("postrider")
-
-    def test_a_shim_that_leads_back_to_the_command_causes_no_loop(self) -> None:
-        (self.project.folder / "shims").mkdir()
-        self.project.saves("shims/postrider", f'#!/bin/sh\nexec {self.project.folder}/.venv/bin/postrider "$@"\n')
-        (self.project.folder / "shims/postrider").chmod(0o755)
-        self.project.checks_command("""sh -c 'PATH="$PWD/shims:$PATH" postrider "$@"' -""")
+    def test_the_library_leaves_the_name_of_the_program_free(self) -> None:
+        self.assertFalse((self.project.folder / ".venv/bin/postrider").exists())
 
     def test_django_migrates_and_records_without_the_program(self) -> None:
         self.project.types("python manage.py sendtestemail ada@example.com --settings shop.postgres")
@@ -180,6 +186,13 @@ class Python(unittest.TestCase):
             # Django's tables show that Alembic has compared.
             self.assertIn("auth_user", proposed)
             self.assertEqual("schema='postrider" in proposed, drops)
+
+    def test_alembic_runs_the_printed_sql_with_the_line_of_the_manual(self) -> None:
+        url = new_database("library_alembic")
+        self.project.types(f"{PROGRAM} migrate --print-sql >postrider.sql")
+        self.project.saves("printed.py", IN_ALEMBIC % block("install.md", "op.get_bind()"))
+        self.project.types(f"DATABASE_URL='{url}' python printed.py")
+        self.project.types(f"{PSQL} '{url}' --no-psqlrc --command 'table postrider.deliveries'")
 
 
 class Node(unittest.TestCase):
@@ -278,6 +291,11 @@ class Clone(unittest.TestCase):
         project.types('git clone --quiet "$REPO" clone && npm install --prefix . ./clone/packaging/node')
         self.uses(project)
         self.assertEqual(project.types("git -C clone status --short"), "")
+
+    def test_the_git_url_installs_without_scripts(self) -> None:
+        project = Project("scriptless")
+        project.types('npm install --prefix . --ignore-scripts "git+$REPO"')
+        self.uses(project)
 
     def test_a_tarball_from_npm_pack_installs_without_scripts(self) -> None:
         project = Project("tarball")
