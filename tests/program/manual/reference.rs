@@ -61,7 +61,7 @@ async fn the_steps_to_uninstall_find_the_hosts_dependents_and_leave_its_rows() {
         insert into public.invoices values (7);
         create view public.failed_mail as select id from postrider.deliveries where status = 'failed';
         create function public.tell_paid() returns trigger language plpgsql
-            as $$ begin perform postrider.send_webhook('acme', 'invoice.paid', '{}'); return null; end $$";
+            as $$ begin perform \"postrider\".\"send_webhook\"('acme', 'invoice.paid', '{}'); return null; end $$";
     let connection = &mut database.connect().await;
     sqlx::raw_sql(host).execute(&mut *connection).await.unwrap();
 
