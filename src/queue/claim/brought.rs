@@ -1,5 +1,7 @@
 //! Lets a channel's claims bring the settings of receivers along, which saves its attempts a statement.
 
+use std::time::Duration;
+
 use postrider_actors::{ChannelName, Lease};
 
 use crate::queue::connection::reads::Reads;
@@ -11,8 +13,11 @@ impl Reads {
         let _ = self.queue().channel(channel).forms.receiver.set(receiver); // a restarted transport has the same
     }
 
-    /// The value that came with this lease. A handover brings none.
-    pub(crate) fn take_brought(&self, lease: &Lease) -> Option<String> {
-        self.queue().channel(&lease.delivery.channel).scheduler(|scheduler, _| scheduler.take_receiver(lease.token))
+    /// The value that came with this lease, unless its claim is older than `fresh_for`. A handover brings none.
+    pub(crate) fn take_brought(&self, lease: &Lease, fresh_for: Duration) -> Option<String> {
+        let state = self.queue().channel(&lease.delivery.channel);
+        state
+            .scheduler(|scheduler, now| scheduler.take_receiver(lease.token).filter(|(_, at)| now - *at <= fresh_for))
+            .map(|(value, _)| value)
     }
 }

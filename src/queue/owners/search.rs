@@ -89,18 +89,22 @@ pub(in crate::queue) async fn sweep(
     Ok((visited.into_iter().filter_map(due).collect(), last))
 }
 
+/// Looks for deliveries to other destinations than those that are down.
 pub(in crate::queue) async fn compare(
     connection: &mut PgConnection,
     channel: &ChannelName,
     comparisons: &[Comparison],
 ) -> Result<Vec<Compared>, sqlx::Error> {
     let compared = sqlx::query_as(concat!(
-        "select o.owner, bool_or(last.destination <> o.destination) is true, case when count(*) = $5 then min(last.ready_at) end
+        "select o.owner, read.has_other, read.reached
            from unnest($2::text[], $3::text[], $4::timestamptz[]) with ordinality as o (owner, destination, before, nth)
-           left join lateral (select d.destination, d.ready_at from postrider.deliveries d where ",
+          cross join lateral (
+                select bool_or(last.destination <> o.destination) is true as has_other,
+                       case when count(*) = $5 then min(last.ready_at) end as reached
+                  from (select d.destination, d.ready_at from postrider.deliveries d where ",
         is_ready!("$1", "o.owner"),
-        " and d.ready_at < coalesce(o.before, statement_timestamp()) order by d.ready_at desc limit $5) last on true
-          group by o.nth, o.owner order by o.nth"
+        " and d.ready_at < coalesce(o.before, statement_timestamp()) order by d.ready_at desc limit $5) last) read
+          order by o.nth"
     ))
     .bind(channel.as_str())
     .bind(Vec::from_iter(comparisons.iter().map(|one| &*one.owner)))

@@ -218,8 +218,9 @@ impl Scheduler {
         self.attempts.get(&token).map(|attempt| (attempt.facts, attempt.claimed_at))
     }
 
-    pub(super) fn take_receiver(&mut self, token: ClaimToken) -> Option<String> {
-        self.attempts.get_mut(&token)?.receiver.take()
+    /// The settings that a claim has brought along, and its time.
+    pub(super) fn take_receiver(&mut self, token: ClaimToken) -> Option<(String, Instant)> {
+        self.attempts.get_mut(&token).and_then(|attempt| attempt.receiver.take().zip(Some(attempt.claimed_at)))
     }
 
     /// Whether a key of this owner must give its slot back, and gets no handover.

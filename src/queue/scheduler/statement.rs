@@ -32,6 +32,7 @@ pub(in crate::queue) enum Statement {
         after: String,
         largest: Option<i32>,
     },
+    /// Looks for deliveries to other destinations than those that are down.
     Compare(Vec<Comparison>),
     /// Reads and locks lanes. The rest of the claim is one transaction.
     AskLanes(Vec<Arc<str>>),
@@ -102,7 +103,7 @@ pub(in crate::queue) struct Comparison {
 pub(in crate::queue) struct Compared {
     pub(in crate::queue) owner: String,
     pub(in crate::queue) has_other: bool,
-    /// The position of the earliest delivery that was read, unless the line begins there.
+    /// The position of the earliest delivery that was read. `None` if fewer than [`COMPARED`] were read.
     pub(in crate::queue) reached: Position,
 }
 

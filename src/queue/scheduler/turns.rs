@@ -282,8 +282,8 @@ impl Turns {
         self.owners.get_mut(owner).or_else(|| self.idle.get_mut(owner)).map(|owner| &mut owner.receiver)
     }
 
-    /// Looks for another destination of the owners in line whose destination is down: among their newest deliveries, and a step
-    /// further back than last time, because retries can hide it.
+    /// Looks for a new destination of each owner in line whose destination is down. Retries can be newer than the deliveries to it.
+    /// So besides the newest deliveries, each comparison reads some earlier ones than the last did.
     pub(super) fn comparisons(&mut self, now: Instant) -> Vec<Comparison> {
         let waiting = self.owners.iter().filter(|(_, owner)| self.policy.adapts && owner.waiting.is_some());
         let doubted = waiting.filter_map(|(name, one)| Some((one.receiver.compared, name, one.receiver.down(now)?)));
