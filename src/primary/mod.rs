@@ -134,12 +134,16 @@ impl Primary {
                 Ok(())
             })
         });
-        self.adopt(options, |options| options, LONGEST_RELEASE)
+        self.follow_with(self.server.tested(options, LONGEST_RELEASE, true, &self.keeper), |options| options)
     }
 
     /// Like [`Primary::pool`], for `options` whose `after_connect` calls [`Server::lead_to_primary`].
     pub(crate) fn adopt(&self, options: PgPoolOptions, adapt: Adapt, release_timeout: Duration) -> PgPool {
-        let pool = self.server.tested(options, release_timeout, &self.keeper).connect_lazy_with(adapt(self.options()));
+        self.follow_with(self.server.tested(options, release_timeout, false, &self.keeper), adapt)
+    }
+
+    fn follow_with(&self, options: PgPoolOptions, adapt: Adapt) -> PgPool {
+        let pool = options.connect_lazy_with(adapt(self.options()));
         if let Some(pools) = &self.keeper.pools {
             pools.lock().unwrap_or_else(PoisonError::into_inner).push(pool.clone());
         }

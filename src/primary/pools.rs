@@ -32,10 +32,10 @@ pub(crate) async fn answers(connection: &mut PgConnection) -> bool {
     matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(())))
 }
 
-/// Tests a connection that comes back to its pool. If a call is given up during its `begin`, sqlx does not know of the transaction
-/// and leaves it open. Later calls would then commit nothing, and keep their locks.
+/// Tests a connection that comes back to a pool of Postrider's. If a call is dropped during its `begin`, sqlx 0.9.0 leaves the
+/// transaction open. Later calls would then commit nothing, and keep their locks.
 pub(crate) async fn is_outside_a_transaction(connection: &mut PgConnection) -> bool {
-    // An empty statement costs no more than a ping, and sqlx then asks the server's own status.
+    // After an empty statement, sqlx reads the server's own status.
     matches!(connection.begin_with("").await, Err(sqlx::Error::BeginFailed))
 }
 
@@ -111,8 +111,15 @@ impl Pools {
 
 impl Server {
     /// Makes the pool close connections that are silent or lead to an earlier primary. `release_timeout` is the longest
-    /// wait for a call that is still under way when its connection comes back.
-    pub(super) fn tested(&self, options: PgPoolOptions, release_timeout: Duration, keeper: &Keeper) -> PgPoolOptions {
+    /// wait for a call that is still under way when its connection comes back. A pool `of_a_host` only gets a ping then, which
+    /// the server does not log.
+    pub(super) fn tested(
+        &self,
+        options: PgPoolOptions,
+        release_timeout: Duration,
+        of_a_host: bool,
+        keeper: &Keeper,
+    ) -> PgPoolOptions {
         let (lending, releasing, keeps_none) = (self.clone(), self.clone(), Arc::clone(&keeper.keeps_none));
         options
             .test_before_acquire(false)
@@ -125,9 +132,14 @@ impl Server {
                 let keeps_none = Arc::clone(&keeps_none);
                 Box::pin(async move {
                     let is_current = || server.is_current(about.age + released.elapsed());
-                    let is_usable = is_current()
-                        && timeout(release_timeout, is_outside_a_transaction(connection)).await == Ok(true)
-                        && is_current();
+                    let test = async {
+                        if of_a_host {
+                            connection.ping().await.is_ok()
+                        } else {
+                            is_outside_a_transaction(connection).await
+                        }
+                    };
+                    let is_usable = is_current() && timeout(release_timeout, test).await == Ok(true) && is_current();
                     Ok(is_usable && !keeps_none.load(Ordering::Relaxed))
                 })
             })

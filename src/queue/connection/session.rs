@@ -46,6 +46,8 @@ pub fn connect_options(options: PgConnectOptions) -> PgConnectOptions {
 /// - JIT is off. It takes longer than any of these statements, and the server would choose it if an unwanted scan is
 ///   the only way.
 /// - No commit waits for a standby: one connection confirms them for the whole process.
+///
+/// Do not replace `after_release`, which closes a connection that comes back inside a transaction.
 pub fn pool_options(queue_timeout: Duration) -> PgPoolOptions {
     let settings = Settings::new(queue_timeout);
     let options = PgPoolOptions::new()
