@@ -191,9 +191,8 @@ impl Law {
         }
         let is_urgent = ticket.priority.is_urgent();
         let is_overdue = is_urgent && now - ticket.since >= HELD_UP_AFTER;
-        // Recent mail has waited before this attempt.
-        let is_held_up =
-            is_overdue || ticket.priority == Priority::Recent || (is_urgent && self.urgent().count() >= BACKLOG);
+        // Recent mail is 2 to 15 s old, so it has waited before this attempt. Older mail may be a batch.
+        let is_held_up = is_overdue || ticket.recorded.is_some() || (is_urgent && self.urgent().count() >= BACKLOG);
         let (held, one_more) = (self.held_until(ticket, now), self.one_more_at(is_held_up));
         if held > now {
             self.pacer.is_needed(now);

@@ -274,3 +274,18 @@ fn urgent_mail_at_a_quota_pauses_the_bulk_mail_of_another_replica() {
         assert!(law.paused(Priority::Fresh, soon).is_none() && law.paused(Priority::Bulk, soon).is_some());
     }
 }
+
+#[test]
+fn mail_that_has_waited_before_asks_other_replicas_to_give_way_at_once() {
+    for has_waited in [false, true] {
+        let (mut law, now) = (Law::default(), Instant::now());
+        let mut first = law.ticket(Priority::Bulk, 1, false, false, now);
+        assert_eq!(law.ask(&mut first, 0, now), Decision::Go);
+        law.connected(&mut first, true);
+        assert!(law.was_one_too_many(false, 0, now));
+        let mut mail = law.ticket(Priority::Recent, 2, false, false, now);
+        mail.recorded = has_waited.then_some(std::cmp::Reverse(now));
+        assert!(matches!(law.ask(&mut mail, 0, now), Decision::Wait(_)));
+        assert_eq!(law.requests(now).priority.is_zero(), !has_waited);
+    }
+}
