@@ -73,7 +73,7 @@ async fn prepare(listening: &Listening) -> TestDatabase {
     let mut connection = database.connect().await;
     let policy = AddressPolicy::allowing_networks_for_tests_and_demos(vec!["127.0.0.0/8".parse().unwrap()]);
     for number in 0..ENDPOINTS {
-        let (owner, url) = (&number.to_string(), &listening.endpoint(Kind::Slow, number));
+        let (owner, url) = (&number.to_string(), &listening.endpoint(Kind::Slow, number.into()));
         let (event_types, is_ordered) = (&["*".to_owned()], number % 5 == 0);
         let new = NewEndpoint { owner, url, event_types, description: "", is_ordered, per_second: None };
         add_endpoint(&mut connection, &new, &policy).await.unwrap();

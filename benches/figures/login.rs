@@ -55,6 +55,10 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     support::migrate(&mut connection).await;
     sqlx::raw_sql(rows::WEEK).execute(&mut connection).await.unwrap();
     sqlx::raw_sql(TABLES).execute(&mut connection).await.unwrap();
+    sqlx::raw_sql("vacuum (analyze) postrider.deliveries, postrider.webhook_endpoints")
+        .execute(&mut connection)
+        .await
+        .unwrap();
     create_sessions(&mut connection).await;
 
     let channel = Measured { name: "bench_0".parse().unwrap(), orders: Orders::draining(database.url()) };
@@ -101,7 +105,10 @@ pub async fn create_sessions(connection: &mut PgConnection) {
          insert into sessions select generate_series(1, {SESSIONS}), now()"
     );
     sqlx::raw_sql(AssertSqlSafe(table)).execute(&mut *connection).await.unwrap();
-    rows::settle(connection).await;
+    // The statistics of its empty tables would give the peer a plan that scans them as they grow.
+    for statement in ["vacuum (analyze) sessions", "checkpoint"] {
+        sqlx::raw_sql(statement).execute(&mut *connection).await.unwrap();
+    }
 }
 
 /// The mean time of a transaction with this call, over one turn.

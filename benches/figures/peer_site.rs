@@ -31,8 +31,8 @@ impl PeerSite {
             posting(&listening, Kind::Fast, ENDPOINTS, JOBS)(command.env("GATHER", gather.as_millis().to_string()))
         };
         let (database, mut sender) = GRAPHILE_WORKER.start(configure).await;
-        let for_hosts = AssertSqlSafe(format!("alter database {} {KEEP_PLANS}", database.name()));
-        sqlx::raw_sql(for_hosts).execute(&mut database.connect().await).await.unwrap();
+        let for_new_sessions = AssertSqlSafe(format!("alter database {} {KEEP_PLANS}", database.name()));
+        sqlx::raw_sql(for_new_sessions).execute(&mut database.connect().await).await.unwrap();
         let (): () = sender.ask(&Order::Work).await;
         Self { database, receiver, listening, sender }
     }
