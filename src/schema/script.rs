@@ -31,7 +31,8 @@ pub fn migration_sql(adds_identity: bool) -> String {
     format!(
         include_str!("script.sql"),
         release = env!("CARGO_PKG_VERSION"),
-        settings = quoted(&Value::from_iter(WHILE_MIGRATING).to_string()),
+        // Without the space, Flyway would read `${` as a placeholder.
+        settings = quoted(&format!(" {}", Value::from_iter(WHILE_MIGRATING))),
         oldest_server = OLDEST_SERVER,
         oldest_major = oldest_supported_server(),
         lock = lock::OWN,

@@ -64,7 +64,7 @@ fn time(text: &str) -> Result<Duration, String> {
     duration::parse(text).map_err(|error| error.to_string())
 }
 
-pub(super) fn max_age(text: &str) -> Result<(ChannelName, Duration), String> {
+pub fn max_age(text: &str) -> Result<(ChannelName, Duration), String> {
     of_channel(text, "email=12h", time)
 }
 

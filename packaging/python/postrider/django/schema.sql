@@ -3,7 +3,7 @@
 -- A statement of its own, because statement_timeout is read when a statement begins.
 do $postrider$
 declare
-    wanted constant jsonb := $text${"check_function_bodies":"on","default_transaction_isolation":"read committed","default_transaction_read_only":"off","idle_in_transaction_session_timeout":"0","idle_session_timeout":"0","lock_timeout":"5s","search_path":"pg_catalog","standard_conforming_strings":"on","statement_timeout":"0","transaction_timeout":"0"}$text$;
+    wanted constant jsonb := $text$ {"check_function_bodies":"on","default_transaction_isolation":"read committed","default_transaction_read_only":"off","idle_in_transaction_session_timeout":"0","idle_session_timeout":"0","lock_timeout":"5s","search_path":"pg_catalog","standard_conforming_strings":"on","statement_timeout":"0","transaction_timeout":"0"}$text$;
     before jsonb := (select pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_object_agg(w.key, pg_catalog.current_setting(w.key, true)))
                        from pg_catalog.jsonb_each_text(wanted) w);
 begin
@@ -3305,15 +3305,24 @@ begin
     if delay > interval '0' then
         oldest := least(schedule.max_age, oldest);
         -- A delay of ten years is deliberate: the delivery waits to be fetched, and is due at its maximum age to fail then.
-        if delay >= oldest and delay < interval '3600 days' then
+        if delay >= interval '3600 days' then
+            delay := oldest;
+        elsif delay >= schedule.max_age or delay >= oldest and exists (
+            -- Only a real service knows the channel's age. `postrider dev` and a test's database have a default in its place.
+            select from postrider.channels c, postrider.compatibility k
+             where c.name = of_channel and (c.declared_at > k.dev_started_at or postrider.built_in_max_age(c.name) is null) is not false
+        ) then
             raise exception 'postrider: the delay reaches the maximum age of % s, so the delivery would never be sent',
                     trim_scale(extract(epoch from oldest))
                 using errcode = 'invalid_parameter_value',
                       hint = format('The age counts from the recording. Record it later, or raise %s.',
                                     case when oldest = schedule.max_age then 'max_age' else '--max-age for ' || of_channel end);
+        elsif delay >= oldest then
+            raise warning 'postrider: the delay reaches the maximum age of % s', trim_scale(extract(epoch from oldest))
+                using hint = format('The delivery will fail unsent, unless the service that sends it has a longer --max-age for %s.', of_channel);
         end if;
         -- In the caller's time zone, a day may not have 24 hours.
-        return (statement_timestamp() at time zone 'UTC' + least(delay, oldest)) at time zone 'UTC';
+        return (statement_timestamp() at time zone 'UTC' + delay) at time zone 'UTC';
     end if;
     -- Transactions that notify commit one after another, so a busy channel is watched instead. They also cannot be prepared.
     -- The pattern has PostgreSQL's words for false. A cast would fail the transaction for any unknown word.

@@ -25,6 +25,7 @@ pub(super) fn of_serve(dev: &DevArguments, folder: &Folder, listen: SocketAddr, 
     settings.service_name = Some(dev.service_name.clone());
     settings.pages = dev.pages.clone();
     settings.mail_templates = dev.mail_templates.clone();
+    settings.max_age = dev.max_age.clone();
     settings.allows_any_domain = true;
     settings.seal_keys = [own(SEAL_KEY)].into_iter().chain(dev.seal_keys.iter().map(given)).collect();
     settings.link_keys = vec![own(LINK_KEY)];
