@@ -48,7 +48,7 @@ impl Settings {
             owner_per_second: for_one(policy, &self.owner_per_second).or(own.owner_per_second),
             channel_per_second: for_one(policy, &self.channel_per_second)
                 .or(own.channel_per_second)
-                .or(for_all(&self.channel_per_second)),
+                .or(for_all(&self.channel_per_second).filter(|_| policy.name().as_str() == names::ANNOUNCEMENT)),
             hold_after: for_one(policy, &self.hold_after).or(own.hold_after),
         }
     }
@@ -103,13 +103,15 @@ impl Settings {
             }
         }
         let of_receivers = [names::BACKCHANNEL_LOGOUT, names::SCIM, names::SSF_POLL, names::SSF_PUSH, names::WEBHOOK];
-        let others: Vec<&str> = served.iter().map(String::as_str).filter(|name| !of_receivers.contains(name)).collect();
-        for (flag, numbers) in self.limits_of_owners() {
-            if let Some((number, other)) = for_all(numbers).zip(others.first()) {
-                lines.push(format!(
-                    "{flag} applies to {} only if you name the channel, as in {other}={number}",
-                    others.join(", ")
-                ));
+        let others = || served.iter().map(String::as_str).filter(|name| !of_receivers.contains(name));
+        let of_owners = self.limits_of_owners().map(|(flag, numbers)| (flag, numbers, None));
+        let of_channels = ("--channel-per-second", &self.channel_per_second[..], Some(names::ANNOUNCEMENT));
+        for (flag, numbers, also_limited) in of_owners.into_iter().chain([of_channels]) {
+            let is_named = |name: &str| named_in(flag, numbers).any(|(_, named)| named.as_str() == name);
+            let free: Vec<&str> = others().filter(|name| Some(*name) != also_limited && !is_named(name)).collect();
+            if let Some((number, first)) = for_all(numbers).zip(free.first()) {
+                let free = free.join(", ");
+                lines.push(format!("{flag} applies to {free} only if you name the channel, as in {first}={number}"));
             }
         }
         lines
@@ -230,12 +232,15 @@ mod tests {
             [limits.channel_per_second, limits.owner_per_second, limits.hold_after]
                 .map(|set| set.map_or(0, NonZeroU32::get))
         };
-        assert_eq!([of("email"), of("announcement")], [[50, 1, 0], [5, 0, 0]]);
+        assert_eq!([of("email"), of("announcement")], [[0, 1, 0], [5, 0, 0]]);
+        let bulk = set("--channel-per-second 50").apply(ChannelPolicy::named("announcement"));
+        assert_eq!(bulk.limits().channel_per_second, NonZeroU32::new(50));
         assert_eq!(
             settings.without_effect(&["email", "announcement", "webhook"].map(str::to_owned)),
             [
                 "--owner-per-second has no effect on scim, because that channel is off in this process",
                 "--hold-after applies to email, announcement only if you name the channel, as in email=9",
+                "--channel-per-second applies to email only if you name the channel, as in email=50",
             ]
         );
     }
