@@ -34,6 +34,7 @@ pub fn write(scratch: &Scratch, files: &[(&str, &str)]) {
 async fn a_folder_adds_mails_and_languages_and_a_bad_one_keeps_the_old_templates() {
     let scratch = Scratch::new();
     write(&scratch, &FILES);
+    fs::create_dir(scratch.path("templates/en")).unwrap();
     let folder = scratch.arg("templates");
     let post = Post::start(scratch, &format!("POSTRIDER_MAIL_TEMPLATES={folder}\n")).await;
     let mail = |name: &str, fields: Value| Mail::template(name, fields.as_object().unwrap().clone());

@@ -4,7 +4,7 @@ pub mod any_mail;
 mod email;
 mod endpoints;
 mod large_mail;
-mod mail_templates;
+pub mod mail_templates;
 mod stream_management;
 mod template_fields;
 mod urgent_mail;

@@ -266,6 +266,7 @@ class BetterAuth(unittest.TestCase):
                 (folder / f"{kind}.txt.hbs").write_text(f"Subject: {greeting} {kind}\n\n{{{{{field}}}}}\n")
         for kind, field in kinds.items():
             Path(f"templates/{kind}.json").write_text(json.dumps({field: "a sample"}))
+        Path("templates/en").mkdir()
         people = {"urs@club.test": "rm,?,de-CH;q=0.9,en;q=0.5", "any@club.test": "*"}
         subjects = self.complete_all_flows("./auth-with-templates.js", people, "--mail-templates", "templates")
         self.assertEqual(subjects["urs@club.test"], [f"Grüezi {kind}" for kind in kinds])

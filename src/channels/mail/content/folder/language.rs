@@ -23,8 +23,8 @@ pub(super) fn is_english(tag: &str) -> bool {
 
 /// The best tag of a list as in `Accept-Language` (RFC 9110 12.5.4) that has templates.
 ///
-/// `is_default_named` says that an empty folder names the language of the default templates.
-pub(super) fn preferred<'a>(list: &'a str, folders: &[&str], is_default_named: bool) -> &'a str {
+/// `default` is the language of the default templates. If it is unknown, they may be in the reader's first language, so only that counts.
+pub(super) fn preferred<'a>(list: &'a str, folders: &[&str], default: Option<&str>) -> &'a str {
     let weighted = list.split(',').take(MOST_WISHES).filter_map(|wish| {
         let (tag, weight) = wish.split_once(';').unwrap_or((wish, "q=1"));
         let weight: f32 = weight.trim().strip_prefix("q=")?.parse().ok()?;
@@ -32,10 +32,8 @@ pub(super) fn preferred<'a>(list: &'a str, folders: &[&str], is_default_named: b
     });
     let mut wishes: Vec<(&str, f32)> = weighted.collect();
     wishes.sort_by(|(_, one), (_, other)| other.total_cmp(one));
-    // Beside a translation into English, the default templates may well be in the reader's first language.
-    let may_be_any = !is_default_named && folders.iter().any(|name| is_english(name));
-    let has_templates =
-        |tag: &&str| wishes.len() == 1 || may_be_any || is_english(tag) || closest(tag, folders).len() > 1;
+    let is_default = |tag: &str| default.is_none_or(|default| is_english(default) && is_english(tag));
+    let has_templates = |tag: &&str| wishes.len() == 1 || is_default(tag) || closest(tag, folders).len() > 1;
     wishes.iter().map(|(tag, _)| *tag).find(has_templates).unwrap_or_default()
 }
 
@@ -105,18 +103,20 @@ mod tests {
 
     #[test]
     fn the_best_language_of_a_list_that_has_templates_is_chosen() {
-        for (list, folders, is_default_named, expected) in [
-            ("rm,de;q=0.9", "de", false, "de"),
-            ("rm, de-ch, fr", "de fr", false, "de-ch"),
-            ("rm,en-us;q=0.9,de;q=0.8", "de", false, "en-us"),
-            ("fr;q=0.5, de ; q=0.8", "de fr", false, "de"),
-            ("rm,de;q=0,*;q=0.1", "de", false, ""),
-            (",;,fr;q=x,de", "de fr", false, "de"),
-            ("de,en", "en", false, "de"),
-            ("rm,en,de", "de en", true, "en"),
+        for (list, folders, default, expected) in [
+            ("rm,de;q=0.9", "de", Some("en"), "de"),
+            ("rm, de-ch, fr", "de fr", Some("en"), "de-ch"),
+            ("rm,en-us;q=0.9,de;q=0.8", "de", Some("en"), "en-us"),
+            ("fr;q=0.5, de ; q=0.8", "de fr", None, "de"),
+            ("rm,de;q=0,*;q=0.1", "de", Some("en"), ""),
+            (",;,fr;q=x,de", "de fr", Some("en"), "de"),
+            ("de,en", "en", None, "de"),
+            ("de-ch,de;q=0.9,fr;q=0.8", "fr", None, "de-ch"),
+            ("rm,en,de", "de en", Some("de"), "en"),
+            ("en,fr", "de fr", Some("de"), "fr"),
         ] {
             let folders: Vec<&str> = folders.split(' ').chain([""]).collect();
-            assert_eq!(preferred(list, &folders, is_default_named), expected, "{list} among {folders:?}");
+            assert_eq!(preferred(list, &folders, default), expected, "{list} among {folders:?}");
         }
     }
 

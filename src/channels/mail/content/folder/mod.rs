@@ -84,6 +84,13 @@ impl Folder {
             }
             read.languages.insert(language.clone(), Language { lenient: registries.lenient(), registries, mails });
         }
+        let has_own = read.languages.get("").is_some_and(|default| default.mails.values().any(|is_own| *is_own));
+        if has_own && read.languages.len() > 1 && read.named_default().is_none() {
+            tracing::warn!(
+                "the language of the default templates is unknown, so only a reader's first language counts: name it with an \
+                 empty folder, such as en"
+            );
+        }
         Ok(read)
     }
 
@@ -166,10 +173,15 @@ impl Folder {
         // A language without any e-mail asks for the default templates, so it keeps other regions from being chosen.
         let counts = |language: &Language| language.mails.is_empty() || language.mails.contains_key(mail);
         let folders: Vec<&str> = self.languages.iter().filter(|(_, one)| counts(one)).map(|(tag, _)| &**tag).collect();
-        let is_default_named = self.languages.iter().any(|(tag, one)| !tag.is_empty() && one.mails.is_empty());
-        let list = language::normalised(language);
-        let closest = language::closest(language::preferred(&list, &folders, is_default_named), &folders);
+        let is_built_in = self.languages.get("").is_some_and(|default| default.mails.get(mail) == Some(&false));
+        let (list, default) = (language::normalised(language), self.named_default().or(is_built_in.then_some("en")));
+        let closest = language::closest(language::preferred(&list, &folders, default), &folders);
         closest.into_iter().filter_map(|tag| self.languages.get(tag)).find(|language| language.mails.contains_key(mail))
+    }
+
+    /// The language of the default templates, if an empty folder names it.
+    fn named_default(&self) -> Option<&str> {
+        self.languages.iter().find(|(tag, one)| !tag.is_empty() && one.mails.is_empty()).map(|(tag, _)| &**tag)
     }
 
     pub(super) fn languages(&self) -> impl Iterator<Item = &str> {
