@@ -8,7 +8,7 @@ use postrider::channels::history::{self, ActFilter, ActTopic, Entry};
 use sqlx::PgConnection;
 
 use super::deliveries::table::{Column, Table};
-use super::deliveries::which::PeriodArguments;
+use super::deliveries::which::{PeriodArguments, Purpose};
 use crate::arguments::Global;
 use crate::connection::{ask, failed};
 use crate::failure::Failure;
@@ -50,7 +50,7 @@ pub(crate) async fn run(global: &Global, arguments: &HistoryArguments) -> Result
 
 async fn read(connection: &mut PgConnection, arguments: &HistoryArguments) -> Result<Vec<Entry>, Failure> {
     let mut filter = ActFilter::default();
-    (filter.topic, filter.period) = (arguments.topic, arguments.period.resolve(&mut *connection).await?);
+    (filter.topic, filter.period) = (arguments.topic, arguments.period.resolve(&mut *connection, Purpose::List).await?);
     (filter.author, filter.about) = (arguments.author.clone(), arguments.about.clone());
     let (limit, mut acts, mut after) = (arguments.limit.get(), Vec::new(), None);
     loop {

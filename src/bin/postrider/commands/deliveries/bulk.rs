@@ -9,7 +9,7 @@ use postrider::queue::{self, BulkAction, OperateError, Operator, Plan, PlanResul
 use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;
 
-use super::which::FilterArguments;
+use super::which::{FilterArguments, Purpose};
 use super::{failed, known, operate};
 use crate::arguments::Global;
 use crate::connection::{Session, change_for};
@@ -162,7 +162,7 @@ fn capitalized(word: &str) -> String {
 }
 
 async fn known_criteria(connection: &mut PgConnection, arguments: &FilterArguments) -> Result<Criteria, Failure> {
-    let mut criteria = arguments.criteria(connection).await?;
+    let mut criteria = arguments.criteria(connection, Purpose::Change).await?;
     let filter = &mut criteria.filter;
     known::refuse_unknown_in(connection, filter).await?;
     filter.owner = known::one_owner(connection, filter.channel.as_ref(), filter.owner.as_deref()).await?;

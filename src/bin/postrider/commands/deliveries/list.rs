@@ -10,7 +10,7 @@ use sqlx::PgConnection;
 
 use super::listed::Listed;
 use super::table::{Column, Table, cut, terminal_width};
-use super::which::FilterArguments;
+use super::which::{FilterArguments, Purpose};
 use super::{failed, known};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
@@ -42,7 +42,7 @@ pub(super) async fn list(
     limit: u32,
     json: bool,
 ) -> Result<String, Failure> {
-    let mut criteria = arguments.criteria(connection).await?;
+    let mut criteria = arguments.criteria(connection, Purpose::List).await?;
     known::refuse_unknown_in(connection, &criteria.filter).await?;
     if let Some(text) = text {
         criteria = with_text(connection, criteria, text).await.map_err(failed("reading the text"))?;

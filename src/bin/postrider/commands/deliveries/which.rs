@@ -1,5 +1,6 @@
 //! The filters of `postrider deliveries list`, `retry` and `cancel`.
 
+use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
@@ -57,8 +58,8 @@ pub(crate) struct FilterArguments {
     #[arg(long, value_name = "CODE|KIND", value_parser = Reason::stored)]
     error: Option<Reason>,
     /// Only deliveries that have had their status for longer than this.
-    #[arg(long, value_name = "TIME", value_parser = duration::parse_age)]
-    older_than: Option<Duration>,
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| Typed::read(text, duration::parse_age))]
+    older_than: Option<Typed<Duration>>,
     #[command(flatten)]
     period: PeriodArguments,
 }
@@ -67,11 +68,45 @@ pub(crate) struct FilterArguments {
 #[derive(Debug, Clone, Args)]
 pub(crate) struct PeriodArguments {
     /// Only what happened at this time or later: '2026-01-31 09:30' (UTC), or 3h for three hours ago.
-    #[arg(long, value_name = "TIME")]
-    pub(crate) since: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| Typed::read(text, Moment::from_str))]
+    pub(crate) since: Option<Typed<Moment>>,
     /// Only what happened before this time. A date stands for the beginning of its day.
-    #[arg(long, value_name = "TIME")]
-    until: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| Typed::read(text, Moment::from_str))]
+    until: Option<Typed<Moment>>,
+}
+
+/// What a filter is used for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    List,
+    Change,
+}
+
+/// A time whose capital M was read as minutes has a doubt, because it can mean months.
+#[derive(Debug, Clone)]
+pub(crate) struct Typed<T> {
+    value: T,
+    doubt: Option<String>,
+}
+
+impl<T: Copy> Typed<T> {
+    fn read<E: ToString>(text: &str, parse: fn(&str) -> Result<T, E>) -> Result<Self, E> {
+        parse(text).map(|value| Self { value, doubt: None }).or_else(|error| {
+            let doubt = Some(error.to_string());
+            parse(&text.replace('M', "m")).map(|value| Self { value, doubt }).map_err(|_| error)
+        })
+    }
+
+    fn settle(&self, flag: &str, purpose: Purpose) -> Result<T, Failure> {
+        match (&self.doubt, purpose) {
+            (Some(doubt), Purpose::Change) => {
+                return Err(Failure::new(Exit::Usage, format!("cannot use {flag}: {doubt}")));
+            }
+            (Some(doubt), Purpose::List) => tell(format!("warning: {flag} is read as minutes. {doubt}")),
+            (None, _) => {}
+        }
+        Ok(self.value)
+    }
 }
 
 impl PeriodArguments {
@@ -80,17 +115,20 @@ impl PeriodArguments {
     }
 
     /// The period by the database's clock. Warns if nothing can be in it.
-    pub(crate) async fn resolve(&self, connection: &mut PgConnection) -> Result<Period, Failure> {
-        self.resolve_beside(connection, None).await
+    pub(crate) async fn resolve(&self, connection: &mut PgConnection, purpose: Purpose) -> Result<Period, Failure> {
+        self.resolve_beside(connection, None, purpose).await
     }
 
     async fn resolve_beside(
         &self,
         connection: &mut PgConnection,
         older_than: Option<Duration>,
+        purpose: Purpose,
     ) -> Result<Period, Failure> {
+        let since = self.since.as_ref().map(|since| since.settle("--since", purpose)).transpose()?;
+        let until = self.until.as_ref().map(|until| until.settle("--until", purpose)).transpose()?;
         let now = database_now(connection).await?;
-        let period = Period::between(self.since, self.until, now)
+        let period = Period::between(since, until, now)
             .map_err(|empty| Failure::new(Exit::Usage, "cannot use --since").because(&empty))?;
         if let Some(empty) = period.why_empty(older_than, now) {
             tell(format!("warning: {empty}"));
@@ -104,8 +142,9 @@ impl FilterArguments {
         self.in_period(Period::default()) != Criteria::default() || self.period.is_given()
     }
 
-    pub(super) async fn criteria(&self, connection: &mut PgConnection) -> Result<Criteria, Failure> {
-        Ok(self.in_period(self.period.resolve_beside(connection, self.older_than).await?))
+    pub(super) async fn criteria(&self, connection: &mut PgConnection, purpose: Purpose) -> Result<Criteria, Failure> {
+        let older_than = self.older_than.as_ref().map(|age| age.settle("--older-than", purpose)).transpose()?;
+        Ok(self.in_period(self.period.resolve_beside(connection, older_than, purpose).await?))
     }
 
     fn in_period(&self, period: Period) -> Criteria {
@@ -129,7 +168,7 @@ impl FilterArguments {
             subject: self.subject.clone(),
             ordering_key: self.key.clone(),
             error: self.error,
-            older_than: self.older_than,
+            older_than: self.older_than.as_ref().map(|age| age.value),
         }
     }
 }

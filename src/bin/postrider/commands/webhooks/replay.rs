@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::EndpointFlags;
 use crate::commands::deliveries::hold::tell_of_held_channels;
-use crate::commands::deliveries::which::PeriodArguments;
+use crate::commands::deliveries::which::{PeriodArguments, Purpose};
 use crate::commands::receivers::tell_of_old_url;
 use crate::connection::failed;
 use crate::failure::{Exit, Failure};
@@ -38,7 +38,7 @@ pub(super) async fn replay(
     if arguments.period.since.is_none() {
         return Err(Failure::new(Exit::Usage, "--since is missing").advise("pass the first time, such as --since 3h"));
     }
-    let mut replay = Replay::of(arguments.period.resolve(&mut *connection).await?);
+    let mut replay = Replay::of(arguments.period.resolve(&mut *connection, Purpose::Change).await?);
     (replay.accepted, replay.cancelled) = (arguments.accepted, arguments.cancelled);
     let sent = replay.send(connection, endpoint.id, &by).await.map_err(failed("sending messages again"))?;
     tell_of_held_channels(connection, Some(Webhook::channel_name().as_str())).await?;
