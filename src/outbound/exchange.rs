@@ -24,7 +24,7 @@ use super::reply::MAX_BODY_BYTES;
 pub const MAX_HEAD_BYTES: usize = 64 * 1024;
 
 /// The most header lines that are accepted. More are [`Reason::Protocol`].
-pub const MAX_HEADERS: usize = 100;
+pub const MAX_HEADERS: usize = 1000;
 
 /// The future that moves the connection's bytes. The task that waits for them polls it; it is never spawned.
 type Connection = Pin<Box<dyn Future<Output = hyper::Result<()>> + Send>>;
@@ -36,6 +36,8 @@ pub(super) struct Link {
     allowance: Allowance,
     peer: SocketAddr,
     made: Instant,
+    /// A line of the last head was not one valid header, so the answer may not end where it seems to.
+    is_doubtful: bool,
 }
 
 /// A complete head, with the connection to read the body from. Dropping it closes the connection.
@@ -61,10 +63,13 @@ impl Link {
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(MAX_HEAD_BYTES)
             .max_headers(MAX_HEADERS)
+            // The status counts, whatever a firewall has added.
+            .allow_obsolete_multiline_headers_in_responses(true)
+            .ignore_invalid_headers_in_responses(true)
             .handshake(TokioIo::new(stream))
             .await
             .map_err(|error| reason_of(&error))?;
-        Ok(Self { sender, connection: Box::pin(connection), allowance, peer, made: Instant::now() })
+        Ok(Self { sender, connection: Box::pin(connection), allowance, peer, made: Instant::now(), is_doubtful: false })
     }
 
     pub(super) const fn peer(&self) -> SocketAddr {
@@ -79,7 +84,7 @@ impl Link {
     ///
     /// All heads and the body together may have at most [`MAX_HEAD_BYTES`] + [`MAX_BODY_BYTES`].
     pub(super) async fn exchange(mut self, request: Request<Full<Bytes>>) -> Result<Answer, NoAnswer> {
-        self.allowance.set(MAX_HEAD_BYTES + MAX_BODY_BYTES);
+        self.allowance.begin_answer(MAX_HEAD_BYTES + MAX_BODY_BYTES);
         let (result, stands) = {
             let mut response = std::pin::pin!(self.sender.try_send_request(request));
             tokio::select! {
@@ -89,7 +94,10 @@ impl Link {
             }
         };
         match result {
-            Ok(response) => Ok(Answer { response, link: stands.then_some(self) }),
+            Ok(response) => {
+                self.is_doubtful = self.allowance.lines_of_head() != 1 + response.headers().len();
+                Ok(Answer { response, link: stands.then_some(self) })
+            }
             Err(mut error) => Err(match error.take_message() {
                 Some(request) => NoAnswer::Unsent(Box::new(request)),
                 None => NoAnswer::Failed(reason_of(&error.into_error())),
@@ -110,7 +118,7 @@ impl Link {
     /// Whether the connection is open, the last exchange is over and the peer has sent nothing since. Does not wait.
     pub(super) fn is_quiet(&mut self) -> bool {
         self.allowance.set(1); // an unrequested byte ends the connection
-        self.moves_on() && self.sender.is_ready()
+        !self.is_doubtful && self.moves_on() && self.sender.is_ready()
     }
 
     /// Moves the bytes that are there now. False if the connection has ended.

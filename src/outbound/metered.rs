@@ -1,9 +1,9 @@
-//! A stream that limits the bytes read of one answer, whatever the peer sends and however it is framed.
+//! A stream that limits the bytes read of one answer, whatever the peer sends and however it is framed. It also counts the lines of
+//! the head, because hyper does not say whether it has skipped one.
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -13,15 +13,52 @@ use super::reply::MAX_BODY_BYTES;
 /// Reads up to the allowed number of bytes, then fails with [`OverLimit`].
 pub(super) struct Metered<S> {
     inner: S,
-    left: Arc<AtomicUsize>,
+    allowance: Allowance,
 }
 
 /// Sets how many more bytes may be read.
-pub(super) struct Allowance(Arc<AtomicUsize>);
+#[derive(Clone, Default)]
+pub(super) struct Allowance(Arc<Mutex<Meter>>);
+
+#[derive(Default)]
+struct Meter {
+    left: usize,
+    /// The complete lines of the first head.
+    lines: usize,
+    has_line_begun: bool,
+    has_head_ended: bool,
+}
 
 impl Allowance {
+    fn meter(&self) -> MutexGuard<'_, Meter> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn begin_answer(&self, bytes: usize) {
+        *self.meter() = Meter { left: bytes, ..Meter::default() };
+    }
+
     pub(super) fn set(&self, bytes: usize) {
-        self.0.store(bytes, Ordering::Relaxed);
+        self.meter().left = bytes;
+    }
+
+    pub(super) fn lines_of_head(&self) -> usize {
+        self.meter().lines
+    }
+}
+
+impl Meter {
+    fn count(&mut self, read: &[u8]) {
+        self.left -= read.len();
+        for byte in read {
+            match byte {
+                _ if self.has_head_ended => break,
+                b'\n' if self.has_line_begun => (self.lines, self.has_line_begun) = (self.lines + 1, false),
+                b'\n' => self.has_head_ended = true,
+                b'\r' => {}
+                _ => self.has_line_begun = true,
+            }
+        }
     }
 }
 
@@ -33,14 +70,14 @@ pub(super) struct OverLimit;
 impl<S> Metered<S> {
     /// Wraps `inner`. Every read fails until the allowance is set.
     pub(super) fn new(inner: S) -> (Self, Allowance) {
-        let left = Arc::new(AtomicUsize::new(0));
-        (Self { inner, left: Arc::clone(&left) }, Allowance(left))
+        let allowance = Allowance::default();
+        (Self { inner, allowance: allowance.clone() }, allowance)
     }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let left = self.left.load(Ordering::Relaxed);
+        let left = self.allowance.meter().left;
         if left == 0 {
             return Poll::Ready(Err(io::Error::other(OverLimit)));
         }
@@ -55,8 +92,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
             ready!(Pin::new(&mut self.inner).poll_read(cx, &mut part))?;
             buf.put_slice(part.filled());
         }
-        let read = buf.filled().len() - before;
-        self.left.store(left - read, Ordering::Relaxed);
+        self.allowance.meter().count(&buf.filled()[before..]);
         Poll::Ready(Ok(()))
     }
 }

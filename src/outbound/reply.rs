@@ -69,7 +69,7 @@ impl Reply {
         Ok(Self { status, retry_after, headers: head.headers, body, link: answer.link, deadline, keep })
     }
 
-    /// The headers as sent, at most [`MAX_HEADERS`](super::MAX_HEADERS). They are a peer's text: keep them out of logs
+    /// The valid headers, at most [`MAX_HEADERS`](super::MAX_HEADERS). They are a peer's text: keep them out of logs
     /// and `last_error`.
     pub const fn headers(&self) -> &HeaderMap {
         &self.headers

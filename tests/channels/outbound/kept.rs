@@ -38,6 +38,21 @@ async fn the_next_attempt_for_a_url_goes_over_the_connection_of_the_last() {
     receiver.client_gone().await;
 }
 
+#[tokio::test]
+async fn the_status_counts_beside_a_malformed_header_and_that_connection_is_not_used_again() {
+    let (ca, many) = (Ca::new(), "X: y\r\n".repeat(120) + "X: y");
+    let malformed = ["Set-Cookie: a=b\x01c", "X: folded\r\n line", "Transfer-Encoding : chunked", "no colon", "(a): b"];
+    for (header, connections) in malformed.map(|header| (header, 2)).into_iter().chain([(many.as_str(), 1)]) {
+        let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n{header}\r\n\r\n");
+        let receiver = Receiver::start(ca.certify(&["127.0.0.1"]), answers(2, answer.as_bytes())).await;
+        let client = client(&ca);
+        for _ in 0..2 {
+            assert_eq!(post_status(&client, &at(&receiver, "/")).await, 200, "{header:?}");
+        }
+        assert_eq!(receiver.connections(), connections, "{header:?}");
+    }
+}
+
 /// The client must not take a late answer of one receiver for that of another one behind the same host.
 #[tokio::test]
 async fn a_connection_serves_one_url_alone() {
