@@ -11,6 +11,7 @@ use super::payload::RecordedPayload;
 use super::repeat::{PROBABLY_LOGGED_OUT, may_have_arrived};
 use super::{FORM_CONTENT_TYPE, LOGOUT_TOKEN_TYPE, LogoutSubject, LogoutToken, logout_token_form};
 use crate::channels::left_for_newer;
+use crate::keys::signing::FOR_SLOW_CLOCKS;
 use crate::keys::signing::SigningKeys;
 use crate::outbound::header::{CONTENT_TYPE, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, judge, pass_on_trace};
@@ -75,7 +76,8 @@ impl Signer {
         let subject = LogoutSubject::new(payload.sub.as_deref(), payload.sid.as_deref())
             .map_err(|_| Reason::UnreadablePayload)?;
         let client_id = &payload.client_id;
-        let token = LogoutToken { issuer: &self.issuer, client_id, subject, delivery, issued_at: Utc::now() };
+        let token =
+            LogoutToken { issuer: &self.issuer, client_id, subject, delivery, issued_at: Utc::now() - FOR_SLOW_CLOCKS };
         let typ = (!options.omit_typ).then_some(LOGOUT_TOKEN_TYPE);
         // An attempt's number can occur twice if the database server crashes, so it would not do.
         let jti = match options.jti_per_attempt {

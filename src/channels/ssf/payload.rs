@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::subject::Subject;
 use crate::identity::directory::signals::{RiscEvent, SecurityEvent, SubjectClaim};
-use crate::keys::signing::{SigningAlgorithm, SigningKeys};
+use crate::keys::signing::{FOR_SLOW_CLOCKS, SigningAlgorithm, SigningKeys};
 
 /// The header's `typ`, without the `application/` prefix (RFC 8417 2.3).
 const TOKEN_TYPE: &str = "secevent+jwt";
@@ -37,7 +37,7 @@ impl SetPayload {
     /// # Errors
     /// [`Reason::SigningKey`] if no key has the algorithm, or if signing fails.
     pub fn sign(&self, issuer: &str, delivery: DeliveryId, keys: &SigningKeys) -> Result<String, Reason> {
-        StoredSet::from(self.clone()).sign(issuer, delivery, keys)
+        StoredSet::from(self.clone()).sign_at(self.issued_at, issuer, delivery, keys)
     }
 }
 
@@ -99,10 +99,14 @@ impl StoredEvent {
 }
 
 impl StoredSet {
-    /// See [`SetPayload::sign`].
+    /// Like [`SetPayload::sign`], with a margin in `iat`. The event keeps its exact time.
     pub(crate) fn sign(&self, issuer: &str, delivery: DeliveryId, keys: &SigningKeys) -> Result<String, Reason> {
+        self.sign_at(self.issued_at.saturating_sub(FOR_SLOW_CLOCKS.num_seconds()), issuer, delivery, keys)
+    }
+
+    fn sign_at(&self, iat: i64, issuer: &str, delivery: DeliveryId, keys: &SigningKeys) -> Result<String, Reason> {
         let key = keys.signer(self.algorithm).ok_or(Reason::SigningKey)?;
-        key.sign_jwt(TOKEN_TYPE, &self.claims(issuer, delivery)).map_err(|_| Reason::SigningKey)
+        key.sign_jwt(TOKEN_TYPE, &self.claims(iat, issuer, delivery)).map_err(|_| Reason::SigningKey)
     }
 
     /// Whether the event is about the stream itself.
@@ -111,7 +115,7 @@ impl StoredSet {
     }
 
     /// The claims, without `sub` and `exp`: SSF 1.0 forbids both, so that no receiver takes the token for another kind.
-    fn claims(&self, issuer: &str, delivery: DeliveryId) -> Value {
+    fn claims(&self, iat: i64, issuer: &str, delivery: DeliveryId) -> Value {
         let claim = if self.is_about_stream() { SubjectClaim::SubId } else { self.subject_claim };
         let mut event = self.event.claims(self.issued_at);
         match claim {
@@ -122,7 +126,7 @@ impl StoredSet {
         let mut claims = json!({
             "iss": issuer,
             "aud": self.audience,
-            "iat": self.issued_at,
+            "iat": iat,
             "jti": delivery.to_string(),
             "txn": self.transaction.to_string(),
         });

@@ -21,3 +21,6 @@ pub use key_file::{KeyProblem, SigningKeyError};
 pub use key_set::{SigningKeys, SigningKeysError};
 pub use keys::{CryptographyFailed, InvalidKeyId, SigningKey};
 pub use named_file::KeyFile;
+
+/// How much earlier than the truth a token says that it was issued. Some receivers refuse a time in their future, without any leeway.
+pub(crate) const FOR_SLOW_CLOCKS: chrono::TimeDelta = chrono::TimeDelta::seconds(5);

@@ -75,6 +75,7 @@ async fn checks_12_and_13_every_attempt_carries_the_same_jti_and_is_signed_anew(
         let (_, mut claims) = token_of(request);
         let (iat, exp) = (claims["iat"].as_i64().unwrap(), claims["exp"].as_i64().unwrap());
         assert_eq!(exp - iat, 120);
+        assert!(iat <= chrono::Utc::now().timestamp() - 5, "a slow clock would refuse it");
         assert_eq!(claims["jti"], row.id.to_string());
         let (_, mut first) = token_of(&requests[0]);
         for changing in ["iat", "exp"] {

@@ -90,7 +90,7 @@ async fn checks_01_to_27_each_event_is_told_as_the_specifications_have_it() {
     }
     let event = |nth: usize| &told[nth]["events"][&expected[nth].0];
     assert_eq!(event(0)["initiating_entity"], "user");
-    assert_eq!(event(0)["event_timestamp"], told[0]["iat"]);
+    assert_eq!(event(0)["event_timestamp"], told[0]["iat"].as_i64().unwrap() + 5);
     assert_eq!((&event(1)["change_type"], &event(1)["credential_type"]), (&json!("create"), &json!("fido2-platform")));
     assert_eq!(event(2), &json!({ "reason": "hijacking" }));
     assert_eq!((event(3), event(4)), (&json!({ "state": state }), &json!({})), "26: echoed, or absent");

@@ -158,7 +158,7 @@ async fn killed_in_the_middle_of_a_send_it_sends_again_under_the_same_jti() {
         let end_lease =
             "update postrider.deliveries set due_at = now(), ready_at = now() where claim_token is not null";
         assert_eq!(sqlx::query(end_lease).execute(database.pool()).await.unwrap().rows_affected(), 1);
-        let signed_at = receiving.claims()[0]["iat"].as_i64().unwrap();
+        let signed_at = receiving.claims()[0]["iat"].as_i64().unwrap() + 5;
         eventually(PATIENCE, "the next second", async || chrono::Utc::now().timestamp() > signed_at).await;
     }
 
