@@ -64,6 +64,7 @@ pub use self::connection::reads::{Reading, Reads};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
 pub(crate) use self::connection::rights::check_privileges;
 pub use self::connection::rights::{MissingRights, check_function_privileges, check_rights};
+pub(crate) use self::connection::row_security;
 #[doc(hidden)]
 pub use self::connection::session::connect_command;
 #[cfg(feature = "http")]

@@ -15,6 +15,7 @@ use crate::channels::mail::unsent::NoMessage;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::model::boxed::Boxed;
 use crate::model::names;
+use crate::queue::row_security;
 use crate::queue::{Effect, Reads, UNTIL_READABLE, was_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
 
@@ -95,7 +96,13 @@ pub(super) async fn post(
 ) -> Attempted<Effect> {
     let Attempt { lease, mailer, .. } = attempt;
     let channel = &lease.delivery.channel;
-    let prepare = async { if mailer.has_relay() { prepare.await } else { without_relay(&attempt).await } };
+    let prepare = async {
+        let prepared = if mailer.has_relay() { prepare.await? } else { without_relay(&attempt).await? };
+        if matches!(prepared, Prepared::Moot(_)) {
+            Box::pin(attempt.reads.confirm_gone(row_security::IDENTITY)).await?;
+        }
+        Ok::<_, QueueError>(prepared)
+    };
     let outcome = match prepare.await {
         Ok(Prepared::Letter(letter)) => {
             let link_ends =

@@ -25,6 +25,7 @@ use crate::model::limits::Limits;
 use crate::model::names;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, origin_of, pass_on_trace};
+use crate::queue::row_security;
 use crate::queue::{Effect, Reads, UNTIL_READABLE};
 
 /// Each attempt reads the database first, so more would only wait for a connection.
@@ -174,6 +175,7 @@ impl PushTransport {
         let connection = reading.get()?;
         let turn = async {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
+                row_security::require_visible(connection, row_security::IDENTITY).await?;
                 return Ok(removed());
             };
             if let Some(unsent) = unsent(&mut *connection, lease, payload, stream.status).await? {

@@ -1,7 +1,8 @@
 //! Gets the endpoints that attempts need. A message is never signed by a state that is older than itself, so one that follows a
 //! rotation has the new secret.
 //!
-//! The claim of a new message brings its endpoint along. Those of a backlog are read many in one statement, and kept for a second.
+//! The claim of a new message brings its endpoint along. For a backlog, one statement reads many endpoints, and they are kept for a
+//! second.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,7 +14,7 @@ use uuid::Uuid;
 
 use super::credentials::{Credentials, credential_columns};
 use super::{EndpointId, Webhook};
-use crate::queue::Reads;
+use crate::queue::{Reads, row_security};
 
 /// A change of an endpoint reaches attempts after this time at the latest.
 const KEPT_FOR: Duration = Duration::from_secs(1);
@@ -31,12 +32,12 @@ macro_rules! targets {
     };
 }
 
-/// A caller of `enqueue` may have chosen an owner that is no UUID.
+/// A caller of `enqueue` may have chosen an owner that is no UUID. The order leaves a kept plan only the primary key.
 const WITH_CLAIMS: &str = concat!(
     "case when d.status_since > pg_catalog.statement_timestamp() - interval '1 s'
            and pg_catalog.translate(d.owner, '123456789abcdef', '000000000000000') = '00000000-0000-0000-0000-000000000000'
           then (",
-    targets!("= d.owner::uuid"),
+    targets!(">= d.owner::uuid and e.id <= d.owner::uuid order by e.id"),
     ") end"
 );
 
@@ -82,16 +83,21 @@ impl Targets {
 
     /// The endpoint of a delivery, or `None` if it was removed.
     pub(super) async fn of(&self, lease: &Lease) -> Result<Option<Arc<Target>>, QueueError> {
-        if let Some(target) = self.reads.take_brought(lease).and_then(|text| serde_json::from_str(&text).ok()) {
+        if let Some(target) = self.reads.take_brought(lease, KEPT_FOR).and_then(|text| serde_json::from_str(&text).ok())
+        {
             return Ok(Some(Arc::new(target)));
         }
         // An owner that is not a UUID gives the nil id, which no endpoint has.
         let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
-        match self.get(id, lease.age).await? {
+        let target = match self.get(id, lease.age).await? {
             // The delivery may have just been redirected, and then needs the headers of the new URL.
-            Some(kept) if kept.credentials.url != lease.delivery.destination => self.get(id, Duration::ZERO).await,
-            target => Ok(target),
+            Some(kept) if kept.credentials.url != lease.delivery.destination => self.get(id, Duration::ZERO).await?,
+            target => target,
+        };
+        if target.is_none() {
+            self.reads.confirm_gone(row_security::ENDPOINTS).await?;
         }
+        Ok(target)
     }
 
     /// The endpoint for a message of this `age`. The answer `None` is never kept, because it cancels a delivery.

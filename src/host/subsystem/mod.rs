@@ -381,5 +381,7 @@ async fn pool(
 /// no rights on that.
 async fn check(connection: &mut PgConnection, deletes_events: bool) -> Result<(), SchemaError> {
     queue::check_privileges(connection, &["postrider"], deletes_events).await?;
+    // No refusal, because the channels that need none of these rows work.
+    let _ = queue::row_security::require_visible(&mut *connection, queue::row_security::ALL_TABLES).await;
     check_schema(connection).await
 }

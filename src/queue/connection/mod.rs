@@ -9,5 +9,6 @@ pub(super) mod plans;
 pub(super) mod reads;
 pub(super) mod retry_on_deadlock;
 pub(super) mod rights;
+pub(crate) mod row_security;
 pub(super) mod session;
 pub(super) mod silence;

@@ -13,7 +13,7 @@ use crate::channels::holds::notices;
 use crate::queue::audit::audit;
 use crate::queue::{
     HeldChannel, HoldKind, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema,
-    held_channels, holds,
+    held_channels, holds, row_security,
 };
 use crate::schema::has_retired_indexes;
 use crate::service::database::{Database, check_schema, check_table_privileges};
@@ -66,6 +66,9 @@ pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::
         }
     };
     let mut checks = vec![rights, functions(connection).await?, owners, audited];
+    if let Err(error) = row_security::check_visible(&mut *connection, row_security::ALL_TABLES).await {
+        checks.push(judge_privileges("row security", Err(error), "")?);
+    }
     checks.extend(judge_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {
         checks.push(Check::warn(

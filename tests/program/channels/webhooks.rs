@@ -460,3 +460,36 @@ async fn the_claim_of_a_new_message_brings_its_endpoint_even_beside_an_owner_tha
     // With this age, the messages stay new on a slow machine.
     assert_eq!(reads_of_the_endpoint(&site, "-1 min", "-- Leases due deliveries%").await, 0);
 }
+
+#[tokio::test]
+async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
+    let site = Site::new(vec![Step::Send(empty_answer("200 OK"))]).await;
+    site.add("acme", &[]).await;
+    let serve = site.serve().await;
+    let execute = async |statements| sqlx::raw_sql(statements).execute(site.database.pool()).await.unwrap();
+    let count = async |condition| {
+        let count = sqlx::AssertSqlSafe(format!("select count(*) from postrider.deliveries where {condition}"));
+        sqlx::query_scalar::<_, i64>(count).fetch_one(site.database.pool()).await.unwrap()
+    };
+    execute(
+        "alter table postrider.webhook_endpoints enable row level security;
+         create policy own on postrider.webhook_endpoints using (owner = current_setting('app.customer', true))",
+    )
+    .await;
+    site.send("acme", "invoice.paid", json!(1)).await;
+    eventually(PATIENCE, "it waits", async || count("status = 'pending' and last_error = 'database'").await == 1).await;
+    let cause = "row security can hide rows of postrider.webhook_endpoints";
+    let doctor = run(&["doctor", "--database-url", &site.database.url(), "--name-server", "127.0.0.1:9"]).await;
+    assert!(serve.stderr().contains(cause) && doctor.stdout.contains(cause), "{doctor:?}");
+
+    // This policy shows the service every row, so a missing endpoint is gone.
+    execute(
+        "create policy service on postrider.webhook_endpoints using (current_user like 'postrider%' or owner = 'acme');
+         update postrider.deliveries set due_at = now(), ready_at = now() where claim_token is null;
+         select postrider.enqueue('webhook', gen_random_uuid()::text, 'https://hooks.example', '{}')",
+    )
+    .await;
+    let have_ended = async || count("status = 'succeeded' or last_error = 'receiver_removed'").await == 2;
+    eventually(PATIENCE, "one is sent, and one cancelled", have_ended).await;
+    assert_eq!(site.messages().len(), 1);
+}
