@@ -26,5 +26,7 @@ pub mod failure {
 
 /// Reads flags and variables.
 pub mod settings {
-    pub use crate::service::settings::{addresses, clean, guarded, key_variables, networks, number, refusal, secrecy};
+    pub use crate::service::settings::{
+        addresses, clean, doubts, guarded, key_variables, max_age, networks, number, refusal, secrecy,
+    };
 }

@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod clean;
+pub mod doubts;
 pub mod given_keys;
 pub mod guarded;
 pub mod key_variables;
@@ -26,8 +27,8 @@ use uuid::Uuid;
 use self::given_keys::Key;
 use self::naming::Naming;
 use self::networks::Networks;
-pub use self::values::number;
-use self::values::{backoff, max_age, signing_key, switch};
+use self::values::{backoff, signing_key, switch};
+pub use self::values::{max_age, number};
 use crate::model::limits::of_api;
 use crate::model::time::duration;
 
@@ -339,8 +340,9 @@ pub struct Settings {
     #[arg(help_heading = LIMITS)]
     pub owner_per_second: Vec<(Option<ChannelName>, NonZeroU32)>,
 
-    /// The most attempts of each channel in a second, over all replicas. announcement=5 limits that channel alone. Repeat it
-    /// for other channels; in the environment, separate them by commas. Default: no limit.
+    /// The most attempts of each channel in a second, over all replicas. A number alone leaves email and your own channels
+    /// unlimited. announcement=5 limits that channel alone. Repeat it for other channels; in the environment, separate them by
+    /// commas. Default: no limit.
     #[arg(long, env = "POSTRIDER_CHANNEL_PER_SECOND", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = number::<NonZeroU32>)]
     #[arg(help_heading = LIMITS)]

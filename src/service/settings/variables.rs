@@ -7,7 +7,7 @@ use clap::{Arg, Args, Command, FromArgMatches};
 
 use super::clean::with_clean_variables;
 use super::naming::Naming;
-use super::{Settings, guarded, key_variables, refusal};
+use super::{Settings, doubts, guarded, key_variables, refusal};
 use crate::model::time::duration;
 use crate::service::failure::{Exit, Failure};
 
@@ -22,6 +22,7 @@ pub(super) fn of_hosts() -> Command {
 }
 
 pub(crate) fn read() -> Result<Settings, Failure> {
+    doubts::of_environment(&of_hosts(), |_| false).iter().for_each(|warning| tracing::warn!("{warning}"));
     let command = with_clean_variables(key_variables::with_keys(of_hosts(), &HashMap::new()));
     parse(command, Naming::Variables).map_err(|error| {
         let explained = refusal::explain(&of_hosts(), &[], &error);

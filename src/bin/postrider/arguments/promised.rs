@@ -10,6 +10,17 @@ use super::Arguments;
 use support::releases::{Part, keep_names, promised};
 
 #[test]
+fn a_host_warns_of_no_variable_that_a_command_reads() {
+    use postrider::internal::settings::doubts::{OF_COMMANDS, PREFIX, variables};
+    let of_serve = variables(&<postrider::Settings as clap::Args>::augment_args(Command::new("serve")));
+    let mut others = variables(&Arguments::command());
+    others
+        .retain(|name| !of_serve.contains(name) && !["DATABASE_URL", "POSTRIDER_DATABASE_TIMEOUT"].contains(&&**name));
+    others.retain(|name| name.strip_prefix(PREFIX).is_some_and(|rest| !OF_COMMANDS.contains(&rest)));
+    assert!(others.is_empty(), "add {others:?} to OF_COMMANDS");
+}
+
+#[test]
 fn the_names_of_earlier_releases_are_still_there() {
     let names = of_command_line();
     let missing: Vec<_> = promised(Part::CommandLine).difference(&names).cloned().collect();

@@ -12,11 +12,9 @@ use clap::builder::Resettable;
 use postrider::keys::text_file::{self, SMALL};
 
 use super::clean::{unquoted, value};
-use super::key_variables::KEY_VARIABLES;
+use super::doubts::{self, OF_SECRETS, PREFIX};
 use super::{every_argument, with_default};
 use crate::failure::{Exit, Failure};
-
-const PREFIX: &str = "POSTRIDER_";
 
 /// The variables that only repeated a line of the file when the process started, as under systemd's `EnvironmentFile`.
 /// They must not hide later changes of the file.
@@ -63,7 +61,7 @@ pub(super) fn with_settings(command: Command, path: &Path, secrets: Secrets) -> 
         Failure::new(Exit::Usage, what).advise("write a line such as POSTRIDER_LISTEN=127.0.0.1:8642 for each setting")
     };
     let text = text_file::read(path, SMALL).map_err(|error| refused().because(&error.problem))?;
-    let known = [variables(&command), KEY_VARIABLES.map(|(name, ..)| name.to_owned()).into()].concat();
+    let known = doubts::variables(&command);
     let Settings { typed, mut warnings } =
         parse(&text, &known, secrets).map_err(|problem| refused().because(&problem))?;
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
@@ -111,13 +109,13 @@ fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<Settings, Pro
         let name = variable_name(name).ok_or(Problem::NoName(number))?;
         let mut warn = |warning: &str| settings.warnings.push(format!("line {number} sets {name}, {warning}"));
         if known.contains(&name) {
-            doubt(without_comment(typed)).into_iter().for_each(&mut warn);
+            doubts::of_value(without_comment(typed)).into_iter().for_each(&mut warn);
             let earlier = settings.typed.get(&name).map(|earlier| unquoted(without_comment(earlier)));
             if earlier.is_some_and(|earlier| !earlier.is_empty() && earlier != unquoted(without_comment(typed))) {
                 warn("which replaces an earlier line");
             }
             settings.typed.insert(name, typed.to_owned());
-        } else if name.starts_with("POSTRIDER_SECRET_") {
+        } else if name.starts_with(OF_SECRETS) {
             if secrets == Secrets::Refused {
                 return Err(Problem::Secret(number, name));
             }
@@ -164,26 +162,6 @@ fn without_comment(text: &str) -> &str {
         }
     };
     text[..text.match_indices('#').map(|(at, _)| at).find(starts_comment).unwrap_or(text.len())].trim()
-}
-
-/// A warning if the writer of this value may have meant something else.
-fn doubt(value: &str) -> Option<&'static str> {
-    let is_quoted = unquoted(value) != value;
-    if !is_quoted && (value.contains(" #") || value.contains("\t#")) {
-        Some("and its # is a part of the value; quote the value, or put a space after the # of a comment")
-    } else if !is_quoted && value.starts_with(['"', '\'']) && value.matches(['"', '\'']).count() == 1 {
-        Some("and its quote is not closed")
-    } else if !value.starts_with('\'') && (value.contains("${") || value.contains("$(") || value.starts_with('$')) {
-        Some("and its $ is not expanded")
-    } else {
-        None
-    }
-}
-
-/// The variables of the command and its subcommands.
-fn variables(command: &Command) -> Vec<String> {
-    let here = command.get_arguments().filter_map(|argument| Some(argument.get_env()?.to_str()?.to_owned()));
-    here.chain(command.get_subcommands().flat_map(variables)).collect()
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::{ArgMatches, Command};
 pub(crate) use postrider::internal::settings::clean::{every_argument, with_default};
-use postrider::internal::settings::{clean, guarded, key_variables, refusal};
+use postrider::internal::settings::{clean, doubts, guarded, key_variables, refusal};
 
 use self::clean::{arguments, with_clean_variables};
 use self::file::Secrets;
@@ -25,7 +25,7 @@ const INSTALLED: &str = "/etc/postrider/environment";
 /// The settings of a call.
 pub(crate) struct Read {
     pub(crate) matches: ArgMatches,
-    /// About the settings file. The caller logs them, because the log starts only after the settings are read.
+    /// About the settings file and the environment. The caller logs them, because the log starts only after the settings are read.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -60,7 +60,7 @@ fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Er
         None => (installed(), Secrets::Ignored),
     };
     let command = systemd::with_credentials(command, file.as_deref());
-    let (command, file::Applied { lines, warnings }) = match file {
+    let (command, file::Applied { lines, mut warnings }) = match file {
         Some(path) => file::with_settings(command, &path, secrets)?,
         None => (command, file::Applied::default()),
     };
@@ -69,6 +69,9 @@ fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Er
     match read {
         Ok(matches) => {
             guarded::values(&with_names, &matches);
+            if matches!(matches.subcommand_name(), Some("serve" | "doctor")) {
+                warnings.extend(doubts::of_environment(&with_names, |name| lines.contains_key(name)));
+            }
             Ok(Ok(Read { matches, warnings }))
         }
         Err(error) => refusal::explain(&with_names, &given, &error).map_or_else(|| Ok(Err(guarded::error(error))), Err),
