@@ -28,6 +28,7 @@ mod giving_way;
 mod http;
 mod letters;
 mod mail;
+mod meanings;
 mod names;
 mod openapi;
 mod past;

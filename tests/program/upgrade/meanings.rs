@@ -1,0 +1,117 @@
+//! Settings and calls that a release documented still do what they did there. [`names`](super::names) checks only that they exist.
+
+use postrider::local::mailbox::Mailbox;
+use sqlx::AssertSqlSafe;
+
+use crate::channels::mail_templates::write;
+use support::program::{PATIENCE, Scratch, Serve, command, run_command};
+use support::{TestDatabase, eventually};
+
+struct Site {
+    scratch: Scratch,
+    database: TestDatabase,
+    relay: Mailbox,
+}
+
+impl Site {
+    async fn new() -> Self {
+        Self {
+            scratch: Scratch::new(),
+            database: support::granted_database().await,
+            relay: Mailbox::start(None).await.unwrap(),
+        }
+    }
+
+    fn command(&self, words: &[&str], variables: &[(&str, &str)]) -> tokio::process::Command {
+        let mut command = command(words);
+        command.current_dir(self.scratch.path("")).env("DATABASE_URL", self.database.url());
+        command.env("POSTRIDER_NAME_SERVER", "127.0.0.1:9").env("POSTRIDER_LISTEN", "127.0.0.1:0");
+        command.env("POSTRIDER_SMTP_URLS", format!("smtp+plain://{}", self.relay.address()));
+        command.env("POSTRIDER_MAIL_FROM", "post@idp.example").envs(variables.iter().copied());
+        command
+    }
+
+    async fn serve(&self, variables: &[(&str, &str)]) -> Serve {
+        Serve::of(&self.scratch, self.command(&["serve"], variables)).await
+    }
+
+    /// Records mails with these further arguments.
+    async fn record(&self, count: u32, arguments: &str) -> Result<(), String> {
+        let send = format!(
+            "select postrider.send_mail(array[n || '@rcpt.example'], {arguments}) from generate_series(1, {count}) n"
+        );
+        sqlx::raw_sql(AssertSqlSafe(send))
+            .execute(self.database.pool())
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+}
+
+#[tokio::test]
+async fn a_reminder_is_refused_only_by_the_maximum_age_of_a_real_service() {
+    let (site, reminder) = (Site::new().await, "'Trial ends', 'Hello', delay => '7 days'");
+    site.record(1, reminder).await.unwrap();
+    assert!(site.record(1, &format!("{reminder}, max_age => '6 days'")).await.is_err());
+    let mut dev = site.command(&["dev"], &[]);
+    dev.env("DATABASE_URL", site.database.superuser_url());
+    let dev = Serve::of(&site.scratch, dev).await;
+    site.record(1, reminder).await.unwrap();
+    dev.terminate().await;
+    let in_a_week = "select count(*) from postrider.deliveries where due_at > now() + '167 hours'";
+    assert_eq!(sqlx::query_scalar::<_, i64>(in_a_week).fetch_one(site.database.pool()).await.unwrap(), 2);
+
+    site.serve(&[]).await.terminate().await;
+    assert!(site.record(1, reminder).await.unwrap_err().contains("reaches the maximum age of 86400 s"));
+    site.serve(&[("POSTRIDER_MAX_AGE", "email=8d")]).await.terminate().await;
+    site.record(1, reminder).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_rate_without_a_channel_holds_up_no_code_and_the_start_says_so() {
+    let site = Site::new().await;
+    let serve = site.serve(&[("POSTRIDER_CHANNEL_PER_SECOND", "1")]).await;
+    // At one a second, they would take longer than the test waits.
+    let codes = 2 * PATIENCE.as_secs() as usize;
+    site.record(codes as u32, "'Your code', '123456'").await.unwrap();
+    eventually(PATIENCE, "all codes arrive", async || site.relay.received().len() == codes).await;
+    assert!(serve.terminate().await.contains("--channel-per-second applies to email only if you name the channel"));
+}
+
+#[tokio::test]
+async fn a_later_language_counts_only_if_that_of_the_default_templates_is_named() {
+    let site = Site::new().await;
+    write(
+        &site.scratch,
+        &[
+            ("sign_in.txt.hbs", "Subject: Anmelden\n\nText"),
+            ("fr/sign_in.txt.hbs", "Subject: Connexion\n\nText"),
+            ("sign_in.json", "{}"),
+        ],
+    );
+    for (is_named, subject) in [(false, "Anmelden"), (true, "Connexion")] {
+        if is_named {
+            std::fs::create_dir(site.scratch.path("templates/en")).unwrap();
+        }
+        let serve = site.serve(&[("POSTRIDER_MAIL_TEMPLATES", "templates")]).await;
+        site.record(1, "template => 'sign_in', language => 'de-CH,de;q=0.9,fr;q=0.8'").await.unwrap();
+        eventually(PATIENCE, "it arrives", async || !site.relay.received().is_empty()).await;
+        assert_eq!(site.relay.take()[0].field("Subject").unwrap(), subject);
+        assert_eq!(serve.terminate().await.contains("name it with an empty folder"), !is_named);
+    }
+}
+
+#[tokio::test]
+async fn a_variable_that_is_misnamed_or_has_a_comment_stops_nothing_and_gets_a_warning() {
+    let site = Site::new().await;
+    let variables = [("POSTRIDER_SMTP_URL", "smtps://a:hunter2@b"), ("POSTRIDER_SERVICE_NAME", "Old Mill # ask Ida")];
+    let served = site.serve(&variables).await.terminate().await;
+    for told in [served, run_command(site.command(&["doctor"], &variables)).await.stderr] {
+        assert!(
+            told.contains("POSTRIDER_SMTP_URL, which is no setting")
+                && told.contains("POSTRIDER_SERVICE_NAME, and its #"),
+            "{told}"
+        );
+        assert!(!told.contains("hunter2"));
+    }
+}
