@@ -1,5 +1,5 @@
-//! Sends groups again when an account arrives that they had to be sent without, or when a member is enabled again. Some
-//! destinations take a disabled user out of her groups.
+//! Sends groups again when an account arrives that they had to be sent without, or when a member was lost or is enabled
+//! again. Some destinations take a disabled user out of her groups.
 //!
 //! Both sides first write their link and then look for the other's, so one of them finds the other.
 
@@ -18,22 +18,31 @@ use crate::model::names;
 use crate::queue::Effect;
 use crate::queue::record::insert::{NewEvent, insert};
 
-/// Finds the groups that lack `subject`, if it is an account, or have it under the remote id that it had `before`, or doubt
-/// the membership of its remote id `doubted`. If it is a group, finds the group itself if a member that it lacks has
-/// arrived. Returns an effect that records a delivery for each, unless one waits already.
+/// Finds the groups that lack `subject`, if it is an account, or doubt the membership of one of the remote ids `doubted`.
+/// If it is a group, finds the group itself if a member that it lacks has arrived. Returns an effect that records a
+/// delivery for each, unless one waits already.
 pub(super) async fn refresh_groups(
     connection: &mut PgConnection,
     id: DestinationId,
     subject: Subject,
-    before: Option<&str>,
-    doubted: Option<&str>,
+    doubted: &[&str],
 ) -> Result<Option<Effect>, sqlx::Error> {
-    let mut groups = match subject {
-        Subject::User(_) => lacking(&mut *connection, id, subject, before).await?,
-        Subject::Group(_) => completed(&mut *connection, id, subject).await?,
+    let select = match subject {
+        Subject::User(_) => {
+            "select l.subject from postrider_identity.scim_links l
+              where l.destination_id = $1 and l.missing <> '{}' and l.missing @> array[$2::uuid]"
+        }
+        Subject::Group(_) => {
+            "select l.subject from postrider_identity.scim_links l
+              where l.destination_id = $1 and l.subject = $2
+                and exists (select from postrider_identity.scim_links there
+                             where there.destination_id = $1 and there.subject = any (l.missing))"
+        }
     };
-    if let Some(remote_id) = doubted {
-        groups.extend(groups_doubting(connection, id, remote_id).await?);
+    let mut groups: Vec<Uuid> =
+        sqlx::query_scalar(select).bind(id).bind(subject.id()).fetch_all(&mut *connection).await?;
+    for remote_id in doubted {
+        groups.extend(groups_doubting(&mut *connection, id, remote_id).await?);
     }
     Ok((!groups.is_empty()).then(|| {
         Effect::new(move |connection| {
@@ -41,41 +50,6 @@ pub(super) async fn refresh_groups(
             Box::pin(async move { Ok(request(connection, id, groups).await?) })
         })
     }))
-}
-
-async fn lacking(
-    connection: &mut PgConnection,
-    id: DestinationId,
-    account: Subject,
-    before: Option<&str>,
-) -> Result<Vec<Uuid>, sqlx::Error> {
-    let mut groups: Vec<Uuid> = sqlx::query_scalar(
-        "select l.subject from postrider_identity.scim_links l
-          where l.destination_id = $1 and l.missing <> '{}' and l.missing @> array[$2::uuid]",
-    )
-    .bind(id)
-    .bind(account.id())
-    .fetch_all(&mut *connection)
-    .await?;
-    if let Some(before) = before {
-        let had_it = "select l.subject from postrider_identity.scim_links l
-                       where l.destination_id = $1 and l.kind = 'group' and l.members @> array[$2::text]";
-        groups.extend(sqlx::query_scalar::<_, Uuid>(had_it).bind(id).bind(before).fetch_all(connection).await?);
-    }
-    Ok(groups)
-}
-
-async fn completed(connection: &mut PgConnection, id: DestinationId, group: Subject) -> Result<Vec<Uuid>, sqlx::Error> {
-    sqlx::query_scalar(
-        "select l.subject from postrider_identity.scim_links l
-          where l.destination_id = $1 and l.subject = $2
-            and exists (select from postrider_identity.scim_links there
-                         where there.destination_id = $1 and there.subject = any (l.missing))",
-    )
-    .bind(id)
-    .bind(group.id())
-    .fetch_all(connection)
-    .await
 }
 
 /// Records the event as a [`Recorder`](crate::host::recorder::Recorder) does.

@@ -89,7 +89,7 @@ impl Sending {
             member_change: None,
             has_arrived: false,
             may_lack_address: false,
-            before: None,
+            lost: Vec::new(),
             may_be_disabled,
         };
         // End the attempt before the engine does. The facts learnt so far are then written, so that a slow destination is
@@ -121,8 +121,8 @@ impl Sending {
         if let Some((subject, link)) = provisioner.unanswered.take() {
             provisioner.learn(Learnt::Has(subject, link.changed_there(None)));
         }
-        provisioner.note_members();
-        let Provisioner { learnt, has_arrived, before, may_be_disabled, peer, .. } = provisioner;
+        provisioner.note_members(None);
+        let Provisioner { learnt, has_arrived, lost, may_be_disabled, peer, .. } = provisioner;
         let has_succeeded = outcome == Outcome::Succeeded;
         // An earlier attempt may have sent the change.
         let is_unsent = has_succeeded && lease.attempt == 1 && !peer.was_asked.into_inner();
@@ -132,13 +132,15 @@ impl Sending {
             Learnt::Has(of, link) if *of == subject && is_enabled(link) => Some(link.remote_id.as_str()),
             _ => None,
         });
-        let returned = enabled.filter(|_| may_be_disabled);
+        // A user who was lost or disabled there may have left her groups.
+        let mut doubted: Vec<&str> = lost.iter().map(String::as_str).collect();
+        doubted.extend(enabled.filter(|_| may_be_disabled));
         // Groups wait for a member while she is in doubt.
         let heeded = if has_succeeded || matches!(subject, Subject::Group(_)) { heeded } else { Heeded::default() };
         let concerns_groups = match subject {
             // Only this attempt knows of an arrival, whatever its outcome is. An earlier attempt may have ended between
             // the writing of its facts and the search for groups.
-            Subject::User(_) => has_arrived || returned.is_some() || (has_succeeded && lease.attempt > 1),
+            Subject::User(_) => has_arrived || !doubted.is_empty() || (has_succeeded && lease.attempt > 1),
             Subject::Group(_) => {
                 has_succeeded
                     && learnt.iter().any(|one| matches!(one, Learnt::Has(_, link) if !link.missing.is_empty()))
@@ -151,14 +153,14 @@ impl Sending {
             let mut reading = reads.connection().await?;
             let connection = reading.get()?;
             let written = async {
-                // This comes first, because her link no longer tells afterwards that she was disabled.
-                if let Some(remote_id) = returned {
+                // This comes first, because her link no longer tells afterwards that she was lost or disabled.
+                for remote_id in &doubted {
                     doubt_memberships(&mut *connection, id, remote_id).await?;
                 }
                 write_all(&mut *connection, lease, id, &learnt, heeded).await?;
-                let doubted = enabled.filter(|_| may_be_disabled || lease.attempt > 1);
+                doubted.extend(enabled.filter(|_| !may_be_disabled && lease.attempt > 1));
                 match concerns_groups {
-                    true => refresh_groups(connection, id, subject, before.as_deref(), doubted).await,
+                    true => refresh_groups(connection, id, subject, &doubted).await,
                     false => Ok(None),
                 }
             };
@@ -174,6 +176,7 @@ impl Sending {
     /// Sends a test message, which shows whether the URL and the authorization work.
     pub(crate) async fn test(&self, reads: &Reads, lease: &Lease) -> Result<Outcome, Outcome> {
         let found = async {
+            reads.require_visible(&["scim_destinations"]).await?;
             let mut reading = reads.connection().await?;
             let found = with_method(reading.get()?, owner(lease)).await;
             reading.end(found)
@@ -244,6 +247,7 @@ async fn look(
     lease: &Lease,
     subject: Subject,
 ) -> Result<Look, QueueError> {
+    reads.require_visible(super::TABLES).await?;
     let id = owner(lease);
     let mut reading = reads.connection().await?;
     let connection = reading.get()?;

@@ -23,7 +23,7 @@ const MOST_KEPT: usize = 128 * 1024 * 1024;
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Keep<'a> {
     Nothing,
-    /// The first resource that a search asked for.
+    /// The resource that a search asked for.
     Found(Wanted<'a>),
     /// Every resource with its attributes, but without a group's members.
     Resources,
@@ -36,8 +36,9 @@ pub(super) enum Keep<'a> {
 pub(super) struct Body {
     /// The resource that is the body, or the attributes of the body itself.
     pub(super) resource: Resource,
-    /// The first resource that a search asked for.
+    /// The resource that a search asked for, and whether others fit too.
     pub(super) found: Option<Resource>,
+    pub(super) has_several: bool,
     /// The resources in the body's list, with [`Keep::Resources`].
     pub(super) resources: Vec<Resource>,
     /// The ids of the group's members, each followed by a line feed, with [`Keep::Members`].
@@ -93,9 +94,15 @@ impl Resource {
 pub(super) struct Wanted<'a> {
     pub(super) attribute: &'static str,
     pub(super) value: &'a str,
+    /// If several resources fit, the one with this `externalId` is kept, or else the first.
+    pub(super) preferred: Option<&'a str>,
 }
 
-impl Wanted<'_> {
+impl<'a> Wanted<'a> {
+    pub(super) const fn by(attribute: &'static str, value: &'a str) -> Self {
+        Self { attribute, value, preferred: None }
+    }
+
     /// Whether this is the resource. `None` if it lacks the attribute. An externalId is compared exactly, names are not
     /// (RFC 7643 3.1, 4.1.1).
     fn is(&self, resource: &Resource) -> Option<bool> {
@@ -307,8 +314,11 @@ impl<'a> BodyReader<'a> {
             Keep::Found(wanted) => {
                 let is_wanted = wanted.is(&resource);
                 self.body.comparable += u64::from(is_wanted.is_some());
-                if is_wanted == Some(true) && self.body.found.is_none() {
-                    self.body.found = Some(resource);
+                if is_wanted == Some(true) {
+                    self.body.has_several |= self.body.found.as_ref().is_some_and(|other| other.id != resource.id);
+                    let is_preferred =
+                        wanted.preferred.is_some() && resource.external_id.as_deref() == wanted.preferred;
+                    self.body.found = self.body.found.take().filter(|_| !is_preferred).or(Some(resource));
                 }
             }
             Keep::Resources if is_listed => {
@@ -416,8 +426,7 @@ mod tests {
             format!("\u{feff}{one}"),
         ] {
             for size in 1..text.len() {
-                let wanted = Wanted { attribute: "externalId", value: "e" };
-                let body = read_in_parts(&text, size, Some(wanted)).unwrap();
+                let body = read_in_parts(&text, size, Some(Wanted::by("externalId", "e"))).unwrap();
                 assert_eq!(body.found.and_then(|found| found.id).as_deref(), Some("2"), "{text} by {size}");
             }
         }

@@ -22,6 +22,16 @@ const RESERVED: [&str; 5] = ["schemas", "id", "externalId", "meta", "groups"];
 const PASSWORD: &str = "password";
 pub(super) const ACTIVE: &str = "active";
 
+/// Whether a resource without a link belongs to a subject.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ownership {
+    Own,
+    /// Only a takeover links it. The other `externalId` may belong to a deleted account whose name and address were
+    /// given to a new one.
+    Foreign,
+    Unproven,
+}
+
 /// The wanted state of a subject's resource at a destination.
 #[derive(Clone)]
 pub(super) struct Content {
@@ -99,13 +109,27 @@ impl Content {
         self.attributes.get(self.subject.name_attribute()).and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// Whether a resource with the same name and these addresses is the subject's. Anyone may take a free handle, so a
-    /// name alone does not prove that for an account, unless the operator says so.
-    pub(super) fn is_proven_by(&self, addresses: &[String], links_by_name: bool) -> bool {
+    /// Decides for deliveries and comparisons whether a resource with the subject's `externalId` or name is the subject's.
+    /// `theirs` is its `externalId`.
+    /// A name that several resources have proves nothing. Anyone may take a free handle, so an account needs a verified
+    /// address too, unless the operator links by name.
+    pub(super) fn ownership(
+        &self,
+        theirs: Option<&str>,
+        emails: &[String],
+        shares_name: bool,
+        by_name: bool,
+    ) -> Ownership {
         let is_verified = |address: &str| self.verified.iter().any(|verified| verified.eq_ignore_ascii_case(address));
-        matches!(self.subject, Subject::Group(_))
-            || links_by_name
-            || addresses.iter().map(String::as_str).chain([self.name()]).any(is_verified)
+        let is_proven = matches!(self.subject, Subject::Group(_))
+            || by_name
+            || emails.iter().map(String::as_str).chain([self.name()]).any(is_verified);
+        match theirs {
+            Some(id) if id == self.external_id() => Ownership::Own,
+            _ if shares_name || !is_proven => Ownership::Unproven,
+            Some(_) => Ownership::Foreign,
+            None => Ownership::Own,
+        }
     }
 
     /// All attributes that requests set, except a group's members.

@@ -81,26 +81,6 @@ pub(super) async fn link(
     .await
 }
 
-/// The subject that a resource is linked to, if any.
-pub(super) async fn owner_of(
-    connection: &mut PgConnection,
-    destination: DestinationId,
-    kind: &str,
-    remote_id: &str,
-) -> Result<Option<Subject>, sqlx::Error> {
-    let subject: Option<Uuid> = sqlx::query_scalar(
-        "select l.subject from postrider_identity.scim_links l
-          where l.destination_id = $1 and l.remote_id = $2 and l.kind = $3
-          limit 1",
-    )
-    .bind(destination)
-    .bind(remote_id)
-    .bind(kind)
-    .fetch_optional(connection)
-    .await?;
-    Ok(subject.map(|id| Subject::of(kind, id)))
-}
-
 /// The subjects that these resources are linked to, by remote id.
 pub(super) async fn owners_of(
     connection: &mut PgConnection,

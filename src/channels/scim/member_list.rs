@@ -6,6 +6,7 @@
 use postrider_actors::{Outcome, Reason};
 use uuid::Uuid;
 
+use super::body::Keep;
 use super::paging::{Paging, Unlisted};
 use super::peer::{Peer, filter};
 use super::remote_ids::RemoteIds;
@@ -24,6 +25,15 @@ pub(super) enum MemberList {
     Refused,
 }
 
+/// Reads all of a group's members. Also returns whether they changed meanwhile.
+pub(super) async fn read_all_members(peer: &Peer<'_>, group: &str) -> Result<(MemberList, RemoteIds, bool), Unlisted> {
+    let (mut paging, mut there, mut list) = (Paging::default(), RemoteIds::default(), MemberList::Partial);
+    while list == MemberList::Partial {
+        list = read_members(peer, group, &mut paging, &mut there).await?;
+    }
+    Ok((list, there, paging.has_changed))
+}
+
 /// Reads the next of a group's members. The first ones replace `members`, and later ones are added.
 pub(super) async fn read_members(
     peer: &Peer<'_>,
@@ -34,7 +44,7 @@ pub(super) async fn read_members(
     if !paging.is_at_start() {
         *members = members.with(&search(peer, group, paging, members).await?);
     } else {
-        let answer = peer.read_with_members(group).await.map_err(Unlisted::Unanswered)?;
+        let answer = peer.read(Subject::ANY_GROUP, group, Keep::Members).await.map_err(Unlisted::Unanswered)?;
         let body = match answer.outcome() {
             Outcome::Succeeded => answer.body.map_err(|unreadable| unreadable.outcome()),
             outcome => Err(outcome),

@@ -3,16 +3,23 @@
 //! Each request only adds or only removes members, and has at most 100 of them. Any of them can be repeated without
 //! harm. The members that the destination has after each request are noted, so an interrupted change goes on from there.
 //! A user whose membership is in doubt is added or removed, whatever the link says.
+//!
+//! The status of a refusal does not say whether it is about the group, the request or one member: Microsoft Entra ID
+//! answers 404 both if the group is gone and if a member has left already. So the destination is asked what it has.
+
+use std::mem::{replace, take};
 
 use postrider_actors::{Outcome, Reason};
 use serde_json::{Value, json};
 use sqlx::types::Json;
 
+use super::answer::Answer;
+use super::body::Keep;
 use super::content::{Content, filter_string, patch_of, remove, set, values};
 use super::links::{Learnt, Link};
-use super::member_list::{MemberList, read_members};
+use super::member_list::{MemberList, read_all_members, read_members};
 use super::paging::{Paging, Unlisted};
-use super::provision::{Provisioner, Step};
+use super::provision::{Provisioner, Step, is_gone};
 use super::quirks::Quirk;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
@@ -25,16 +32,14 @@ const SET_AT_ONCE: usize = 100;
 /// After so many failed readings of a group's members, the group is sent without one.
 const FAILED_READINGS: u32 = 3;
 
-/// The next smaller number of members to try if a destination refuses a request with `refused` members.
-const fn fewer_than(refused: usize) -> usize {
-    if refused > 20 { 20 } else { 1 }
-}
+/// The outcome if a change of a member finds no target, although the destination shows one. PUT may help, or time.
+pub(super) const CONTRADICTED: Outcome = Outcome::retry(Reason::NoTarget);
 
-/// Members to change with one request.
+/// Members to add or to remove with one request.
 #[derive(Debug, PartialEq, Eq)]
-enum Change {
-    Add(Vec<String>),
-    Remove(Vec<String>),
+struct Change {
+    removes: bool,
+    ids: Vec<String>,
 }
 
 /// A change of a group's members, and how far it has come. The ids are taken in their order.
@@ -70,22 +75,20 @@ impl MemberChange {
             let left = self.before.after(&self.last).filter(|id| !self.wanted.contains(id));
             self.asked = left.take(quirk.removes_at_once).map(str::to_owned).collect();
             if !self.asked.is_empty() {
-                return Some(Change::Remove(self.asked.clone()));
+                return Some(Change { removes: true, ids: self.asked.clone() });
             }
             (self.are_removed, self.last) = (true, String::new());
         }
         let joined = self.wanted.after(&self.last).filter(|id| !self.before.contains(id) || self.doubted.contains(id));
         self.asked = joined.take(quirk.adds_at_once).map(str::to_owned).collect();
         self.is_complete = self.asked.is_empty();
-        (!self.is_complete).then(|| Change::Add(self.asked.clone()))
+        (!self.is_complete).then(|| Change { removes: false, ids: self.asked.clone() })
     }
 
-    fn pass(&mut self, change: &Change, is_refused: bool) {
-        self.last = change.ids().last().cloned().unwrap_or_default();
-        self.asked.clear();
-        if is_refused {
-            self.refused.extend_from_slice(change.ids());
-        }
+    /// Goes on behind the members of the last request.
+    fn pass(&mut self, is_refused: bool) {
+        self.last = self.asked.last().cloned().unwrap_or_default();
+        self.refused.extend(self.asked.drain(..).filter(|_| is_refused));
     }
 
     /// The members that the destination has now.
@@ -114,127 +117,146 @@ impl MemberChange {
 impl Change {
     /// The request. Some destinations take removed members only as a list of values, which RFC 7644 does not define.
     fn request(&self, removes_by_value: bool) -> Value {
-        let of_list = |op: &str, ids: &[String]| json!({ "op": op, "path": "members", "value": values(ids) });
-        patch_of(match self {
-            Self::Add(ids) => vec![of_list("add", ids)],
-            Self::Remove(ids) if removes_by_value => vec![of_list("remove", ids)],
-            Self::Remove(ids) => {
-                ids.iter().map(|id| remove(&format!("members[value eq {}]", filter_string(id)))).collect()
-            }
+        let one = |id: &String| remove(&format!("members[value eq {}]", filter_string(id)));
+        let op = if self.removes { "remove" } else { "add" };
+        patch_of(match self.removes && !removes_by_value {
+            true => self.ids.iter().map(one).collect(),
+            false => vec![json!({ "op": op, "path": "members", "value": values(&self.ids) })],
         })
-    }
-
-    fn ids(&self) -> &[String] {
-        let (Self::Add(ids) | Self::Remove(ids)) = self;
-        ids
     }
 }
 
 impl Provisioner<'_> {
+    /// Notes the members that the destination has after a change, also if it was interrupted, and sets them in `held`.
+    pub(super) fn note_members(&mut self, held: Option<&mut Link>) {
+        let Some(change) = self.member_change.take() else { return };
+        let now = (change.now(), change.doubted_now());
+        let learnt = self.learnt.iter_mut().filter_map(|fact| match fact {
+            Learnt::Has(subject, link) if *subject == change.group => Some(link),
+            _ => None,
+        });
+        let unanswered = self.unanswered.as_mut().filter(|(subject, _)| *subject == change.group);
+        for link in learnt.chain(unanswered.map(|(_, link)| link)).chain(held) {
+            (link.members, link.doubts.members) = now.clone();
+        }
+    }
+
     /// Sends the changes of a group's members. `is_certain` says that no unnoted request has changed them.
-    /// Returns false if the group is not there any longer.
+    /// Returns false if no PATCH finds the group.
     ///
-    /// If the destination refuses a change of several members, all members are set at once, if they are few. If it
+    /// If the destination refuses a change that is still needed, all members are set at once, if they are few. If it
     /// refuses that too, it gets smaller changes. So a single member that it refuses does not keep out the others.
     pub(super) async fn bring_members(
         &mut self,
         content: &Content,
-        link: Link,
-        is_certain: bool,
-        was_changed: bool,
-    ) -> Step<bool> {
-        let brought = self.change_members(content, link, is_certain, was_changed).await;
-        self.note_members();
-        brought
-    }
-
-    /// Notes the members that the destination has after a change, also if it was interrupted.
-    pub(super) fn note_members(&mut self) {
-        let Some(change) = self.member_change.take() else { return };
-        let now = (change.now(), change.doubted_now());
-        for fact in &mut self.learnt {
-            match fact {
-                Learnt::Has(subject, link) if *subject == change.group => {
-                    (link.members, link.doubts.members) = now.clone()
-                }
-                _ => {}
-            }
-        }
-        if let Some((subject, link)) = &mut self.unanswered
-            && *subject == change.group
-        {
-            (link.members, link.doubts.members) = now;
-        }
-    }
-
-    async fn change_members(
-        &mut self,
-        content: &Content,
-        mut link: Link,
+        link: &mut Link,
         is_certain: bool,
         was_changed: bool,
     ) -> Step<bool> {
         let wanted = &content.members;
         let mut may_set_all = !wanted.is_more_than(SET_AT_ONCE) && !self.peer.quirk().sets_no_members;
-        if (!is_certain || link.unread_members.is_some()) && may_set_all {
-            may_set_all = false;
-            match self.set_members(content, &link).await? {
-                Set::Done => return Ok(true),
-                Set::Gone => return Ok(false),
-                Set::Refused => {}
-            }
+        let is_unknown = !is_certain || link.unread_members.is_some();
+        if is_unknown && take(&mut may_set_all) && self.set_members(content, link).await? {
+            return Ok(true);
         }
         if was_changed {
             link.doubts.members = link.doubts.members.with(wanted);
         }
-        self.read_members(content.subject, &mut link).await?;
+        self.read_members(content.subject, link).await?;
         self.learn(Learnt::Has(content.subject, link.clone()));
-        let (mut removes_by_value, mut refusal) = (false, None);
-        self.member_change = Some(MemberChange::new(content.subject, &link, wanted.clone()));
+        let (mut removes_by_value, mut was_sought, mut shown, mut refusal) = (false, false, None, None);
+        self.member_change = Some(MemberChange::new(content.subject, link, wanted.clone()));
         while let Some(change) = self.member_change.as_mut().and_then(|members| members.next(self.peer.quirk())) {
             let request = change.request(removes_by_value).to_string();
-            let answer = self.change(Method::PATCH, content.subject, &link, None, request).await?;
-            match answer.status() {
-                200..=299 => {
-                    self.pass(&change, false);
-                    link.etag = answer.etag();
-                    self.learn(Learnt::Has(content.subject, link.clone()));
-                    self.has_advanced = true;
-                }
-                404 | 410 => return Ok(false),
-                // Some destinations refuse to add a member whom the group has already.
-                400 | 409
-                    if matches!(&change, Change::Add(ids) if ids.len() == 1)
-                        && answer.kind() == Some(Reason::Uniqueness) =>
-                {
-                    self.pass(&change, false);
-                }
-                400 | 409 | 413 | 422 | 501 if may_set_all || change.ids().len() > 1 => {
-                    if std::mem::take(&mut may_set_all) {
-                        match self.set_members(content, &link).await? {
-                            Set::Done => return Ok(true),
-                            Set::Gone => return Ok(false),
-                            Set::Refused => {}
-                        }
-                    }
-                    let fewer = fewer_than(change.ids().len());
-                    self.peer.note_quirk(|quirk| match change {
-                        Change::Add(_) => quirk.adds_at_once = fewer,
-                        Change::Remove(_) => quirk.removes_at_once = fewer,
-                    });
-                }
-                400 | 409 | 422 => match change {
-                    Change::Remove(_) if answer.kind() == Some(Reason::NoTarget) => self.pass(&change, false),
-                    Change::Remove(_) if !removes_by_value => removes_by_value = true,
-                    Change::Add(_) | Change::Remove(_) => {
-                        self.pass(&change, true);
-                        refusal = Some(answer.outcome());
-                    }
-                },
-                _ => return Err(answer.outcome()),
+            let answer = self.change(Method::PATCH, content.subject, link, None, request).await?;
+            if is_gone(&answer) && !replace(&mut was_sought, true) && !self.finds_group(content, link).await? {
+                return Ok(false);
             }
+            let is_done = match (answer.status(), &*change.ids) {
+                (200..=299, _) => {
+                    link.etag = answer.etag();
+                    true
+                }
+                (400 | 404 | 409 | 410 | 422, [id]) => {
+                    self.is_moot(link, id, change.removes, &answer, &mut shown).await?
+                }
+                (400 | 404 | 409 | 410 | 413 | 422 | 501, ids) if may_set_all || ids.len() > 1 => false,
+                _ => return Err(answer.outcome()),
+            };
+            let refused = match &*change.ids {
+                _ if is_done => None,
+                _ if take(&mut may_set_all) && self.set_members(content, link).await? => return Ok(true),
+                [_] if change.removes && !finds_no_target(&answer) && !removes_by_value => {
+                    removes_by_value = true;
+                    continue;
+                }
+                [id] => {
+                    removes_by_value = false;
+                    match is_gone(&self.peer.read(Subject::ANY_USER, id, Keep::Nothing).await?) {
+                        // A deleted user has no access, even if the group still lists her.
+                        true if change.removes => None,
+                        false if finds_no_target(&answer) => Some(CONTRADICTED),
+                        _ => Some(answer.outcome()),
+                    }
+                }
+                ids => {
+                    let fewer = if ids.len() > 20 { 20 } else { 1 };
+                    self.peer.note_quirk(|quirk| match change.removes {
+                        true => quirk.removes_at_once = fewer,
+                        false => quirk.adds_at_once = fewer,
+                    });
+                    continue;
+                }
+            };
+            self.member_change.iter_mut().for_each(|members| members.pass(refused.is_some()));
+            self.learn(Learnt::Has(content.subject, link.clone()));
+            self.has_advanced |= refused.is_none();
+            refusal = refused.or(refusal);
         }
-        refusal.map_or(Ok(true), |refusal: Outcome| Err(refusal))
+        // A refused member explains the refusals of larger requests, so they are no evidence of a limit.
+        if shown.is_some() {
+            let Quirk { sets_no_members, adds_at_once, removes_at_once, .. } = Quirk::default();
+            self.peer.note_quirk(|quirk| *quirk = Quirk { sets_no_members, adds_at_once, removes_at_once, ..*quirk });
+        }
+        refusal.map_or(Ok(true), Err)
+    }
+
+    /// Whether a PATCH that names no member finds the group. A GET would not show that the destination knows PATCH.
+    async fn finds_group(&mut self, content: &Content, link: &mut Link) -> Step<bool> {
+        let request = patch_of(vec![set(content.subject.name_attribute(), content.name().into())]).to_string();
+        let answer = self.change(Method::PATCH, content.subject, link, None, request).await?;
+        match answer.outcome() {
+            Outcome::Succeeded => link.etag = answer.etag(),
+            outcome @ Outcome::Retry { .. } => return Err(outcome),
+            _ => {}
+        }
+        Ok(!is_gone(&answer))
+    }
+
+    /// Whether the refused change of the member `id` is not needed. The members that the destination shows decide, and are
+    /// read once into `shown`. An empty list proves nothing, because some destinations never show members.
+    async fn is_moot(
+        &self,
+        link: &Link,
+        id: &str,
+        removes: bool,
+        answer: &Answer,
+        shown: &mut Option<RemoteIds>,
+    ) -> Step<bool> {
+        if shown.is_none() {
+            // A very large group must leave the attempt time to go on.
+            let time = self.peer.client.total_timeout() / 4;
+            *shown = Some(match tokio::time::timeout(time, read_all_members(&self.peer, &link.remote_id)).await {
+                Ok(Ok((MemberList::Complete, there, false))) => there,
+                Ok(Err(Unlisted::Unanswered(retry @ Outcome::Retry { .. }))) if !self.is_repeated => return Err(retry),
+                _ => RemoteIds::default(),
+            });
+        }
+        Ok(match shown.as_ref().filter(|there| !there.is_empty()) {
+            Some(there) => there.contains(id) != removes,
+            None if removes => finds_no_target(answer),
+            None => answer.kind() == Some(Reason::Uniqueness),
+        })
     }
 
     /// Reads the members of a group that another client may have filled. Each page is noted, so that another attempt can
@@ -273,50 +295,36 @@ impl Provisioner<'_> {
         Ok(())
     }
 
-    fn pass(&mut self, change: &Change, is_refused: bool) {
-        if let Some(members) = &mut self.member_change {
-            members.pass(change, is_refused);
-        }
-    }
-
-    /// Replaces all members with one request.
-    async fn set_members(&mut self, content: &Content, link: &Link) -> Step<Set> {
+    /// Replaces all members with one request. False if the destination does not take such a request, or refuses a member.
+    async fn set_members(&mut self, content: &Content, link: &Link) -> Step<bool> {
         let request = patch_of(vec![set("members", values(content.members.iter()))]).to_string();
         let answer = self.change(Method::PATCH, content.subject, link, None, request).await?;
         match answer.status() {
             200..=299 => {
-                let sent = content.sent_whole(link.remote_id.clone(), answer.etag());
-                self.learn(Learnt::Has(content.subject, sent));
+                self.learn(Learnt::Has(content.subject, content.sent_whole(link.remote_id.clone(), answer.etag())));
                 self.member_change = None;
-                Ok(Set::Done)
+                return Ok(true);
             }
-            404 | 410 => Ok(Set::Gone),
-            400 | 409 | 413 | 422 | 501 => {
-                self.peer.note_quirk(|quirk| quirk.sets_no_members = true);
-                Ok(Set::Refused)
-            }
-            _ => Err(answer.outcome()),
+            404 | 410 => {}
+            400 | 409 | 413 | 422 | 501 => self.peer.note_quirk(|quirk| quirk.sets_no_members = true),
+            _ => return Err(answer.outcome()),
         }
+        Ok(false)
     }
 }
 
-/// The answer to a request that sets all members.
-enum Set {
-    Done,
-    Gone,
-    /// The destination does not take such a request, or refuses a member.
-    Refused,
+fn finds_no_target(answer: &Answer) -> bool {
+    is_gone(answer) || answer.kind() == Some(Reason::NoTarget)
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use uuid::Uuid;
 
     use super::*;
 
-    fn ids(text: &str) -> Vec<String> {
-        text.split_whitespace().map(str::to_owned).collect()
+    fn change(text: &str) -> Change {
+        Change { removes: text.starts_with('-'), ids: text[1..].split_whitespace().map(str::to_owned).collect() }
     }
 
     fn set(text: &str) -> RemoteIds {
@@ -328,15 +336,11 @@ mod tests {
         let quirk = Quirk { removes_at_once: 1, adds_at_once: 2, ..Quirk::default() };
         let link = Link { members: set("a b c"), ..Link::unknown(String::new(), None) };
         let mut members = MemberChange::new(Subject::of("group", Uuid::nil()), &link, set("c d e f g"));
-        for (expected, is_refused, after) in [
-            (Change::Remove(ids("a")), true, "a b c"),
-            (Change::Remove(ids("b")), false, "a c"),
-            (Change::Add(ids("d e")), false, "a c d e"),
-            (Change::Add(ids("f g")), true, "a c d e"),
-        ] {
-            let change = members.next(quirk).unwrap();
-            assert_eq!(change, expected);
-            members.pass(&change, is_refused);
+        let steps =
+            [("-a", true, "a b c"), ("-b", false, "a c"), ("+d e", false, "a c d e"), ("+f g", true, "a c d e")];
+        for (expected, is_refused, after) in steps {
+            assert_eq!(members.next(quirk), Some(change(expected)));
+            members.pass(is_refused);
             assert_eq!(members.now(), set(after));
         }
         assert_eq!((members.next(quirk), members.now()), (None, set("a c d e")));
@@ -348,12 +352,9 @@ mod tests {
         let mut link = Link { members: set("a b"), ..Link::unknown(String::new(), None) };
         link.doubts.members = set("b x");
         let mut members = MemberChange::new(Subject::of("group", Uuid::nil()), &link, set("a b c"));
-        for (expected, unanswered, answered) in
-            [(Change::Remove(ids("x")), "b x", "b"), (Change::Add(ids("b")), "b", ""), (Change::Add(ids("c")), "c", "")]
-        {
-            let change = members.next(quirk).unwrap();
-            assert_eq!((&change, members.doubted_now()), (&expected, set(unanswered)));
-            members.pass(&change, false);
+        for (expected, unanswered, answered) in [("-x", "b x", "b"), ("+b", "b", ""), ("+c", "c", "")] {
+            assert_eq!((members.next(quirk), members.doubted_now()), (Some(change(expected)), set(unanswered)));
+            members.pass(false);
             assert_eq!(members.doubted_now(), set(answered));
         }
         assert_eq!((members.next(quirk), members.now()), (None, set("a b c")));

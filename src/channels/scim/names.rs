@@ -12,9 +12,10 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::answer::Answer;
-use super::content::Content;
+use super::body::Wanted;
+use super::content::{Content, Ownership};
 use super::errors::WAITING_FOR_NAME;
-use super::links::{Learnt, Link, owner_of};
+use super::links::{Learnt, Link, owners_of};
 use super::peer::{Found, Unanswered};
 use super::provision::{Provisioner, Step, succeeded, unreadable};
 use super::subject::Subject;
@@ -92,7 +93,7 @@ impl Provisioner<'_> {
     /// Brings the holders of `content`'s addresses up to date. Returns the first whose own delivery will do that.
     async fn free_addresses(&mut self, content: &Content) -> Step<Option<Subject>> {
         for address in content.addresses() {
-            match self.peer.find(content.subject, "emails.value", address).await {
+            match self.peer.find(content.subject, Wanted::by("emails.value", address)).await {
                 Ok(Some(found)) => {
                     if let Holder::Busy(holder) = self.holder_of(Unique::Address, content, found).await? {
                         return Ok(Some(holder));
@@ -111,8 +112,12 @@ impl Provisioner<'_> {
 
     /// Finds the holder of `content`'s name at the destination.
     pub(super) async fn holder(&mut self, content: &Content) -> Step<Holder> {
-        let subject = content.subject;
-        match self.peer.find(subject, subject.name_attribute(), content.name()).await {
+        let (subject, preferred) = (content.subject, Some(content.external_id()));
+        match self
+            .peer
+            .find(subject, Wanted { attribute: subject.name_attribute(), value: content.name(), preferred })
+            .await
+        {
             Err(Unanswered::Unsupported(_)) => Ok(Holder::Other),
             // Another delivery may have deleted or renamed the holder since the name was refused.
             Ok(None) => Ok(Holder::MadeWay),
@@ -126,8 +131,8 @@ impl Provisioner<'_> {
         let subject = content.subject;
         let mut reading = self.reads.connection().await.map_err(unreadable)?;
         let connection = reading.get().map_err(unreadable)?;
-        let linked = owner_of(connection, self.destination.id, subject.kind(), &found.id).await;
-        let linked = reading.end(linked).map_err(unreadable)?;
+        let linked = owners_of(connection, self.destination.id, subject.kind(), &[found.id.as_str()]).await;
+        let linked = reading.end(linked).map_err(unreadable)?.remove(&found.id);
         // The link of a resource that was created a moment ago may not be written yet.
         let named = match found.external_id.as_deref() {
             Some(external_id) if linked.is_none() => {
@@ -150,18 +155,14 @@ impl Provisioner<'_> {
         }
     }
 
-    /// Whether a resource with the subject's name is the subject's own. Only a takeover links one with another
-    /// `externalId`, which may be that of a deleted account whose name and address were given to a new one.
+    /// Whether a resource with the subject's name is the subject's own, or the result of this delivery's creation.
     fn may_adopt(&self, content: &Content, found: &Found) -> bool {
-        if let Some(external_id) = &found.external_id {
-            return external_id == content.external_id();
-        }
+        let (theirs, shares_name) = (found.external_id.as_deref(), found.is_one_of_several);
         // A destination that shows no externalId hides the result of a creation whose answer was lost.
         let is_new = |created| created >= Utc::now() - self.age - CLOCKS_APART;
         let is_unanswered = self.is_repeated && found.emails.is_empty() && found.created.is_some_and(is_new);
-        content.is_proven_by(&found.emails, self.links_by_name)
-            || self.created == Some(content.subject)
-            || is_unanswered
+        let is_created = theirs.is_none() && !shares_name && (self.created == Some(content.subject) || is_unanswered);
+        is_created || content.ownership(theirs, &found.emails, shares_name, self.links_by_name) == Ownership::Own
     }
 
     /// Waits for `holder` to free the value that `content` needs. If `holder` waits in turn for the one that the resource

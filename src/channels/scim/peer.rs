@@ -53,6 +53,8 @@ pub(super) struct Found {
     pub(super) external_id: Option<String>,
     pub(super) created: Option<DateTime<Utc>>,
     pub(super) emails: Vec<String>,
+    /// Whether the search has found others too.
+    pub(super) is_one_of_several: bool,
 }
 
 /// The result of a search or a page.
@@ -98,7 +100,7 @@ impl Peer<'_> {
     }
 
     pub(super) async fn create(&self, subject: Subject, resource: &Value) -> Answered {
-        self.send(Method::POST, &[subject.endpoint()], None, None, Some(resource.to_string())).await
+        self.send(Method::POST, &[subject.endpoint()], None, None, Some(resource.to_string()), Keep::Nothing).await
     }
 
     /// Sends a PUT or PATCH that applies only if the resource still has the version `etag`.
@@ -110,25 +112,17 @@ impl Peer<'_> {
         etag: Option<&str>,
         body: String,
     ) -> Answered {
-        self.send(method, &[subject.endpoint(), id], None, etag, Some(body)).await
+        self.send(method, &[subject.endpoint(), id], None, etag, Some(body), Keep::Nothing).await
     }
 
     pub(super) async fn delete(&self, subject: Subject, id: &str) -> Answered {
-        self.send(Method::DELETE, &[subject.endpoint(), id], None, None, None).await
+        self.send(Method::DELETE, &[subject.endpoint(), id], None, None, None, Keep::Nothing).await
     }
 
-    pub(super) async fn read(&self, subject: Subject, id: &str) -> Answered {
-        self.send(Method::GET, &[subject.endpoint(), id], without_members(subject), None, None).await
-    }
-
-    /// Reads a group with its members.
-    pub(super) async fn read_with_members(&self, id: &str) -> Answered {
-        self.send_and_keep(Method::GET, &["Groups", id], None, None, None, Keep::Members).await
-    }
-
-    /// Reads a resource with its attributes.
-    pub(super) async fn read_attributes(&self, subject: Subject, id: &str) -> Answered {
-        self.send_and_keep(Method::GET, &[subject.endpoint(), id], None, None, None, Keep::Resources).await
+    /// Reads a resource. A group's members are left out if nothing is kept.
+    pub(super) async fn read(&self, subject: Subject, id: &str, keep: Keep<'_>) -> Answered {
+        let query = without_members(subject).filter(|_| matches!(keep, Keep::Nothing));
+        self.send(Method::GET, &[subject.endpoint(), id], query, None, None, keep).await
     }
 
     /// Sends a query (RFC 7644 3.4.2) for resources of the same kind as `subject`.
@@ -136,27 +130,21 @@ impl Peer<'_> {
         let path = [subject.endpoint()];
         if let Some(without) = without_members(subject) {
             let query = format!("{query}&{without}");
-            let answer = self.send_and_keep(Method::GET, &path, Some(&query), None, None, keep).await?;
+            let answer = self.send(Method::GET, &path, Some(&query), None, None, keep).await?;
             if !is_unsupported(&answer) {
                 return Ok(answer);
             }
         }
-        self.send_and_keep(Method::GET, &path, Some(query), None, None, keep).await
+        self.send(Method::GET, &path, Some(query), None, None, keep).await
     }
 
     /// Unlike the service's configuration, a list of users needs authorization everywhere.
     pub(super) async fn read_any_user(&self) -> Answered {
-        self.send(Method::GET, &["Users"], Some("count=1"), None, None).await
+        self.send(Method::GET, &["Users"], Some("count=1"), None, None, Keep::Nothing).await
     }
 
-    /// Finds the resource whose `attribute` is `value`.
-    pub(super) async fn find(
-        &self,
-        subject: Subject,
-        attribute: &'static str,
-        value: &str,
-    ) -> Result<Option<Found>, Unanswered> {
-        match self.search(subject, &filter(attribute, value), Wanted { attribute, value }).await? {
+    pub(super) async fn find(&self, subject: Subject, wanted: Wanted<'_>) -> Result<Option<Found>, Unanswered> {
+        match self.search(subject, &filter(wanted.attribute, wanted.value), wanted).await? {
             Searched::Found(found) => Ok(Some(found)),
             Searched::NotAmong { listed, comparable, total } if comparable >= listed && listed >= total => Ok(None),
             // It has ignored the filter, or does not show the attribute.
@@ -171,7 +159,7 @@ impl Peer<'_> {
         let (mut seen, mut compared) = (0, 0);
         for _ in 0..most {
             let page = format!("startIndex={}&count={size}", seen + 1);
-            match self.search(subject, &page, Wanted { attribute: "externalId", value: id }).await {
+            match self.search(subject, &page, Wanted::by("externalId", id)).await {
                 Ok(Searched::Found(found)) => return Ok(Some(found)),
                 Ok(Searched::NotAmong { listed, comparable, total }) => {
                     (seen, compared) = (seen + listed, compared + comparable);
@@ -200,22 +188,20 @@ impl Peer<'_> {
             _ => return Err(answer.outcome().into()),
         }
         let body = answer.body.map_err(|unreadable| unreadable.outcome())?;
+        let Body { listed, comparable, total, has_several: is_one_of_several, .. } = body;
         match body.found {
             Some(Resource { id: Some(id), external_id, version, created, emails, .. }) => {
-                Ok(Searched::Found(Found { id, etag: version, external_id, created, emails }))
+                Ok(Searched::Found(Found { id, etag: version, external_id, created, emails, is_one_of_several }))
             }
             // It is there, so it is neither created again nor taken for deleted.
             Some(_) => Err(Outcome::retry(Reason::Protocol).into()),
-            None => {
-                let Body { listed, comparable, total, .. } = body;
-                Ok(Searched::NotAmong { listed, comparable, total: total.unwrap_or(listed) })
-            }
+            None => Ok(Searched::NotAmong { listed, comparable, total: total.unwrap_or(listed) }),
         }
     }
 
     /// Whether the destination declares support for PATCH (RFC 7643 5). `None` without such a declaration.
     pub(super) async fn declares_patch(&self) -> Result<Option<bool>, Outcome> {
-        let answer = self.send(Method::GET, &["ServiceProviderConfig"], None, None, None).await?;
+        let answer = self.send(Method::GET, &["ServiceProviderConfig"], None, None, None, Keep::Nothing).await?;
         match answer.outcome() {
             Outcome::Succeeded => Ok(answer.body.ok().and_then(|body| body.patches)),
             outcome @ Outcome::Retry { .. } => Err(outcome),
@@ -224,17 +210,6 @@ impl Peer<'_> {
     }
 
     async fn send(
-        &self,
-        method: Method,
-        path: &[&str],
-        query: Option<&str>,
-        etag: Option<&str>,
-        body: Option<String>,
-    ) -> Answered {
-        self.send_and_keep(method, path, query, etag, body, Keep::Nothing).await
-    }
-
-    async fn send_and_keep(
         &self,
         method: Method,
         path: &[&str],
@@ -259,8 +234,11 @@ impl Peer<'_> {
                 Ok(reply) => Ok(Answer::read(reply, keep).await),
                 Err(reason) => Err(judge(&Err(reason))),
             };
+            let is_refused = answered.as_ref().is_ok_and(|answer| matches!(answer.status(), 400 | 406));
             match &self.purpose {
                 Purpose::Comparison(pace) if pace.repeats(&answered, repeats) => repeats += 1,
+                // Microsoft Entra ID refuses a DELETE that asks for JSON. Others may refuse one that does not.
+                _ if is_refused && method == Method::DELETE && headers.remove(ACCEPT).is_some() => {}
                 _ => return answered,
             }
         }

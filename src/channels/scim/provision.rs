@@ -10,12 +10,13 @@ use postrider_actors::{ErrorKind, Outcome, QueueError, Reason};
 use uuid::Uuid;
 
 use super::answer::Answer;
-use super::body::{Body, Unreadable};
+use super::body::{Body, Keep, Unreadable, Wanted};
 use super::content::Content;
 use super::destinations::ScimDestination;
 use super::errors::{WAITING_FOR_MEMBERS, WAITING_FOR_NAME};
 use super::links::{Learnt, Link, link, members};
-use super::members::MemberChange;
+use super::member_list::is_refusal;
+use super::members::{CONTRADICTED, MemberChange};
 use super::names::Holder;
 use super::peer::{Found, Peer, Unanswered};
 use super::subject::Subject;
@@ -71,8 +72,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) has_arrived: bool,
     /// Whether a conflict may come from an address whose holder cannot be found, and may give it up soon.
     pub(super) may_lack_address: bool,
-    /// The remote id that the account had until the destination lost it.
-    pub(super) before: Option<String>,
+    /// The remote ids of accounts that the destination has lost.
+    pub(super) lost: Vec<String>,
     /// Whether the account may have been disabled at the destination before this attempt.
     pub(super) may_be_disabled: bool,
 }
@@ -117,7 +118,7 @@ impl Provisioner<'_> {
         let brought = match link {
             Some(link) if content.is_as_sent(&link) => Ok(()),
             Some(link) => self.update(content, link, true).await,
-            None => self.create(content, None).await,
+            None => self.create(content).await,
         };
         match brought {
             Ok(()) if lacks_members => Err(self.wait(&WAITING_FOR_MEMBERS)),
@@ -126,12 +127,11 @@ impl Provisioner<'_> {
         }
     }
 
-    /// Creates the resource, unless the destination has it already. `before` is the remote id that it had until the
-    /// destination lost it.
-    async fn create(&mut self, mut content: Content, before: Option<String>) -> Step<()> {
+    /// Creates the resource, unless the destination has it already.
+    async fn create(&mut self, mut content: Content) -> Step<()> {
         let subject = content.subject;
         if let Some(found) = self.find_to_adopt(&content).await? {
-            return self.adopt(content, found, before).await;
+            return self.adopt(content, found).await;
         }
         let mut has_looked = false;
         let answer = loop {
@@ -141,7 +141,7 @@ impl Provisioner<'_> {
                 409 if !has_looked => {
                     has_looked = true;
                     if let Some(found) = self.make_way(&content, None, &answer).await? {
-                        return self.adopt(content, found, before).await;
+                        return self.adopt(content, found).await;
                     }
                 }
                 _ => break answer,
@@ -157,7 +157,7 @@ impl Provisioner<'_> {
         let id = id.ok_or(Outcome::failed(Reason::Protocol))?;
         let link = content.sent(Link::unknown(id, None), answer.etag());
         self.learn(Learnt::Has(subject, link.clone()));
-        self.note_arrival(subject, before);
+        self.has_arrived |= matches!(subject, Subject::User(_));
         // A new group has no members yet.
         if content.is_as_sent(&link) { Ok(()) } else { self.update(content, link, false).await }
     }
@@ -166,12 +166,10 @@ impl Provisioner<'_> {
     async fn find_to_adopt(&mut self, content: &Content) -> Step<Option<Found>> {
         let subject = content.subject;
         if !self.peer.quirk().ignores_external_ids {
-            match self.peer.find(subject, "externalId", content.external_id()).await {
+            match self.peer.find(subject, Wanted::by("externalId", content.external_id())).await {
                 Ok(found) => return Ok(found),
                 Err(Unanswered::Ended(outcome)) => return Err(outcome),
-                Err(Unanswered::Unsupported(_)) => {
-                    self.peer.note_quirk(|quirk| quirk.ignores_external_ids = true);
-                }
+                Err(Unanswered::Unsupported(_)) => self.peer.note_quirk(|quirk| quirk.ignores_external_ids = true),
             }
         }
         match self.holder(content).await? {
@@ -185,17 +183,17 @@ impl Provisioner<'_> {
     async fn find_own(&self, subject: Subject) -> Step<Option<Found>> {
         let removed_as = self.removed_as.clone().filter(|_| self.begun.first() == Some(&subject));
         let external_id = removed_as.unwrap_or_else(|| subject.id().to_string());
-        match self.peer.find(subject, "externalId", &external_id).await {
+        match self.peer.find(subject, Wanted::by("externalId", &external_id)).await {
             Err(Unanswered::Unsupported(_)) => self.peer.find_in_list(subject, &external_id).await,
             found => Ok(found?),
         }
     }
 
     /// Links a resource that exists already, and updates it.
-    async fn adopt(&mut self, content: Content, found: Found, before: Option<String>) -> Step<()> {
+    async fn adopt(&mut self, content: Content, found: Found) -> Step<()> {
         let link = Link::adopted(content.subject, found.id, found.etag);
         self.learn(Learnt::Has(content.subject, link.clone()));
-        self.note_arrival(content.subject, before);
+        self.has_arrived |= matches!(content.subject, Subject::User(_));
         self.update(content, link, false).await
     }
 
@@ -204,6 +202,7 @@ impl Provisioner<'_> {
     async fn update(&mut self, mut content: Content, mut link: Link, may_create: bool) -> Step<()> {
         let subject = content.subject;
         let (mut read_again, mut made_way, mut is_certain) = (false, false, link.is_known());
+        let tries_patch = self.tries_patch(subject).await?;
         while let Some(answer) = self.write(&content, &link).await? {
             match answer.status() {
                 404 | 410 if may_create => return self.create_again(content, link).await,
@@ -212,7 +211,7 @@ impl Provisioner<'_> {
                 412 if !read_again => {
                     (read_again, is_certain) = (true, false);
                     self.learn(Learnt::Has(subject, link.clone().changed_there(None)));
-                    let current = self.peer.read(subject, &link.remote_id).await?;
+                    let current = self.peer.read(subject, &link.remote_id, Keep::Nothing).await?;
                     if !is_gone(&current) {
                         succeeded(&current)?;
                     }
@@ -224,7 +223,7 @@ impl Provisioner<'_> {
                 400 if link.is_known() && self.takes_patch().await? => link = link.distrusted(),
                 400 if content.has_more_emails() => content = content.with_one_email(),
                 // Some destinations demand more of the members in a PUT.
-                400 if !content.members.is_empty() && self.may_change_method => {
+                400 if (tries_patch || !content.members.is_empty()) && self.may_change_method => {
                     self.change_method(answer.outcome()).await?;
                 }
                 409 if !made_way => {
@@ -245,10 +244,11 @@ impl Provisioner<'_> {
         }
         let brought = match subject {
             Subject::Group(_) if self.takes_patch().await? => {
-                self.bring_members(&content, link.clone(), is_certain, read_again).await
+                self.bring_members(&content, &mut link, is_certain, read_again).await
             }
             _ => Ok(true),
         };
+        self.note_members(Some(&mut link));
         let refusal = match brought {
             Ok(false) if self.may_change_method && self.current(subject, &link.remote_id).await?.is_some() => {
                 Some(Outcome::failed(Reason::NoTarget))
@@ -261,8 +261,14 @@ impl Provisioner<'_> {
             return Box::pin(self.update(content, link.distrusted(), may_create)).await;
         }
         let is_there = brought.map_err(|outcome| earlier(self.refusal, outcome))?;
-        if let (Some(_), Some(patches)) = (self.refusal.take(), self.destination.patches) {
+        // An answer about one member says nothing about the method for other resources.
+        if let (Some(_), Some(patches)) =
+            (self.refusal.take().filter(|why| *why != CONTRADICTED), self.destination.patches)
+        {
             self.note_patches(patches);
+            if let Subject::User(_) = subject {
+                self.peer.note_quirk(|quirk| quirk.patches_users = Some(patches));
+            }
         }
         match is_there {
             true => Ok(()),
@@ -274,7 +280,8 @@ impl Provisioner<'_> {
     /// Creates a resource that the destination has lost.
     async fn create_again(&mut self, content: Content, link: Link) -> Step<()> {
         self.learn(Learnt::Gone(content.subject));
-        Box::pin(self.create(content, Some(link.remote_id))).await
+        self.lost.extend(matches!(content.subject, Subject::User(_)).then_some(link.remote_id));
+        Box::pin(self.create(content)).await
     }
 
     /// Sends the attributes that differ. If the destination refuses the method for a resource that it has, the other
@@ -339,7 +346,7 @@ impl Provisioner<'_> {
 
     /// Reads a resource by its id. `None` if the destination does not have it any longer.
     async fn current(&self, subject: Subject, id: &str) -> Step<Option<Body>> {
-        let answer = self.peer.read(subject, id).await?;
+        let answer = self.peer.read(subject, id, Keep::Nothing).await?;
         match answer.outcome() {
             Outcome::Succeeded => {
                 let body = answer.body.map_err(Unreadable::outcome)?;
@@ -367,6 +374,20 @@ impl Provisioner<'_> {
         Ok(false)
     }
 
+    /// Chooses PATCH for a user although PUT is stored, if the destination declares PATCH and has not refused it for a user.
+    /// PUT erases the attributes of other clients, and may have been stored because of a group.
+    async fn tries_patch(&mut self, subject: Subject) -> Step<bool> {
+        if !self.may_change_method || self.destination.patches != Some(false) || matches!(subject, Subject::Group(_)) {
+            return Ok(false);
+        }
+        if self.peer.quirk().patches_users.is_none() {
+            let declared = self.peer.declares_patch().await?;
+            self.peer.note_quirk(|quirk| quirk.patches_users = Some(declared == Some(true)));
+        }
+        self.destination.patches = self.peer.quirk().patches_users;
+        self.takes_patch().await
+    }
+
     /// Uses the other method for the rest of the attempt.
     async fn change_method(&mut self, refusal: Outcome) -> Step<()> {
         self.destination.patches = Some(!self.takes_patch().await?);
@@ -387,12 +408,6 @@ impl Provisioner<'_> {
             self.learnt.retain(|earlier| !about(earlier));
         }
         self.learnt.push(fact);
-    }
-
-    fn note_arrival(&mut self, subject: Subject, before: Option<String>) {
-        if let Subject::User(_) = subject {
-            (self.has_arrived, self.before) = (true, before);
-        }
     }
 
     /// The outcome for a delivery that waits for another one of the destination. It is soon looked at again, and later
@@ -471,7 +486,7 @@ pub(super) fn succeeded(answer: &Answer) -> Step<()> {
 
 /// The outcome after both methods were tried. If neither works, the first refusal says more.
 fn earlier(refusal: Option<Outcome>, outcome: Outcome) -> Outcome {
-    if let Outcome::Failed { .. } = outcome { refusal.unwrap_or(outcome) } else { outcome }
+    refusal.filter(|_| is_refusal(outcome)).unwrap_or(outcome)
 }
 
 /// Whether the destination does not support the method of a request.
@@ -480,10 +495,10 @@ fn refuses_method(outcome: Outcome) -> bool {
         Outcome::Failed { reason: Reason::Code(status) } | Outcome::Retry { reason: Reason::Code(status), .. } => {
             matches!(status.get(), 405 | 501)
         }
-        _ => false,
+        _ => outcome == CONTRADICTED,
     }
 }
 
-fn is_gone(answer: &Answer) -> bool {
+pub(super) fn is_gone(answer: &Answer) -> bool {
     matches!(answer.status(), 404 | 410)
 }

@@ -20,6 +20,8 @@ pub(super) struct Quirk {
     pub(super) searches_no_members: bool,
     /// It refuses a request for a list that offers to use cursors.
     pub(super) refuses_cursors: bool,
+    /// Whether it takes a PATCH of a user, if PUT is stored as its method.
+    pub(super) patches_users: Option<bool>,
     /// The most members that one request adds.
     pub(super) adds_at_once: usize,
     /// The most members that one request removes.
@@ -43,6 +45,7 @@ impl Default for Quirk {
             sets_no_members: false,
             searches_no_members: false,
             refuses_cursors: false,
+            patches_users: None,
             adds_at_once: 100,
             removes_at_once: 100,
             undeclared_at: None,

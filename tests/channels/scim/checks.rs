@@ -76,7 +76,7 @@ async fn checks_13_and_14_put_carries_the_whole_resource_and_creates_nothing() {
     let played = Played::new(&[("PUT", "404 Not Found", ""), ("POST", "201 Created", CREATED)]).await;
     let played = played.linked("a b/7", None, false).await;
     assert_eq!(played.attempt().await, Outcome::Succeeded);
-    let requests = played.front.requests();
+    let requests = played.front.requests().split_off(1); // the first asks whether the destination declares PATCH
     assert_eq!(requests[0].target, "/v2/Users/a%20b%2F7");
     let mut whole = requests[3].body.clone();
     whole["id"] = json!("a b/7");

@@ -1,5 +1,9 @@
 //! A group gets the right members also if the destination had others in it, or has taken some out.
 
+use postrider::identity::AccountId;
+use postrider::queue::{self, Operator};
+use postrider::scim::Action;
+use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
 
 use crate::scim::front::Lost;
@@ -10,6 +14,10 @@ use crate::scim::world::Imitated;
 /// Without its limit of the rate, so that the requests are the same in each run.
 const AWS: Profile = Profile { too_many: "", ..AWS_IAM_IDENTITY_CENTER };
 
+/// Several groups may have a name, and they are searched only by name.
+const NAMESAKES: Profile = Profile { shares_group_names: true, group_filters: &["displayName"], ..PLAIN };
+
+const RENAME: &str = "update postrider_identity.accounts set handle = 'ida' where id = $1";
 const DISABLE: &str = "update postrider_identity.accounts set state = 'disabled' where id = $1";
 const ENABLE: &str = "update postrider_identity.accounts set state = 'active' where id = $1";
 
@@ -97,7 +105,7 @@ async fn a_user_who_is_enabled_again_gets_her_groups() {
         assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
 
         site.front.requests();
-        world.change(ada, "update postrider_identity.accounts set handle = 'ida' where id = $1").await;
+        world.change(ada, RENAME).await;
         world.settled().await;
         assert_eq!(site.front.lines().len(), 1, "other changes do not touch her groups");
         subsystem.shut_down().await;
@@ -114,4 +122,76 @@ async fn a_group_does_not_fail_because_it_has_kept_a_user_who_is_enabled_again()
     }
     assert!(site.front.lines().iter().any(|line| line.contains("Groups")));
     assert_eq!(world.sync(site.destination).await.recorded, 0, "{:?}", world.ends().await);
+}
+
+/// The answer to the creation is lost, so the second attempt must find its own group among the three.
+#[tokio::test]
+async fn groups_that_share_a_name_are_left_alone_by_the_sync_and_by_a_delivery() {
+    let site = Imitated::new(NAMESAKES).await;
+    let (world, mock) = (&site.world, &site.mock);
+    for name in ["lea", "kim"] {
+        mock.add_user(name);
+        mock.put("Groups", &json!({ "displayName": "Staff", "members": site.users(&[name]) }));
+    }
+    let theirs = mock.resources("Groups");
+    world.group("Staff").await;
+    assert_eq!(world.compare(site.destination).await.count(Action::Conflict), 1);
+    // Two refused searches by externalId, and one by name.
+    site.front.fault(3, Lost::Answer);
+    world.deliver().await;
+    let groups = mock.resources("Groups");
+    assert_eq!((&groups[..2], groups.len(), world.ends().await), (&theirs[..], 3, vec!["succeeded".to_owned()]));
+}
+
+#[tokio::test]
+async fn a_name_proves_nothing_if_a_linked_group_has_it_too() {
+    let site = Imitated::new(NAMESAKES).await;
+    let (world, mock) = (&site.world, &site.mock);
+    mock.put("Groups", &json!({ "displayName": "Crew" }));
+    let theirs = mock.named("Crew");
+    world.group("Staff").await;
+    world.deliver().await;
+    mock.set("Staff", "displayName", json!("Crew"));
+    world.group("Crew").await;
+    assert_eq!(world.compare(site.destination).await.count(Action::Conflict), 1);
+    world.deliver().await;
+    assert_eq!(mock.resources("Groups")[0], theirs);
+}
+
+/// Sends the group Staff with ada and ben, and then deletes ada at the destination.
+async fn without_ada(repeats_ids: bool) -> (Imitated, AccountId) {
+    let site = Imitated::new(Profile { repeats_ids, ..PLAIN }).await;
+    let ([ada, ..], _) = site.staff().await;
+    site.mock.delete("Users", site.mock.named("ada")["id"].as_str().unwrap());
+    (site, ada)
+}
+
+#[tokio::test]
+async fn a_restored_user_gets_her_groups_with_her_old_id_and_after_a_lost_answer() {
+    for (repeats_ids, loses_answer) in [(true, false), (true, true), (false, true)] {
+        let (site, ada) = without_ada(repeats_ids).await;
+        site.world.change(ada, RENAME).await;
+        if loses_answer {
+            // The PATCH, the reading of her id and the search come before the creation.
+            site.front.fault(3, Lost::Answer);
+        }
+        site.world.deliver().await;
+        assert_eq!(site.front.requests()[3].method, "POST");
+        assert_eq!(site.mock.members("Staff"), ["ben", "ida"], "{repeats_ids}, {loses_answer}");
+        assert_eq!(site.world.sync(site.destination).await.recorded, 0);
+    }
+}
+
+#[tokio::test]
+async fn a_user_whom_a_repair_restores_with_her_old_id_before_her_groups_turn_gets_that_group() {
+    let (site, _) = without_ada(true).await;
+    let (world, connection) = (&site.world, &mut site.world.database.connect().await);
+    world.repair(&world.compare(site.destination).await).await;
+    let staff = DeliveryId::from_uuid(world.rows().await.last().unwrap().id);
+    queue::cancel(connection, staff, &Operator::new("olga").unwrap()).await.unwrap();
+    world.deliver().await;
+    assert_eq!((site.mock.members("Staff"), site.mock.named("ada").is_null()), (vec!["ben".to_owned()], false));
+    world.sync(site.destination).await;
+    world.deliver().await;
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
 }

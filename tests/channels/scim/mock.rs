@@ -41,6 +41,16 @@ pub struct Profile {
     pub sets_members: bool,
     /// Whether a PATCH may add a member whom the group has already.
     pub adds_again: bool,
+    /// The status of a PATCH that removes a user who is no member. Empty: it succeeds.
+    pub no_member: &'static str,
+    /// The status of a PATCH that adds a user who does not exist.
+    pub no_user: &'static str,
+    /// Whether several groups may have one name.
+    pub shares_group_names: bool,
+    /// Whether a user's id is made of her `externalId`, so that she gets it again.
+    pub repeats_ids: bool,
+    /// The only Accept header that a DELETE may have.
+    pub delete_accepts: &'static str,
     /// Whether a group shows its members.
     pub shows_members: bool,
     /// Whether a user who is disabled leaves all groups.
@@ -79,6 +89,11 @@ pub const PLAIN: Profile = Profile {
     mixes_changes: true,
     sets_members: true,
     adds_again: true,
+    no_member: "",
+    no_user: "400 Bad Request",
+    shares_group_names: false,
+    repeats_ids: false,
+    delete_accepts: "application/scim+json",
     shows_members: true,
     strips_disabled: false,
     has_cursors: false,
@@ -102,7 +117,7 @@ struct State {
 
 #[derive(Clone)]
 pub struct Mock {
-    profile: Profile,
+    pub profile: Profile,
     state: Arc<Mutex<State>>,
     /// The value of the Authorization header that is accepted.
     token: Arc<Mutex<String>>,
@@ -281,6 +296,7 @@ impl Mock {
         }
         match (&*request.method, id) {
             ("POST", None) => self.create(&mut state, endpoint, &request.body),
+            ("DELETE", _) if request.header("accept") != Some(self.profile.delete_accepts) => refused("accept"),
             ("DELETE", Some(id)) => match state.resources.remove(&(endpoint, id.clone())) {
                 Some(_) => {
                     // Here only a search for users finds members, so no client could see one that outlasts her user.
@@ -354,6 +370,10 @@ impl Mock {
         self.profile.has_unique_emails && values(user.get("emails")).any(is_wanted)
     }
 
+    fn has_unique_names(&self, endpoint: &str) -> bool {
+        endpoint == "Users" || !self.profile.shares_group_names
+    }
+
     /// The reason to refuse a whole resource.
     fn fault(&self, state: &State, (endpoint, id): (&str, &str), body: &Value) -> Option<Answer> {
         if !is_set(body.get("schemas")) {
@@ -363,7 +383,7 @@ impl Mock {
         let is_taken = |((of, other), one): (&(String, String), &Map<String, Value>)| {
             of == endpoint && other != id && (one.get(name) == body.get(name) || self.has_any(one, body.get("emails")))
         };
-        if state.resources.iter().any(is_taken) {
+        if self.has_unique_names(endpoint) && state.resources.iter().any(is_taken) {
             return Some(("409 Conflict".into(), Value::Null));
         }
         let needs: &[&str] = if endpoint == "Users" { self.profile.user_needs } else { &["/displayName"] };
@@ -389,7 +409,8 @@ impl Mock {
             return fault;
         }
         state.last_id += 1;
-        let id = state.last_id.to_string();
+        let repeated = body["externalId"].as_str().filter(|_| self.profile.repeats_ids && endpoint == "Users");
+        let id = repeated.map_or_else(|| state.last_id.to_string(), |id| id.replace('-', ""));
         let mut created = body.as_object().unwrap().clone();
         assert!(!is_set(created.remove("password").as_ref()) || endpoint == "Users");
         created.insert("id".into(), json!(id));
@@ -422,7 +443,7 @@ impl Mock {
                 ("add", "members") => {
                     let joined = value.as_array().unwrap();
                     if joined.iter().any(|member| !is_user(state, member)) {
-                        return refused("no such user");
+                        return (self.profile.no_user.into(), Value::Null);
                     }
                     if !self.profile.adds_again && joined.iter().any(|one| members.contains(one)) {
                         return ("409 Conflict".into(), json!({ "scimType": "uniqueness" }));
@@ -434,11 +455,15 @@ impl Mock {
                 ("remove", path) if path.starts_with("members[") => {
                     let id = path.strip_prefix("members[value eq ").unwrap().strip_suffix(']').unwrap();
                     let id: String = serde_json::from_str(id).unwrap();
+                    if !self.profile.no_member.is_empty() && members.iter().all(|member| member["value"] != *id) {
+                        return (self.profile.no_member.into(), Value::Null);
+                    }
                     removed += 1;
                     members.retain(|member| member["value"] != *id);
                     changed.insert("members".into(), members.into());
                 }
                 (_, "members") if !self.profile.sets_members => return refused("all members"),
+                ("remove", "members") if !value.is_null() => return refused("members by value"),
                 ("remove", path) => {
                     others += 1;
                     changed.remove(path);
@@ -464,7 +489,7 @@ impl Mock {
                 && *other != key.1
                 && (one.get(name) == changed.get(name) || self.has_any(one, changed.get("emails")))
         };
-        if state.resources.iter().any(is_taken) {
+        if self.has_unique_names(&key.0) && state.resources.iter().any(is_taken) {
             return ("409 Conflict".into(), Value::Null);
         }
         state.most_members = state.most_members.max(added + removed);

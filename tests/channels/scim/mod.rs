@@ -16,6 +16,8 @@ mod ordering;
 mod played;
 mod profiles;
 mod provisioning;
+mod refused_members;
+mod row_security;
 mod scimmy;
 mod seeded;
 mod server;

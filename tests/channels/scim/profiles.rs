@@ -66,8 +66,10 @@ const FOR_OKTA: Profile = Profile {
 };
 
 /// Microsoft Entra ID SCIM API reference:
-/// <https://learn.microsoft.com/en-us/entra/identity/app-provisioning/entra-id-scim-api-reference>.
-const ENTRA_ID: Profile = Profile {
+/// <https://learn.microsoft.com/en-us/entra/identity/app-provisioning/entra-id-scim-api-reference>. The answers to a
+/// DELETE, to the removal of a user who is no member and to a second group of one name are from a third party's live
+/// probes: <https://github.com/darrenjrobinson/entra-scim-mcp>.
+pub const ENTRA_ID: Profile = Profile {
     user_needs: &[
         "/userName",
         "/password",
@@ -77,7 +79,11 @@ const ENTRA_ID: Profile = Profile {
         "/displayName",
         "/urn:ietf:params:scim:schemas:extension:Microsoft:Entra:2.0:User/mailNickname",
     ],
-    user_filters: &["userName", "externalId", "id"],
+    user_filters: &["userName", "externalId", "id", "groups.value"],
+    shows_members: false,
+    no_member: "404 Not Found",
+    shares_group_names: true,
+    delete_accepts: "*/*",
     group_filters: &["displayName", "id"],
     methods: &["PATCH"],
     adds_at_once: 20,

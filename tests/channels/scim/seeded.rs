@@ -262,6 +262,13 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
             0,
             "{context}"
         );
+        if let Server::Imitated(Mock { profile, .. }) = &destination.server
+            && profile.declares_patch == Some(true)
+            && profile.methods.contains(&"PATCH")
+        {
+            let lines = destination.front.lines();
+            assert!(lines.iter().all(|line| !line.starts_with("PUT")), "{context}: PUT erases others' attributes");
+        }
     }
     subsystem.shut_down().await;
 }

@@ -215,12 +215,15 @@ impl World {
 
     /// Waits until all that is pending waits behind a failure.
     pub async fn settled_or_blocked(&self) {
-        let moving = "select count(*) from postrider.deliveries d where status = 'pending' and not exists (
-                          select from postrider.deliveries f where f.status = 'failed' and f.ordering_key = d.ordering_key)";
-        eventually(SOON, "everything is settled or blocked", async || {
-            sqlx::query_scalar::<_, i64>(moving).fetch_one(self.pool()).await.unwrap() == 0
-        })
-        .await;
+        let moving = "select concat_ws(' ', s.name, d.payload #>> '{subject,kind}', d.last_error)
+                        from postrider.deliveries d join postrider_identity.scim_destinations s on s.id::text = d.owner
+                       where d.status = 'pending' and not exists (
+                             select from postrider.deliveries f where f.status = 'failed' and f.ordering_key = d.ordering_key)";
+        let moving = async || sqlx::query_scalar::<_, String>(moving).fetch_all(self.pool()).await.unwrap();
+        let settled = eventually(2 * SOON, "everything is settled or blocked", async || moving().await.is_empty());
+        if tokio::time::timeout(SOON, settled).await.is_err() {
+            panic!("still pending: {:?}", moving().await);
+        }
     }
 
     pub async fn settled_within(&self, deadline: Duration) {

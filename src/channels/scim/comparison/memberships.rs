@@ -9,8 +9,7 @@ use super::report::{Action, Difference, Gap};
 use super::survey::{Survey, place};
 use crate::channels::scim::content::Content;
 use crate::channels::scim::doubts::MEMBERS;
-use crate::channels::scim::member_list::{MemberList, read_members};
-use crate::channels::scim::paging::Paging;
+use crate::channels::scim::member_list::{MemberList, read_all_members};
 use crate::channels::scim::remote_ids::RemoteIds;
 use crate::channels::scim::subject::Subject;
 
@@ -69,11 +68,8 @@ impl Survey<'_> {
         remote_id: &str,
         difference: &mut Difference,
     ) -> Result<(), CompareError> {
-        let (mut paging, mut there, mut list) = (Paging::default(), RemoteIds::default(), MemberList::Partial);
-        while list == MemberList::Partial {
-            let read = read_members(&self.peer, remote_id, &mut paging, &mut there).await;
-            list = read.map_err(|unlisted| CompareError::of("members of a group", unlisted))?;
-        }
+        let read = read_all_members(&self.peer, remote_id).await;
+        let (list, there, has_changed) = read.map_err(|unlisted| CompareError::of("members of a group", unlisted))?;
         let name = difference.name.clone();
         self.memberships.are_shown |= !there.is_empty();
         match list {
@@ -84,7 +80,7 @@ impl Survey<'_> {
             }
             // The search may also be empty because the destination does not know the filter.
             _ if there.is_empty() => _ = self.memberships.unshown.insert(group.id(), name),
-            _ if paging.has_changed => self.found.gaps.push(Gap::ChangingMembers { group: name }),
+            _ if has_changed => self.found.gaps.push(Gap::ChangingMembers { group: name }),
             _ => {}
         }
         // The reading may have taken a while, so ask the host again.
@@ -99,7 +95,9 @@ impl Survey<'_> {
         difference.leaving = leaving.iter().map(|id| users.name_of(id)).collect();
         difference.joining.sort_unstable();
         difference.leaving.sort_unstable();
-        difference.members = Some(joining.into_iter().chain(leaving).collect());
+        // A restored user may get her old id, which the link still counts as a member.
+        let lost = content.members.iter().filter(|id| self.memberships.lost.contains_key(*id));
+        difference.members = Some(joining.into_iter().chain(leaving).chain(lost).collect());
         Ok(())
     }
 

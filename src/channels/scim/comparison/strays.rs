@@ -11,17 +11,10 @@ pub(super) struct Stray {
     pub(super) external_id: Option<Box<str>>,
     pub(super) emails: Box<[String]>,
     pub(super) is_enabled: bool,
+    /// Whether another resource has its name, with or without a link.
+    pub(super) shares_name: bool,
     /// Whether it is reported as the holder of a name that a subject needs.
     pub(super) is_in_the_way: bool,
-}
-
-/// How a subject has found a stray.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Match {
-    ExternalId,
-    Name,
-    /// Several have the name, so it proves nothing.
-    SharedName,
 }
 
 #[derive(Default)]
@@ -30,7 +23,7 @@ pub(super) struct Strays {
     all: Vec<Option<Stray>>,
     by_external_id: HashMap<Box<str>, usize>,
     /// By the name in lower case.
-    by_name: HashMap<Box<str>, (usize, Match)>,
+    by_name: HashMap<Box<str>, usize>,
 }
 
 impl Strays {
@@ -40,18 +33,24 @@ impl Strays {
         if let Some(external_id) = &external_id {
             self.by_external_id.entry(external_id.clone()).or_insert(place);
         }
-        let named = self.by_name.entry(name.to_lowercase().into());
-        named.and_modify(|(_, how)| *how = Match::SharedName).or_insert((place, Match::Name));
+        self.by_name.entry(name.to_lowercase().into()).or_insert(place);
         // A copy has the exact size. Shrinking the list would leave a gap beside each of many.
         let emails = resource.emails.as_slice().into();
-        self.all.push(Some(Stray { id: id.into(), external_id, emails, is_enabled, is_in_the_way: false }));
+        let stray = Stray { id: id.into(), external_id, emails, is_enabled, shares_name: false, is_in_the_way: false };
+        self.all.push(Some(stray));
+    }
+
+    /// Notes the name of any resource. Call it when all strays have been added.
+    pub(super) fn note_name(&mut self, id: &str, name: &str) {
+        if let Some(Some(stray)) = self.by_name.get(&*name.to_lowercase()).and_then(|place| self.all.get_mut(*place)) {
+            stray.shares_name |= *stray.id != *id;
+        }
     }
 
     /// The place of the one with the subject's `externalId`, or else with its name. Empty it to claim the resource.
-    pub(super) fn find(&mut self, content: &Content) -> Option<(&mut Option<Stray>, Match)> {
-        let own = self.by_external_id.get(content.external_id()).map(|place| (*place, Match::ExternalId));
-        let (place, how) = own.or_else(|| self.by_name.get(&*content.name().to_lowercase()).copied())?;
-        Some((self.all.get_mut(place)?, how))
+    pub(super) fn find(&mut self, content: &Content) -> Option<&mut Option<Stray>> {
+        let own = self.by_external_id.get(content.external_id());
+        self.all.get_mut(*own.or_else(|| self.by_name.get(&*content.name().to_lowercase()))?)
     }
 
     /// The ids of those that no subject has claimed or found in its way.

@@ -13,9 +13,9 @@ use super::attributes::Attributes;
 use super::error::CompareError;
 use super::memberships::Memberships;
 use super::report::{Action, Comparison, ComparisonProgress, Difference, Gap};
-use super::strays::{Match, Strays};
-use crate::channels::scim::body::Resource;
-use crate::channels::scim::content::{ACTIVE, Content};
+use super::strays::Strays;
+use crate::channels::scim::body::{Keep, Resource};
+use crate::channels::scim::content::{ACTIVE, Content, Ownership};
 use crate::channels::scim::links::{Link, owners_of};
 use crate::channels::scim::member_list::is_refusal;
 use crate::channels::scim::names::named_by;
@@ -129,7 +129,9 @@ impl<'a> Survey<'a> {
             }
             self.tell();
         }
-        self.lists[place(kind)].may_lack_some = paging.has_changed;
+        let List { names, strays, may_lack_some } = &mut self.lists[place(kind)];
+        names.iter().for_each(|(id, name)| strays.note_name(id, name));
+        *may_lack_some = paging.has_changed;
         Ok(())
     }
 
@@ -203,7 +205,7 @@ impl<'a> Survey<'a> {
     async fn check_by_id(&mut self, content: &Content, link: &Link) -> Result<bool, CompareError> {
         let (subject, id) = (content.subject, link.remote_id.as_str());
         let unanswered = |outcome| failed(subject, Unlisted::Unanswered(outcome));
-        let answer = self.peer.read_attributes(subject, id).await.map_err(unanswered)?;
+        let answer = self.peer.read(subject, id, Keep::Resources).await.map_err(unanswered)?;
         let resource = match (answer.status(), answer.outcome()) {
             (404 | 410, _) => return Ok(false),
             (_, Outcome::Succeeded) => answer.body.map_err(|unreadable| unanswered(unreadable.outcome()))?.resource,
@@ -236,23 +238,23 @@ impl<'a> Survey<'a> {
         Ok(difference)
     }
 
-    /// Decides about an unlinked resource with the subject's `externalId` or name, by the same proof as a delivery.
+    /// Decides about an unlinked resource with the subject's `externalId` or name.
     async fn find_stray(&mut self, content: &Content) -> Result<Option<Difference>, sqlx::Error> {
-        let Some((slot, how)) = self.lists[place(content.subject)].strays.find(content) else { return Ok(None) };
+        let Some(slot) = self.lists[place(content.subject)].strays.find(content) else { return Ok(None) };
         let Some(stray) = slot else { return Ok(None) };
-        if let (Some(external_id), false) = (&stray.external_id, how == Match::ExternalId)
+        let theirs = stray.external_id.as_deref();
+        if let Some(external_id) = theirs.filter(|theirs| *theirs != content.external_id())
             && let Some(other) = named_by(self.connection, self.directory, content, external_id).await?
             && compare(self.connection, self.directory, self.peer.id, other).await?.0.is_some()
         {
             // It is the resource of another subject, which has given up the name.
             return Ok(None);
         }
-        let is_proven = how == Match::Name && content.is_proven_by(&stray.emails, self.links_by_name);
-        let action = match (how, is_proven, &stray.external_id) {
-            (Match::ExternalId, ..) | (_, true, None) => Action::Link,
-            (_, true, Some(_)) if self.found.takeover_by.is_some() => Action::TakeOver,
-            (_, true, Some(_)) => Action::Foreign,
-            (_, false, _) => Action::Conflict,
+        let action = match content.ownership(theirs, &stray.emails, stray.shares_name, self.links_by_name) {
+            Ownership::Own => Action::Link,
+            Ownership::Foreign if self.found.takeover_by.is_some() => Action::TakeOver,
+            Ownership::Foreign => Action::Foreign,
+            Ownership::Unproven => Action::Conflict,
         };
         let mut difference = Difference::of(action, content, Some(stray.id.to_string()));
         if let Action::Link | Action::TakeOver = action {

@@ -1,0 +1,197 @@
+//! After a refused change of members, the destination's own state decides what happens next.
+
+use std::sync::Arc;
+
+use postrider::scim::{destination, pause_destination};
+use serde_json::{Value, json};
+
+use crate::scim::front::{Behind, Request};
+use crate::scim::mock::{Mock, PLAIN, Profile};
+use crate::scim::profiles::ENTRA_ID;
+use crate::scim::world::Imitated;
+
+const NOT_FOUND: &str = "404 Not Found";
+/// Members can only be added and removed, and the removal of a user who is no member is not found.
+const STRICT: Profile = Profile { no_member: NOT_FOUND, no_user: NOT_FOUND, sets_members: false, ..PLAIN };
+
+const RENAME: &str = "update postrider_identity.accounts set handle = handle || '2' where id = $1";
+
+/// A destination that answers the requests for which `refuses` is true with `head` and `body`.
+async fn refusing(profile: Profile, refuses: fn(&Request) -> bool, head: &'static str, body: &'static str) -> Imitated {
+    let mock = Mock::new(profile);
+    let Behind::Script(script) = mock.behind() else { panic!("a script") };
+    let answer = move |request: &Request| if refuses(request) { (head.into(), body.into()) } else { script(request) };
+    Imitated::behind(Behind::Script(Arc::new(answer)), mock).await
+}
+
+fn removes_member(request: &Request) -> bool {
+    request.body["Operations"][0]["op"] == "remove"
+}
+
+fn delete(site: &Imitated, endpoint: &str, name: &str) {
+    site.mock.delete(endpoint, site.mock.named(name)["id"].as_str().unwrap());
+}
+
+async fn failures(site: &Imitated) -> Vec<String> {
+    site.world.ends().await.into_iter().filter(|end| end.starts_with("failed")).collect()
+}
+
+async fn stored_patches(site: &Imitated) -> Option<bool> {
+    destination(&mut site.world.database.connect().await, site.destination).await.unwrap().unwrap().patches
+}
+
+async fn hold(site: &Imitated, is_held: bool) {
+    pause_destination(&mut site.world.database.connect().await, site.destination, is_held).await.unwrap();
+}
+
+fn puts(site: &Imitated) -> usize {
+    site.front.lines().iter().filter(|line| line.starts_with("PUT")).count()
+}
+
+#[tokio::test]
+async fn a_member_who_has_left_already_keeps_no_other_leaver_in_the_group_and_changes_no_method() {
+    let entra = Profile { user_needs: PLAIN.user_needs, ..ENTRA_ID };
+    let unreadable = Profile { shows_members: false, ..STRICT };
+    for profile in [entra, STRICT, unreadable, Profile { no_member: "400 Bad Request", ..STRICT }] {
+        let site = Imitated::new(profile).await;
+        let (([ada, ben, _], staff), world) = (site.staff().await, &site.world);
+        site.mock.set("Staff", "members", site.users(&["ben"]));
+        for (leaver, left) in [(ada, &["ben"][..]), (ben, &[][..])] {
+            world.leave(staff, leaver).await;
+            world.deliver().await;
+            assert_eq!(failures(&site).await, [""; 0]);
+            assert_eq!(site.mock.members("Staff"), left);
+        }
+        assert_eq!((puts(&site), stored_patches(&site).await), (0, Some(true)));
+        assert_eq!(world.sync(site.destination).await.recorded, 0);
+    }
+}
+
+/// The reading shows that Ben is missing too, and adding him would be refused.
+#[tokio::test]
+async fn another_member_whom_the_destination_has_lost_does_not_fail_a_removal() {
+    let site = Imitated::new(STRICT).await;
+    let (([ada, _, eve], staff), world) = (site.staff().await, &site.world);
+    world.join(staff, eve).await;
+    world.deliver().await;
+    delete(&site, "Users", "ada");
+    delete(&site, "Users", "ben");
+    world.leave(staff, ada).await;
+    world.deliver().await;
+    assert_eq!((failures(&site).await, site.mock.members("Staff")), (vec![], vec!["eve".to_owned()]));
+}
+
+#[tokio::test]
+async fn a_leaver_whom_the_destination_still_shows_is_not_taken_for_gone() {
+    for (head, body) in [(NOT_FOUND, ""), ("400 Bad Request", r#"{"scimType":"noTarget"}"#)] {
+        let site = refusing(STRICT, removes_member, head, body).await;
+        let (([ada, ..], staff), world) = (site.staff().await, &site.world);
+        world.leave(staff, ada).await;
+        world.deliver().await;
+        assert_eq!(site.mock.members("Staff"), ["ben"], "{head}");
+        assert_eq!((puts(&site), stored_patches(&site).await), (1, Some(true)), "only this group gets a PUT");
+    }
+}
+
+/// Neither the answer nor a reading tells the unknown method from a member who has left.
+#[tokio::test]
+async fn a_leaver_leaves_a_group_that_shows_no_members_where_patch_is_not_found() {
+    let site =
+        refusing(Profile { shows_members: false, ..PLAIN }, |request| request.method == "PATCH", NOT_FOUND, "").await;
+    let (([ada, ..], staff), world) = (site.staff().await, &site.world);
+    world.execute("update postrider_identity.scim_destinations set patches = true").await;
+    world.leave(staff, ada).await;
+    world.deliver().await;
+    assert_eq!(site.mock.members("Staff"), ["ben"]);
+}
+
+#[tokio::test]
+async fn a_deleted_user_whom_a_group_still_lists_does_not_block_the_group() {
+    let site = refusing(Profile { methods: &["PATCH"], ..STRICT }, removes_member, NOT_FOUND, "").await;
+    let (([ada, ..], staff), world) = (site.staff().await, &site.world);
+    let members = site.users(&["ada", "ben"]);
+    delete(&site, "Users", "ada");
+    site.mock.set("Staff", "members", members);
+    world.leave(staff, ada).await;
+    world.deliver().await;
+    assert_eq!((failures(&site).await, puts(&site)), (vec![], 0));
+}
+
+#[tokio::test]
+async fn a_group_that_is_gone_is_created_again_by_a_change_of_members() {
+    let site = Imitated::new(STRICT).await;
+    let (([ada, ..], staff), world) = (site.staff().await, &site.world);
+    delete(&site, "Groups", "Staff");
+    world.leave(staff, ada).await;
+    world.deliver().await;
+    assert_eq!((site.mock.everything(), puts(&site)), (world.everything().await, 0));
+}
+
+#[tokio::test]
+async fn a_new_member_who_is_not_found_keeps_no_other_out_and_teaches_no_limit() {
+    let site = Imitated::new(STRICT).await;
+    let (([ada, ben, eve], staff), world) = (site.staff().await, &site.world);
+    let zoe = world.account("zoe").await;
+    world.deliver().await;
+    delete(&site, "Users", "eve");
+    assert!(world.join(staff, eve).await && world.join(staff, zoe).await);
+    let subsystem = world.start().await;
+    world.settled().await;
+    assert_eq!((failures(&site).await, puts(&site)), (vec!["failed 404".to_owned()], 0));
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "zoe"]);
+
+    hold(&site, true).await;
+    let crew = world.group("Crew").await;
+    assert!(world.join(crew, ada).await && world.join(crew, ben).await);
+    hold(&site, false).await;
+    world.settled().await;
+    assert_eq!(site.front.lines().iter().filter(|line| line.starts_with("PATCH")).count(), 1);
+    subsystem.shut_down().await;
+}
+
+/// Release 0.4.0 has stored PUT after a 404 about a member.
+#[tokio::test]
+async fn users_get_patch_again_where_put_was_stored_and_groups_do_after_a_release() {
+    let site = Imitated::new(PLAIN).await;
+    let (([ada, ..], staff), world) = (site.staff().await, &site.world);
+    world.execute("update postrider_identity.scim_destinations set patches = false").await;
+    site.mock.set("ada", "title", json!("Countess"));
+    world.change(ada, RENAME).await;
+    world.deliver().await;
+    assert_eq!((&site.mock.named("ada2")["title"], puts(&site)), (&json!("Countess"), 0));
+
+    hold(&site, true).await;
+    hold(&site, false).await;
+    world.leave(staff, ada).await;
+    world.deliver().await;
+    assert_eq!((site.mock.members("Staff"), puts(&site)), (vec!["ben".to_owned()], 0));
+}
+
+#[tokio::test]
+async fn a_destination_that_needs_the_stored_put_is_asked_and_tried_only_once() {
+    for head in ["400 Bad Request", NOT_FOUND, "405 Method Not Allowed"] {
+        let site = refusing(PLAIN, |request| request.method == "PATCH", head, "").await;
+        let (world, ada) = (&site.world, site.world.account("ada").await);
+        world.execute("update postrider_identity.scim_destinations set patches = false").await;
+        let subsystem = world.start().await;
+        for _ in 0..2 {
+            world.settled().await;
+            site.front.requests();
+            world.change(ada, RENAME).await;
+        }
+        world.settled().await;
+        assert_eq!(site.front.lines(), ["PUT /v2/Users/1"], "{head}");
+        assert_ne!(site.mock.named("ada22"), Value::Null);
+        subsystem.shut_down().await;
+    }
+}
+
+#[tokio::test]
+async fn a_put_that_names_a_lost_user_fails_with_its_own_refusal_where_patch_is_not_implemented() {
+    let site = refusing(PLAIN, |request| request.method == "PATCH", "501 Not Implemented", "").await;
+    let (([_, _, eve], staff), world) = (site.staff().await, &site.world);
+    delete(&site, "Users", "eve");
+    world.join(staff, eve).await;
+    world.deliver().await;
+    assert_eq!(failures(&site).await, ["failed 400"]);
+}
