@@ -24,7 +24,7 @@ impl Reads {
             let mut reading = self.connection().await?;
             let read = read_on(reading.get()?, id, &mut content).await;
             match reading.end(read)? {
-                None => return Ok(None),
+                None => return self.require_visible(&["bodies"]).await.map(|()| None),
                 Some(true) => return Ok(Some(content)),
                 Some(false) => {}
             }

@@ -15,7 +15,6 @@ use crate::channels::mail::unsent::NoMessage;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::model::boxed::Boxed;
 use crate::model::names;
-use crate::queue::row_security;
 use crate::queue::{Effect, Reads, UNTIL_READABLE, was_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
 
@@ -99,7 +98,8 @@ pub(super) async fn post(
     let prepare = async {
         let prepared = if mailer.has_relay() { prepare.await? } else { without_relay(&attempt).await? };
         if matches!(prepared, Prepared::Moot(_)) {
-            Box::pin(attempt.reads.confirm_gone(row_security::IDENTITY)).await?;
+            Box::pin(attempt.reads.require_visible(&["accounts", "announcements", "email_addresses", "recoveries"]))
+                .await?;
         }
         Ok::<_, QueueError>(prepared)
     };

@@ -56,3 +56,10 @@ pub use self::synchronise::{SynchroniseError, Synchronised, resend, synchronise}
 
 pub(crate) use self::attempt::Sending;
 pub(crate) use self::synchronise::SynchronisationRequested;
+
+/// If row security hid rows of these, an account would be deleted at the destination, or a member removed.
+const TABLES: &[&str] = &["accounts", "email_addresses", "group_members", "groups", "scim_destinations", "scim_links"];
+
+async fn require_visible(connection: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
+    crate::queue::row_security::hidden(connection, TABLES).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
+}

@@ -106,6 +106,7 @@ pub(super) async fn synchronise_others(
     mut equal: HashSet<Uuid>,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
+    super::require_visible(&mut *connection).await?;
     let channel = names::named(names::SCIM);
     let mut before = unfinished_of_owner(&mut *connection, &channel, &destination.to_string()).await?;
     if !equal.is_empty() {

@@ -25,7 +25,6 @@ use crate::model::limits::Limits;
 use crate::model::names;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, origin_of, pass_on_trace};
-use crate::queue::row_security;
 use crate::queue::{Effect, Reads, UNTIL_READABLE};
 
 /// Each attempt reads the database first, so more would only wait for a connection.
@@ -175,7 +174,6 @@ impl PushTransport {
         let connection = reading.get()?;
         let turn = async {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
-                row_security::require_visible(connection, row_security::IDENTITY).await?;
                 return Ok(removed());
             };
             if let Some(unsent) = unsent(&mut *connection, lease, payload, stream.status).await? {
@@ -194,7 +192,12 @@ impl PushTransport {
             Ok(Turn::Now(stream, Some(header)))
         };
         let turn = turn.await;
-        reading.end(turn)
+        let turn = reading.end(turn)?;
+        if matches!(turn, Turn::Not(Attempted { outcome: Outcome::Cancelled { reason: Reason::ReceiverRemoved }, .. }))
+        {
+            self.reads.require_visible(&["event_streams"]).await?;
+        }
+        Ok(turn)
     }
 }
 

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::credentials::{Credentials, credential_columns};
 use super::{EndpointId, Webhook};
-use crate::queue::{Reads, row_security};
+use crate::queue::Reads;
 
 /// A change of an endpoint reaches attempts after this time at the latest.
 const KEPT_FOR: Duration = Duration::from_secs(1);
@@ -95,7 +95,7 @@ impl Targets {
             target => target,
         };
         if target.is_none() {
-            self.reads.confirm_gone(row_security::ENDPOINTS).await?;
+            self.reads.require_visible(&["webhook_endpoints"]).await?;
         }
         Ok(target)
     }

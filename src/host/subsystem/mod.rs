@@ -382,6 +382,6 @@ async fn pool(
 async fn check(connection: &mut PgConnection, deletes_events: bool) -> Result<(), SchemaError> {
     queue::check_privileges(connection, &["postrider"], deletes_events).await?;
     // No refusal, because the channels that need none of these rows work.
-    let _ = queue::row_security::require_visible(&mut *connection, queue::row_security::ALL_TABLES).await;
+    queue::row_security::hidden(&mut *connection, &[]).await?.iter().for_each(queue::row_security::warn);
     check_schema(connection).await
 }

@@ -1,69 +1,57 @@
 //! Tells rows that are gone from rows that row security hides. No delivery may end, and no account be deleted, for a hidden one.
 
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
 use postrider_actors::QueueError;
 use sqlx::{AssertSqlSafe, PgConnection};
 
 use super::reads::Reads;
 use super::rights::MissingRights;
 
-/// Tables, as patterns for `like`.
-pub(crate) const ENDPOINTS: &str = "postrider.webhook_endpoints";
-pub(crate) const IDENTITY: &str = "postrider_identity.%";
-pub(crate) const ALL_TABLES: &str = "postrider%";
+const BETWEEN_WARNINGS: Duration = Duration::from_secs(60);
 
-/// Checks that this role sees every row of `tables`. Their policies must hold for a row of nulls, as `true` and a test of the role do.
+/// Names the first of Postrider's `tables` in which row security can hide rows from this role. An empty list stands for all that the
+/// role must read.
 ///
-/// # Errors
-/// [`MissingRights::of`] names the table. Any other error is the database's.
-pub(crate) async fn check_visible(connection: &mut PgConnection, tables: &str) -> Result<(), sqlx::Error> {
-    let secured: Vec<(String, String, String)> = sqlx::query_as(
-        "select t.name, pg_catalog.quote_ident(current_user),
-                pg_catalog.format('select ((%s)) and (%s) from (select (null::%s).*) as %I', coalesce(p.one_of, 'false'),
-                                  coalesce(p.all_of, 'true'), t.name, c.relname)
-           from pg_catalog.pg_class c
-           join pg_catalog.pg_namespace n on n.oid = c.relnamespace,
-                pg_catalog.format('%I.%I', n.nspname, c.relname) as t (name),
-                lateral (select pg_catalog.string_agg(rule, ') or (') filter (where p.polpermissive) as one_of,
-                                pg_catalog.string_agg(rule, ') and (') filter (where not p.polpermissive) as all_of
-                           from pg_catalog.pg_policy p, pg_catalog.pg_get_expr(p.polqual, p.polrelid) as rule
-                          where p.polrelid = c.oid and p.polcmd in ('r', '*')
-                            and exists (select from pg_catalog.unnest(p.polroles) as r (role)
-                                         where case when r.role = 0 then true else pg_catalog.pg_has_role(r.role, 'usage') end)) p
-          where c.oid = any (array(select d.objid from pg_catalog.pg_depend d
-                                    where d.refclassid = 'pg_catalog.pg_namespace'::pg_catalog.regclass
-                                      and d.refobjid in (pg_catalog.to_regnamespace('postrider'), pg_catalog.to_regnamespace('postrider_identity'))))
-            and c.relrowsecurity and t.name like $1 and pg_catalog.row_security_active(c.oid)
-          order by t.name",
-    )
-    .bind(tables)
-    .fetch_all(&mut *connection)
-    .await?;
-    for (table, role, test) in secured {
-        let shows_all = sqlx::query_scalar(AssertSqlSafe(test)).persistent(false).fetch_one(&mut *connection).await;
+/// No role can count the rows that it does not see. So the policies are tried on two invented rows, one with every null that the table
+/// allows and one without any.
+pub(crate) async fn hidden(
+    connection: &mut PgConnection,
+    tables: &[&str],
+) -> Result<Option<MissingRights>, sqlx::Error> {
+    let secured = sqlx::query_as(include_str!("row_security.sql")).bind(tables).fetch_all(&mut *connection).await?;
+    for (table, role, test) in secured as Vec<(String, String, String)> {
         // A policy may fail without a setting that only the host's sessions have.
-        if !matches!(shows_all, Ok(Some(true))) {
+        if !matches!(
+            sqlx::query_scalar(AssertSqlSafe(test)).persistent(false).fetch_one(&mut *connection).await,
+            Ok(true)
+        ) {
             let problem = format!("row security can hide rows of {table} from {role}");
             let fix = format!("as the table's owner: create policy postrider on {table} to {role} using (true);");
-            return Err(MissingRights { problem, fix }.into());
+            return Ok(Some(MissingRights { problem, fix }));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
-/// Like [`check_visible`], for an attempt, which then waits. It logs the cause.
-pub(crate) async fn require_visible(connection: &mut PgConnection, tables: &str) -> Result<(), sqlx::Error> {
-    check_visible(connection, tables).await.inspect_err(|error| {
-        if let Some(hidden) = MissingRights::of(error) {
-            tracing::warn!("deliveries that need a hidden row wait, because {hidden}");
-        }
-    })
+/// Logs the cause, at most once a minute.
+pub(crate) fn warn(hidden: &MissingRights) {
+    static WARNED_AT: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut warned_at = WARNED_AT.lock().unwrap_or_else(PoisonError::into_inner);
+    if warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS) {
+        *warned_at = Some(Instant::now());
+        tracing::warn!("deliveries that need a hidden row wait, because {hidden}");
+    }
 }
 
 impl Reads {
-    /// Confirms that a row which a read has not found in `tables` is gone.
-    pub(crate) async fn confirm_gone(&self, tables: &str) -> Result<(), QueueError> {
+    /// Fails if rows of `tables` can be hidden. Call it before a missing row counts as gone, while you hold no connection.
+    pub(crate) async fn require_visible(&self, tables: &[&str]) -> Result<(), QueueError> {
         let mut reading = self.connection().await?;
-        let checked = require_visible(reading.get()?, tables).await;
-        reading.end(checked)
+        let found = hidden(reading.get()?, tables).await;
+        let Some(hidden) = reading.end(found)? else { return Ok(()) };
+        warn(&hidden);
+        Err(QueueError::Refused { during: "reading under row security", source: Box::new(hidden) })
     }
 }

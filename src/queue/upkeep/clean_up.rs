@@ -11,6 +11,7 @@ use uuid::Uuid;
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::ordering::abandon::abandon;
 use crate::queue::ordering::postponed::{complete_contended, release};
+use crate::queue::row_security;
 use crate::queue::rows::interval;
 use crate::queue::upkeep::progress::{Place, Progress, Search};
 use crate::queue::upkeep::unpark::unpark;
@@ -47,10 +48,15 @@ pub(in crate::queue) async fn clean_up(
         true => clean_up_channels(&mut *connection, retention, now, progress).await?,
         false => CleanedUp { more: true, ..CleanedUp::default() },
     };
+    // The body of a delivery that row security hides would seem to be unneeded.
+    let sees_all = row_security::hidden(&mut *connection, &["deliveries"]).await?.is_none();
+    if !sees_all {
+        progress.events.clear();
+    }
     bodies::forget(&mut *connection, &mut progress.events).await?;
     done.more |= erased >= BATCH || !progress.events.is_empty();
     // Under an old snapshot, the walk would pass all deleted bodies, and free no space.
-    if !has_old_snapshot && progress.events.is_empty() {
+    if sees_all && !has_old_snapshot && progress.events.is_empty() {
         done.more |= bodies::walk(&mut *connection, &mut progress.next_body).await?;
     }
     if let Some(age) = keep_events {

@@ -66,9 +66,8 @@ pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::
         }
     };
     let mut checks = vec![rights, functions(connection).await?, owners, audited];
-    if let Err(error) = row_security::check_visible(&mut *connection, row_security::ALL_TABLES).await {
-        checks.push(judge_privileges("row security", Err(error), "")?);
-    }
+    let hidden = row_security::hidden(&mut *connection, &[]).await?;
+    checks.extend(hidden.map(|hidden| Check::warn("row security", hidden.problem, hidden.fix)));
     checks.extend(judge_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {
         checks.push(Check::warn(

@@ -473,7 +473,7 @@ async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
     };
     execute(
         "alter table postrider.webhook_endpoints enable row level security;
-         create policy own on postrider.webhook_endpoints using (owner = current_setting('app.customer', true))",
+         create policy own on postrider.webhook_endpoints using (owner is not distinct from current_setting('app.customer', true))",
     )
     .await;
     site.send("acme", "invoice.paid", json!(1)).await;
@@ -484,7 +484,7 @@ async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
 
     // This policy shows the service every row, so a missing endpoint is gone.
     execute(
-        "create policy service on postrider.webhook_endpoints using (current_user like 'postrider%' or owner = 'acme');
+        "create policy service on postrider.webhook_endpoints using (owner = coalesce(current_setting('app.customer', true), owner));
          update postrider.deliveries set due_at = now(), ready_at = now() where claim_token is null;
          select postrider.enqueue('webhook', gen_random_uuid()::text, 'https://hooks.example', '{}')",
     )

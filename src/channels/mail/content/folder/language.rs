@@ -44,7 +44,7 @@ pub(super) fn inherited<'a>(tag: &str, folders: &[&'a str]) -> Vec<&'a str> {
 
 /// Like [`inherited`]. If no folder is meant for the language, those of its other regions are next.
 ///
-/// English is the exception: the folder's own templates count as English, and `en-GB` is there for the British.
+/// English is the exception: the built-in templates are English, and `en-GB` is there for the British.
 pub(super) fn closest<'a>(tag: &str, folders: &[&'a str]) -> Vec<&'a str> {
     choose(tag, folders, !is_english(tag))
 }
