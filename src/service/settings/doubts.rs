@@ -36,8 +36,7 @@ pub fn variables(command: &Command) -> Vec<String> {
 /// A warning if the writer of this value may have meant something else.
 pub fn of_value(value: &str) -> Option<&'static str> {
     let is_quoted = unquoted(value) != value;
-    // A hash of a password has several $.
-    let names_a_variable = value.contains("${") || value.contains("$(") || value.rfind('$') == Some(0);
+    let names_a_variable = value.contains("${") || value.contains("$(") || value.starts_with('$');
     if !is_quoted && (value.contains(" #") || value.contains("\t#")) {
         Some("and its # is a part of the value; quote the value, or move the comment to a line of its own")
     } else if !is_quoted && value.starts_with(['"', '\'']) && value.matches(['"', '\'']).count() == 1 {
@@ -119,7 +118,7 @@ mod tests {
     fn the_variables_of_kubernetes_commands_and_other_programs_get_no_warning() {
         let lines = "POSTRIDER_SERVICE_HOST=a\nPOSTRIDER_SERVICE_PORT_HTTP=1\nPOSTRIDER_PORT=a\nPOSTRIDER_PORT_8642_TCP_ADDR=a
 POSTRIDER_EU_SERVICE_HOST=a\nPOSTRIDER_EU_PORT=a\nPOSTRIDER_SECRET_OKTA=${a}\nPOSTRIDER_LOG=info\nPOSTRIDER_UNSET=\nOTHER=a # b
-POSTRIDER_SERVICE_NAME=\"Mill # 1\"\nPOSTRIDER_MAIL_FROM=$a$b";
+POSTRIDER_SERVICE_NAME=\"Mill # 1\"";
         assert_eq!(warnings(lines), "");
     }
 }

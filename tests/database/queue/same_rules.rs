@@ -246,6 +246,9 @@ async fn every_call_refuses_a_delay_that_reaches_the_maximum_age() {
     let endpoint = "insert into postrider.webhook_endpoints (id, owner, url, event_types, is_ordered)
                     values (gen_random_uuid(), 'acme', 'https://127.0.0.1/', '{*}', false)";
     sqlx::query(endpoint).execute(&mut *connection).await.unwrap();
+    let served = "insert into postrider.channels (name, max_age, errors, declared_at)
+                  select name, postrider.built_in_max_age(name), '{}', now() from unnest(postrider.built_in_channels()) name";
+    sqlx::query(served).execute(&mut *connection).await.unwrap();
     for call in [
         "select postrider.send_mail('{ada@rcpt.example}', 's', 't', delay => $1)",
         "select postrider.send_mail('{ada@rcpt.example}', 's', 't', delay => $1, bulk => true)",

@@ -94,6 +94,8 @@ async fn the_example_of_the_manual_has_the_output_that_it_shows() {
         blocks.iter().filter_map(|(line, code)| Some((line.strip_suffix("`:")?.split_once(folder)?.1, *code))).collect()
     };
     write(&scratch, &named("`templates/"));
+    assert!(guide.contains("`templates/en/.keep`"));
+    write(&scratch, &[("en/.keep", "")]);
     let preview = blocks.iter().find_map(|(_, code)| code.strip_prefix("postrider ")).unwrap();
     let mut preview = command(&preview.split_whitespace().collect::<Vec<_>>());
     preview.current_dir(scratch.path(""));
@@ -193,6 +195,7 @@ async fn ignored_files_and_untranslated_parts_are_named() {
         ("own.json", "{}", Some("in de include the field done")),
         ("_rule.txt.hbs", "-- https://mill.example", None),
         ("README.md", "", None),
+        ("en/.keep", "", None),
         ("own.txt.hbs~", "", None),
         ("img/logo.png", "", None),
         ("fr/own.txt.hbs", text, None),

@@ -3278,7 +3278,7 @@ $$;
 $text$;
 
 execute $text$-- Returns when a new delivery is due, and wakes the claimers at the commit if that is now. A caller whose deliveries
--- cannot be fetched passes a delay of at most 3599 days, so that every delay beyond the maximum age is refused.
+-- cannot be fetched passes a delay of at most 3599 days, so that its delay is compared with the maximum age.
 create or replace function postrider.schedule(of_channel text, delay interval, max_age interval) returns timestamptz
     language plpgsql volatile set search_path = pg_catalog, pg_temp
 as $$
@@ -3310,7 +3310,8 @@ begin
         elsif delay >= schedule.max_age or delay >= oldest and exists (
             -- Only a real service knows the channel's age. `postrider dev` and a test's database have a default in its place.
             select from postrider.channels c, postrider.compatibility k
-             where c.name = of_channel and (c.declared_at > k.dev_started_at or postrider.built_in_max_age(c.name) is null) is not false
+             where c.name = of_channel
+               and (c.declared_at > coalesce(k.dev_started_at, '-infinity') or postrider.built_in_max_age(c.name) is null)
         ) then
             raise exception 'postrider: the delay reaches the maximum age of % s, so the delivery would never be sent',
                     trim_scale(extract(epoch from oldest))

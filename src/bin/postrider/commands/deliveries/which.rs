@@ -82,7 +82,7 @@ pub(crate) enum Purpose {
     Change,
 }
 
-/// A time whose capital M was read as minutes has a doubt, because it can mean months.
+/// A time as it was typed. A capital M is read as minutes, and `doubt` then says that it can mean months.
 #[derive(Debug, Clone)]
 pub(crate) struct Typed<T> {
     value: T,

@@ -9,7 +9,7 @@ use postrider::{Key, Settings};
 use super::DevArguments;
 use super::folder::{Folder, LINK_KEY, SEAL_KEY, SECRETS, SIGNING_KEYS, WEBHOOK_KEY};
 
-/// Switches all channels on. Neither the environment nor a settings file counts, so none can name a real relay.
+/// Switches all channels on. Only the arguments of `dev` count, so no variable can name a real relay.
 pub(super) fn of_serve(dev: &DevArguments, folder: &Folder, listen: SocketAddr, mailbox: SocketAddr) -> Settings {
     let own = |name| Key::file(folder.path(name));
     let given = |name: &PathBuf| Key::from(name.clone().into_os_string());
