@@ -247,7 +247,6 @@ async fn look(
     lease: &Lease,
     subject: Subject,
 ) -> Result<Look, QueueError> {
-    reads.require_visible(super::TABLES).await?;
     let id = owner(lease);
     let mut reading = reads.connection().await?;
     let connection = reading.get()?;
@@ -265,5 +264,7 @@ async fn look(
         Ok(Look::Send(destination, method, Box::new(compared)))
     };
     let looked = looked.await;
-    reading.end(looked)
+    let looked = reading.end(looked)?;
+    // Only now, because the read may have waited for the migration that adds a policy.
+    reads.require_visible(super::TABLES).await.map(|()| looked)
 }

@@ -183,6 +183,7 @@ impl Provisioner<'_> {
                 (400 | 404 | 409 | 410 | 413 | 422 | 501, ids) if may_set_all || ids.len() > 1 => false,
                 _ => return Err(answer.outcome()),
             };
+            let mut is_left_out = false;
             let refused = match &*change.ids {
                 _ if is_done => None,
                 _ if take(&mut may_set_all) && self.set_members(content, link).await? => return Ok(true),
@@ -192,10 +193,19 @@ impl Provisioner<'_> {
                 }
                 [id] => {
                     removes_by_value = false;
-                    match is_gone(&self.peer.read(Subject::ANY_USER, id, Keep::Nothing).await?) {
+                    let user = self.peer.read(Subject::ANY_USER, id, Keep::Nothing).await?;
+                    match user.outcome() {
                         // A deleted user has no access, even if the group still lists her.
-                        true if change.removes => None,
-                        false if finds_no_target(&answer) => Some(CONTRADICTED),
+                        _ if is_gone(&user) && change.removes => None,
+                        // A failure would keep the group's later leavers in it.
+                        _ if is_gone(&user) => {
+                            let (destination, group) = (self.destination.id, content.subject.id());
+                            tracing::warn!(%destination, %group, "a group is sent without a member whom the destination has lost; `scim sync --read` restores her");
+                            is_left_out = true;
+                            None
+                        }
+                        retry @ Outcome::Retry { .. } => return Err(retry),
+                        _ if finds_no_target(&answer) => Some(CONTRADICTED),
                         _ => Some(answer.outcome()),
                     }
                 }
@@ -208,15 +218,17 @@ impl Provisioner<'_> {
                     continue;
                 }
             };
-            self.member_change.iter_mut().for_each(|members| members.pass(refused.is_some()));
+            // A refused member explains the refusals of larger requests, so they are no evidence of a limit.
+            if answer.outcome() != Outcome::Succeeded {
+                let Quirk { sets_no_members, adds_at_once, removes_at_once, .. } = Quirk::default();
+                self.peer
+                    .note_quirk(|quirk| *quirk = Quirk { sets_no_members, adds_at_once, removes_at_once, ..*quirk });
+            }
+            let is_refused = refused.is_some() || is_left_out;
+            self.member_change.iter_mut().for_each(|members| members.pass(is_refused));
             self.learn(Learnt::Has(content.subject, link.clone()));
-            self.has_advanced |= refused.is_none();
+            self.has_advanced |= !is_refused;
             refusal = refused.or(refusal);
-        }
-        // A refused member explains the refusals of larger requests, so they are no evidence of a limit.
-        if shown.is_some() {
-            let Quirk { sets_no_members, adds_at_once, removes_at_once, .. } = Quirk::default();
-            self.peer.note_quirk(|quirk| *quirk = Quirk { sets_no_members, adds_at_once, removes_at_once, ..*quirk });
         }
         refusal.map_or(Ok(true), Err)
     }

@@ -205,7 +205,9 @@ impl Provisioner<'_> {
         let tries_patch = self.tries_patch(subject).await?;
         while let Some(answer) = self.write(&content, &link).await? {
             match answer.status() {
-                404 | 410 if may_create => return self.create_again(content, link).await,
+                404 | 410 if may_create && self.refusal != Some(CONTRADICTED) => {
+                    return self.create_again(content, link).await;
+                }
                 // Another client has changed the resource in an unknown way, so send all attributes that Postrider
                 // manages.
                 412 if !read_again => {
@@ -221,9 +223,12 @@ impl Provisioner<'_> {
                 412 => return Err(Outcome::retry(Reason::Code(answer.status))),
                 // A value that the PATCH refers to may be gone, so send all attributes.
                 400 if link.is_known() && self.takes_patch().await? => link = link.distrusted(),
+                400 | 403 | 415 | 422 | 500 if tries_patch && self.may_change_method => {
+                    self.change_method(answer.outcome()).await?;
+                }
                 400 if content.has_more_emails() => content = content.with_one_email(),
                 // Some destinations demand more of the members in a PUT.
-                400 if (tries_patch || !content.members.is_empty()) && self.may_change_method => {
+                400 if !content.members.is_empty() && self.may_change_method => {
                     self.change_method(answer.outcome()).await?;
                 }
                 409 if !made_way => {
@@ -232,7 +237,7 @@ impl Provisioner<'_> {
                     link = link.changed_there(None);
                 }
                 _ => {
-                    succeeded(&answer).map_err(|outcome| earlier(self.refusal, outcome))?;
+                    succeeded(&answer).map_err(|outcome| earlier(self.refusal.filter(|_| !tries_patch), outcome))?;
                     link = match self.takes_patch().await? {
                         true => content.sent(link, answer.etag()),
                         false => content.sent_whole(link.remote_id, answer.etag()),
@@ -381,7 +386,8 @@ impl Provisioner<'_> {
             return Ok(false);
         }
         if self.peer.quirk().patches_users.is_none() {
-            let declared = self.peer.declares_patch().await?;
+            // The stored method works without this answer.
+            let Ok(declared) = self.peer.declares_patch().await else { return Ok(false) };
             self.peer.note_quirk(|quirk| quirk.patches_users = Some(declared == Some(true)));
         }
         self.destination.patches = self.peer.quirk().patches_users;
@@ -435,7 +441,8 @@ impl Provisioner<'_> {
         let mut reading = self.reads.connection().await.map_err(unreadable)?;
         let connection = reading.get().map_err(unreadable)?;
         let read = compare(connection, self.directory, self.destination.id, subject).await;
-        reading.end(read).map_err(unreadable)
+        let read = reading.end(read).map_err(unreadable)?;
+        self.reads.require_visible(super::TABLES).await.map(|()| read).map_err(unreadable)
     }
 }
 

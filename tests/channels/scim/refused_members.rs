@@ -137,8 +137,12 @@ async fn a_new_member_who_is_not_found_keeps_no_other_out_and_teaches_no_limit()
     assert!(world.join(staff, eve).await && world.join(staff, zoe).await);
     let subsystem = world.start().await;
     world.settled().await;
-    assert_eq!((failures(&site).await, puts(&site)), (vec!["failed 404".to_owned()], 0));
+    assert_eq!((failures(&site).await, puts(&site)), (vec![], 0));
     assert_eq!(site.mock.members("Staff"), ["ada", "ben", "zoe"]);
+    world.leave(staff, zoe).await;
+    world.settled().await;
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
+    site.front.requests();
 
     hold(&site, true).await;
     let crew = world.group("Crew").await;
@@ -169,7 +173,7 @@ async fn users_get_patch_again_where_put_was_stored_and_groups_do_after_a_releas
 
 #[tokio::test]
 async fn a_destination_that_needs_the_stored_put_is_asked_and_tried_only_once() {
-    for head in ["400 Bad Request", NOT_FOUND, "405 Method Not Allowed"] {
+    for head in ["400 Bad Request", NOT_FOUND, "405 Method Not Allowed", "422 Unprocessable"] {
         let site = refusing(PLAIN, |request| request.method == "PATCH", head, "").await;
         let (world, ada) = (&site.world, site.world.account("ada").await);
         world.execute("update postrider_identity.scim_destinations set patches = false").await;
