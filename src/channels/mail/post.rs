@@ -98,8 +98,14 @@ pub(super) async fn post(
     let prepare = async {
         let prepared = if mailer.has_relay() { prepare.await? } else { without_relay(&attempt).await? };
         if matches!(prepared, Prepared::Moot(_)) {
-            Box::pin(attempt.reads.require_visible(&["accounts", "announcements", "email_addresses", "recoveries"]))
-                .await?;
+            Box::pin(attempt.reads.require_visible(&[
+                "accounts",
+                "announcements",
+                "email_addresses",
+                "notifications",
+                "recoveries",
+            ]))
+            .await?;
         }
         Ok::<_, QueueError>(prepared)
     };

@@ -14,14 +14,15 @@ const BETWEEN_WARNINGS: Duration = Duration::from_secs(60);
 /// Names the first of Postrider's `tables` in which row security can hide rows from this role. An empty list stands for all that the
 /// role must read.
 ///
-/// No role can count the rows that it does not see. So the policies are tried on two invented rows, one with every null that the table
-/// allows and one without any.
+/// No role can count the rows that it does not see. So the policies are tried on invented rows: with and without nulls, and with each
+/// text that a policy names.
 pub(crate) async fn hidden(
     connection: &mut PgConnection,
     tables: &[&str],
 ) -> Result<Option<MissingRights>, sqlx::Error> {
-    let secured = sqlx::query_as(include_str!("row_security.sql")).bind(tables).fetch_all(&mut *connection).await?;
-    for (table, role, test) in secured as Vec<(String, String, String)> {
+    let secured: Vec<(String, String, String)> =
+        sqlx::query_as(include_str!("row_security.sql")).bind(tables).fetch_all(&mut *connection).await?;
+    for (table, role, test) in secured {
         // A policy may fail without a setting that only the host's sessions have.
         if !matches!(
             sqlx::query_scalar(AssertSqlSafe(test)).persistent(false).fetch_one(&mut *connection).await,

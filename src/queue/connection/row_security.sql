@@ -1,7 +1,11 @@
 -- Lists the tables among $1 whose policies apply to this role, each with a statement that tries them: see row_security.rs.
 select t.name, pg_catalog.quote_ident(current_user),
-       pg_catalog.format('select bool_and((((%s)) and (%s)) is true) from (select %s from unnest(array[true, false]) is_full) as %I',
-                         coalesce(policies.one_of, 'false'), coalesce(policies.all_of, 'true'), invented.columns, c.relname)
+       pg_catalog.format('select bool_and((((%s)) and (%s)) is true)
+                            from (select %s from unnest(array[true, false]) is_full, unnest(%L::text[]) word) as %I',
+                         coalesce(policies.one_of, 'false'), coalesce(policies.all_of, 'true'), invented.columns,
+                         array(select word[1] from pg_catalog.regexp_matches(
+                                   pg_catalog.concat(policies.one_of, policies.all_of), '\x27([^\x27]*)\x27', 'g') as word) || '7'::text,
+                         c.relname)
   from pg_catalog.pg_class c
   join pg_catalog.pg_namespace n on n.oid = c.relnamespace,
        pg_catalog.format('%I.%I', n.nspname, c.relname) as t (name),
@@ -13,12 +17,14 @@ select t.name, pg_catalog.quote_ident(current_user),
                                 where case when r.role = 0 then true else pg_catalog.pg_has_role(r.role, 'usage') end)) policies,
        lateral (select pg_catalog.string_agg(
                            case when y.typcategory = 'B' then pg_catalog.format('is_full as %I', a.attname)
+                                when y.typcategory = 'S'
+                                then pg_catalog.format('case when is_full or %L then word end as %I', a.attnotnull, a.attname)
                                 else pg_catalog.format(
                                     'case when is_full or %L then %L::%s end as %I', a.attnotnull,
                                     case when y.typcategory = 'A' then '{}'
                                          when y.typcategory = 'D' then 'epoch'
                                          when y.typname = 'uuid' then pg_catalog.repeat('7', 32)
-                                         when y.typcategory in ('N', 'S', 'T') or y.typname in ('bytea', 'jsonb') then '7' end,
+                                         when y.typcategory in ('N', 'T') or y.typname in ('bytea', 'jsonb') then '7' end,
                                     pg_catalog.format_type(a.atttypid, null), a.attname) end, ', ') as columns
                   from pg_catalog.pg_attribute a
                   join pg_catalog.pg_type y on y.oid = a.atttypid

@@ -49,7 +49,7 @@ pub(in crate::queue) async fn clean_up(
         false => CleanedUp { more: true, ..CleanedUp::default() },
     };
     // The body of a delivery that row security hides would seem to be unneeded.
-    let sees_all = row_security::hidden(&mut *connection, &["deliveries"]).await?.is_none();
+    let sees_all = row_security::hidden(&mut *connection, &["deliveries"]).await?.inspect(row_security::warn).is_none();
     if !sees_all {
         progress.events.clear();
     }

@@ -16,7 +16,7 @@ async fn a_hidden_account_is_not_deleted_at_the_destination() {
     let ([ada, ..], _) = site.staff().await;
     site.world.change(ada, "update postrider_identity.accounts set handle = 'ida' where id = $1").await;
     let hide = "alter table postrider_identity.accounts enable row level security;
-                create policy own on postrider_identity.accounts using (handle = current_setting('app.handle', true))";
+                create policy own on postrider_identity.accounts using (handle not like 'id%')";
     site.world.execute(hide).await;
     // Policies do not apply to the superuser, so the actors need the role of the manual.
     let options: PgConnectOptions = site.world.database.url().parse().unwrap();
