@@ -11,8 +11,8 @@ use super::positions::LATE_COMMIT;
 /// A channel with this many claimed deliveries in a second is busy.
 const BUSY: usize = 50;
 const SECOND: Duration = Duration::from_secs(1);
-/// The wait between looks that were promised grows by this for each delivery in a second, because larger claims cost less.
-const LOOK_BY_RATE: Duration = Duration::from_micros(150);
+/// The wait between looks that were promised grows by this for each further delivery in a second, because larger claims cost less.
+const LOOK_BY_RATE: Duration = Duration::from_micros(200);
 const SHORTEST_LOOK: Duration = Duration::from_millis(5);
 const LONGEST_LOOK: Duration = Duration::from_millis(20);
 /// How long a promise lasts. It is renewed after half of that.
@@ -35,8 +35,8 @@ impl Attention {
             (self.since, self.before, self.claimed) = (Some(now), self.claimed, 0);
         }
         self.claimed += deliveries;
-        let rate = u32::try_from(self.claimed.max(self.before)).unwrap_or(u32::MAX);
-        let look = (LOOK_BY_RATE * rate).clamp(SHORTEST_LOOK, LONGEST_LOOK);
+        let rate = u32::try_from(self.claimed.max(self.before).saturating_sub(BUSY)).unwrap_or(u32::MAX);
+        let look = (SHORTEST_LOOK + LOOK_BY_RATE * rate).min(LONGEST_LOOK);
         // A transaction may commit after it has relied on the promise.
         self.promised_at.filter(|at| now - *at < PROMISE + LATE_COMMIT).map(|_| look)
     }
@@ -59,7 +59,7 @@ mod tests {
         assert_eq!(attention.claimed(BUSY, now), None);
         assert!(attention.takes_promise(now) && !attention.takes_promise(now));
         let mut claimed = |deliveries, now| attention.claimed(deliveries, now).map(|wait| wait.as_millis());
-        assert_eq!([claimed(0, now), claimed(70, now), claimed(5000, now)], [Some(7), Some(18), Some(20)]);
+        assert_eq!([claimed(0, now), claimed(50, now), claimed(5000, now)], [Some(5), Some(15), Some(20)]);
         for wait in [20, 5] {
             now += SECOND + SHORTEST_LOOK;
             assert_eq!(claimed(0, now), Some(wait));
