@@ -11,7 +11,7 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use crate::channels::Measured;
 use crate::hosting::Happened;
 use crate::peer_site::KEEP_PLANS;
-use crate::peers::GRAPHILE_WORKER;
+use crate::peers::{GRAPHILE_WORKER, Order};
 use crate::report::Report;
 use crate::rows::{self, PAYLOAD};
 use crate::settings::Settings;
@@ -49,16 +49,15 @@ enum Call {
 }
 
 pub async fn run(settings: &Settings, report: &mut Report) {
-    let (database, peer) = GRAPHILE_WORKER.start(|_| ()).await;
+    let (database, mut peer) = GRAPHILE_WORKER.start(|_| ()).await;
+    // A plan that is kept from an empty table would scan the jobs as they grow.
+    let (): () = peer.ask(&Order::Fill(20_000)).await;
     peer.end().await;
     let mut connection = database.connect().await;
     support::migrate(&mut connection).await;
     sqlx::raw_sql(rows::WEEK).execute(&mut connection).await.unwrap();
     sqlx::raw_sql(TABLES).execute(&mut connection).await.unwrap();
-    sqlx::raw_sql("vacuum (analyze) postrider.deliveries, postrider.webhook_endpoints")
-        .execute(&mut connection)
-        .await
-        .unwrap();
+    rows::settle(&mut connection).await;
     create_sessions(&mut connection).await;
 
     let channel = Measured { name: "bench_0".parse().unwrap(), orders: Orders::draining(database.url()) };
@@ -105,7 +104,7 @@ pub async fn create_sessions(connection: &mut PgConnection) {
          insert into sessions select generate_series(1, {SESSIONS}), now()"
     );
     sqlx::raw_sql(AssertSqlSafe(table)).execute(&mut *connection).await.unwrap();
-    // The statistics of its empty tables would give the peer a plan that scans them as they grow.
+    // The peer's tables may be empty, and such statistics would mislead its plans.
     for statement in ["vacuum (analyze) sessions", "checkpoint"] {
         sqlx::raw_sql(statement).execute(&mut *connection).await.unwrap();
     }
