@@ -57,11 +57,12 @@ impl Sending {
         StoredPayload { subject, external_id }: StoredPayload,
         linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
-        let (destination, method, compared) = match look(directory, reads, lease, subject).await {
-            Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
-            Ok(Look::End(outcome)) => return outcome.into(),
-            Err(error) => return unreadable(error).into(),
-        };
+        let (destination, method, compared) =
+            match reads.while_visible(super::TABLES, look(directory, reads, lease, subject)).await {
+                Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
+                Ok(Look::End(outcome)) => return outcome.into(),
+                Err(error) => return unreadable(error).into(),
+            };
         let id = destination.id;
         let peer = match self.peer_of(&destination, lease) {
             Ok(peer) => peer,
@@ -264,7 +265,5 @@ async fn look(
         Ok(Look::Send(destination, method, Box::new(compared)))
     };
     let looked = looked.await;
-    let looked = reading.end(looked)?;
-    // Only now, because the read may have waited for the migration that adds a policy.
-    reads.require_visible(super::TABLES).await.map(|()| looked)
+    reading.end(looked)
 }

@@ -165,6 +165,7 @@ impl Provisioner<'_> {
         self.read_members(content.subject, link).await?;
         self.learn(Learnt::Has(content.subject, link.clone()));
         let (mut removes_by_value, mut was_sought, mut shown, mut refusal) = (false, false, None, None);
+        let (may_leave_out, mut has_refused_one) = (!self.waits_for_doubted(content), false);
         self.member_change = Some(MemberChange::new(content.subject, link, wanted.clone()));
         while let Some(change) = self.member_change.as_mut().and_then(|members| members.next(self.peer.quirk())) {
             let request = change.request(removes_by_value).to_string();
@@ -183,7 +184,6 @@ impl Provisioner<'_> {
                 (400 | 404 | 409 | 410 | 413 | 422 | 501, ids) if may_set_all || ids.len() > 1 => false,
                 _ => return Err(answer.outcome()),
             };
-            let mut is_left_out = false;
             let refused = match &*change.ids {
                 _ if is_done => None,
                 _ if take(&mut may_set_all) && self.set_members(content, link).await? => return Ok(true),
@@ -197,14 +197,14 @@ impl Provisioner<'_> {
                     match user.outcome() {
                         // A deleted user has no access, even if the group still lists her.
                         _ if is_gone(&user) && change.removes => None,
-                        // A failure would keep the group's later leavers in it.
-                        _ if is_gone(&user) => {
+                        // She counts as a member who was lost after she had joined. A failure would block later removals.
+                        _ if is_gone(&user) && may_leave_out && answer.status() < 500 => {
                             let (destination, group) = (self.destination.id, content.subject.id());
                             tracing::warn!(%destination, %group, "a group is sent without a member whom the destination has lost; `scim sync --read` restores her");
-                            is_left_out = true;
                             None
                         }
-                        retry @ Outcome::Retry { .. } => return Err(retry),
+                        _ if is_gone(&user) => Some(answer.outcome()),
+                        retry @ Outcome::Retry { .. } => Some(retry),
                         _ if finds_no_target(&answer) => Some(CONTRADICTED),
                         _ => Some(answer.outcome()),
                     }
@@ -218,17 +218,16 @@ impl Provisioner<'_> {
                     continue;
                 }
             };
-            // A refused member explains the refusals of larger requests, so they are no evidence of a limit.
-            if answer.outcome() != Outcome::Succeeded {
-                let Quirk { sets_no_members, adds_at_once, removes_at_once, .. } = Quirk::default();
-                self.peer
-                    .note_quirk(|quirk| *quirk = Quirk { sets_no_members, adds_at_once, removes_at_once, ..*quirk });
-            }
-            let is_refused = refused.is_some() || is_left_out;
-            self.member_change.iter_mut().for_each(|members| members.pass(is_refused));
+            has_refused_one |= answer.outcome() != Outcome::Succeeded;
+            self.member_change.iter_mut().for_each(|members| members.pass(refused.is_some()));
             self.learn(Learnt::Has(content.subject, link.clone()));
-            self.has_advanced |= !is_refused;
+            self.has_advanced |= refused.is_none();
             refusal = refused.or(refusal);
+        }
+        // A refused member explains the refusals of larger requests, so they are no evidence of a limit.
+        if has_refused_one {
+            let Quirk { sets_no_members, adds_at_once, removes_at_once, .. } = Quirk::default();
+            self.peer.note_quirk(|quirk| *quirk = Quirk { sets_no_members, adds_at_once, removes_at_once, ..*quirk });
         }
         refusal.map_or(Ok(true), Err)
     }

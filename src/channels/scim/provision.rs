@@ -114,7 +114,7 @@ impl Provisioner<'_> {
             link.missing.clone_from(&content.missing);
             self.learn(Learnt::Has(subject, link.clone()));
         }
-        let may_name_lost_member = content.has_doubted_members && self.age < LONGEST_FOR_MEMBERS;
+        let may_name_lost_member = self.waits_for_doubted(&content);
         let brought = match link {
             Some(link) if content.is_as_sent(&link) => Ok(()),
             Some(link) => self.update(content, link, true).await,
@@ -125,6 +125,11 @@ impl Provisioner<'_> {
             Err(Outcome::Failed { .. }) if may_name_lost_member => Err(self.wait(&WAITING_FOR_MEMBERS)),
             brought => brought,
         }
+    }
+
+    /// Whether a member whom the destination refuses may be restored soon, by her own delivery.
+    pub(super) fn waits_for_doubted(&self, content: &Content) -> bool {
+        content.has_doubted_members && self.age < LONGEST_FOR_MEMBERS
     }
 
     /// Creates the resource, unless the destination has it already.
@@ -223,7 +228,7 @@ impl Provisioner<'_> {
                 412 => return Err(Outcome::retry(Reason::Code(answer.status))),
                 // A value that the PATCH refers to may be gone, so send all attributes.
                 400 if link.is_known() && self.takes_patch().await? => link = link.distrusted(),
-                400 | 403 | 415 | 422 | 500 if tries_patch && self.may_change_method => {
+                400 | 403 | 415 | 422 if tries_patch && self.may_change_method => {
                     self.change_method(answer.outcome()).await?;
                 }
                 400 if content.has_more_emails() => content = content.with_one_email(),
@@ -438,11 +443,12 @@ impl Provisioner<'_> {
 
     /// Reads the wanted state and the link. No connection is held when it returns.
     pub(super) async fn read(&self, subject: Subject) -> Step<Compared> {
-        let mut reading = self.reads.connection().await.map_err(unreadable)?;
-        let connection = reading.get().map_err(unreadable)?;
-        let read = compare(connection, self.directory, self.destination.id, subject).await;
-        let read = reading.end(read).map_err(unreadable)?;
-        self.reads.require_visible(super::TABLES).await.map(|()| read).map_err(unreadable)
+        let read = async {
+            let mut reading = self.reads.connection().await?;
+            let read = compare(reading.get()?, self.directory, self.destination.id, subject).await;
+            reading.end(read)
+        };
+        self.reads.while_visible(super::TABLES, read).await.map_err(unreadable)
     }
 }
 

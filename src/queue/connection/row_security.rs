@@ -42,11 +42,22 @@ pub(crate) fn warn(hidden: &MissingRights) {
     let mut warned_at = WARNED_AT.lock().unwrap_or_else(PoisonError::into_inner);
     if warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS) {
         *warned_at = Some(Instant::now());
-        tracing::warn!("deliveries that need a hidden row wait, because {hidden}");
+        tracing::warn!("deliveries and cleanup that need a hidden row wait, because {hidden}");
     }
 }
 
 impl Reads {
+    /// Checks `tables` before and after the read, because a policy may come or go just then.
+    pub(crate) async fn while_visible<T>(
+        &self,
+        tables: &[&str],
+        read: impl Future<Output = Result<T, QueueError>>,
+    ) -> Result<T, QueueError> {
+        self.require_visible(tables).await?;
+        let found = read.await?;
+        self.require_visible(tables).await.map(|()| found)
+    }
+
     /// Fails if rows of `tables` can be hidden. Call it before a missing row counts as gone, while you hold no connection.
     pub(crate) async fn require_visible(&self, tables: &[&str]) -> Result<(), QueueError> {
         let mut reading = self.connection().await?;

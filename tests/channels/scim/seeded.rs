@@ -21,7 +21,7 @@ use support::sized;
 const STRANGER: &str = "stranger";
 
 enum Server {
-    Imitated(Mock),
+    Imitated(Box<Mock>),
     Real(ScimServer),
 }
 
@@ -262,7 +262,8 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
             0,
             "{context}"
         );
-        if let Server::Imitated(Mock { profile, .. }) = &destination.server
+        if let Server::Imitated(mock) = &destination.server
+            && let Mock { profile, .. } = &**mock
             && profile.declares_patch == Some(true)
             && profile.methods.contains(&"PATCH")
         {
@@ -280,7 +281,7 @@ fn seeds(count: u64) -> std::ops::RangeInclusive<u64> {
 #[tokio::test]
 async fn after_one_sync_each_common_receiver_equals_the_host() {
     for seed in seeds(sized(1, 20)) {
-        let servers = PROFILES.iter().map(|(name, profile)| (*name, Server::Imitated(Mock::new(*profile))));
+        let servers = PROFILES.iter().map(|(name, profile)| (*name, Server::Imitated(Mock::new(*profile).into())));
         run(seed, servers.collect(), Arc::new(WithMailNickname)).await;
     }
 }
@@ -290,7 +291,7 @@ async fn after_one_sync_each_common_receiver_equals_the_host() {
 async fn after_one_sync_a_server_with_any_habit_equals_the_host() {
     for seed in seeds(sized(1, 5)) {
         let habits = HABITS.iter().step_by(sized(6, 1));
-        let servers = habits.map(|(name, profile)| (*name, Server::Imitated(Mock::new(*profile))));
+        let servers = habits.map(|(name, profile)| (*name, Server::Imitated(Mock::new(*profile).into())));
         run(seed, servers.collect(), Arc::new(ReferenceDirectory)).await;
     }
 }
