@@ -165,9 +165,9 @@ impl Provisioner<'_> {
         self.read_members(content.subject, link).await?;
         self.learn(Learnt::Has(content.subject, link.clone()));
         let (mut removes_by_value, mut was_sought, mut shown, mut refusal) = (false, false, None, None);
-        let (may_leave_out, mut has_refused_one) = (!self.waits_for_doubted(content), false);
+        let (may_leave_out, mut sizes) = (!self.waits_for_doubted(content), self.peer.quirk());
         self.member_change = Some(MemberChange::new(content.subject, link, wanted.clone()));
-        while let Some(change) = self.member_change.as_mut().and_then(|members| members.next(self.peer.quirk())) {
+        while let Some(change) = self.member_change.as_mut().and_then(|members| members.next(sizes)) {
             let request = change.request(removes_by_value).to_string();
             let answer = self.change(Method::PATCH, content.subject, link, None, request).await?;
             if is_gone(&answer) && !replace(&mut was_sought, true) && !self.finds_group(content, link).await? {
@@ -197,14 +197,16 @@ impl Provisioner<'_> {
                     match user.outcome() {
                         // A deleted user has no access, even if the group still lists her.
                         _ if is_gone(&user) && change.removes => None,
-                        // She counts as a member who was lost after she had joined. A failure would block later removals.
+                        // The lost user counts as sent, because a failure would block later removals from the group.
                         _ if is_gone(&user) && may_leave_out && answer.status() < 500 => {
                             let (destination, group) = (self.destination.id, content.subject.id());
                             tracing::warn!(%destination, %group, "a group is sent without a member whom the destination has lost; `scim sync --read` restores her");
                             None
                         }
                         _ if is_gone(&user) => Some(answer.outcome()),
-                        retry @ Outcome::Retry { .. } => Some(retry),
+                        // A 500 may be about this user alone.
+                        retry @ Outcome::Retry { .. } if user.status() == 500 => Some(retry),
+                        retry @ Outcome::Retry { .. } => return Err(retry),
                         _ if finds_no_target(&answer) => Some(CONTRADICTED),
                         _ => Some(answer.outcome()),
                     }
@@ -215,19 +217,20 @@ impl Provisioner<'_> {
                         true => quirk.removes_at_once = fewer,
                         false => quirk.adds_at_once = fewer,
                     });
+                    *(if change.removes { &mut sizes.removes_at_once } else { &mut sizes.adds_at_once }) = fewer;
                     continue;
                 }
             };
-            has_refused_one |= answer.outcome() != Outcome::Succeeded;
+            // A refused member explains the refusals of larger requests, so later attempts need not keep them small.
+            if answer.outcome() != Outcome::Succeeded {
+                let Quirk { sets_no_members, adds_at_once, removes_at_once, .. } = Quirk::default();
+                self.peer
+                    .note_quirk(|quirk| *quirk = Quirk { sets_no_members, adds_at_once, removes_at_once, ..*quirk });
+            }
             self.member_change.iter_mut().for_each(|members| members.pass(refused.is_some()));
             self.learn(Learnt::Has(content.subject, link.clone()));
             self.has_advanced |= refused.is_none();
             refusal = refused.or(refusal);
-        }
-        // A refused member explains the refusals of larger requests, so they are no evidence of a limit.
-        if has_refused_one {
-            let Quirk { sets_no_members, adds_at_once, removes_at_once, .. } = Quirk::default();
-            self.peer.note_quirk(|quirk| *quirk = Quirk { sets_no_members, adds_at_once, removes_at_once, ..*quirk });
         }
         refusal.map_or(Ok(true), Err)
     }

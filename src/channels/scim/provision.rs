@@ -228,7 +228,9 @@ impl Provisioner<'_> {
                 412 => return Err(Outcome::retry(Reason::Code(answer.status))),
                 // A value that the PATCH refers to may be gone, so send all attributes.
                 400 if link.is_known() && self.takes_patch().await? => link = link.distrusted(),
-                400 | 403 | 415 | 422 if tries_patch && self.may_change_method => {
+                status @ (400 | 403 | 415 | 422 | 500)
+                    if tries_patch && self.may_change_method && (status < 500 || self.is_repeated) =>
+                {
                     self.change_method(answer.outcome()).await?;
                 }
                 400 if content.has_more_emails() => content = content.with_one_email(),

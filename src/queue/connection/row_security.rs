@@ -11,7 +11,7 @@ use super::rights::MissingRights;
 
 const BETWEEN_WARNINGS: Duration = Duration::from_secs(60);
 
-/// Names the first of Postrider's `tables` in which row security can hide rows from this role. An empty list stands for all that the
+/// Names the first of Postrider's `tables` whose policies can hide rows from this role. An empty list stands for all that the
 /// role must read.
 ///
 /// No role can count the rows that it does not see. So the policies are tried on invented rows: with and without nulls, and with each
@@ -42,7 +42,7 @@ pub(crate) fn warn(hidden: &MissingRights) {
     let mut warned_at = WARNED_AT.lock().unwrap_or_else(PoisonError::into_inner);
     if warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS) {
         *warned_at = Some(Instant::now());
-        tracing::warn!("deliveries and cleanup that need a hidden row wait, because {hidden}");
+        tracing::warn!("some deliveries and cleanup wait, because {hidden}");
     }
 }
 

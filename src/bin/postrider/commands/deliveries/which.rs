@@ -75,7 +75,7 @@ pub(crate) struct PeriodArguments {
     until: Option<Typed<Moment>>,
 }
 
-/// What a filter is used for.
+/// The use of a filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     List,
