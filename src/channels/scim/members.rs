@@ -204,9 +204,9 @@ impl Provisioner<'_> {
                             None
                         }
                         _ if is_gone(&user) => Some(answer.outcome()),
-                        // A 500 may be about this user alone.
-                        retry @ Outcome::Retry { .. } if user.status() == 500 => Some(retry),
-                        retry @ Outcome::Retry { .. } => return Err(retry),
+                        retry @ Outcome::Retry { .. } if matches!(user.status(), 401 | 429 | 503) => return Err(retry),
+                        // Another error may be about this user alone.
+                        retry @ Outcome::Retry { .. } => Some(retry),
                         _ if finds_no_target(&answer) => Some(CONTRADICTED),
                         _ => Some(answer.outcome()),
                     }

@@ -273,9 +273,11 @@ impl Provisioner<'_> {
             return Box::pin(self.update(content, link.distrusted(), may_create)).await;
         }
         let is_there = brought.map_err(|outcome| earlier(self.refusal, outcome))?;
-        // An answer about one member says nothing about the method for other resources.
+        // Neither an answer about one member nor a 500 says anything about the method for other resources.
+        let is_error =
+            |why: &Outcome| matches!(why, Outcome::Retry { reason: Reason::Code(code), .. } if code.get() == 500);
         if let (Some(_), Some(patches)) =
-            (self.refusal.take().filter(|why| *why != CONTRADICTED), self.destination.patches)
+            (self.refusal.take().filter(|why| *why != CONTRADICTED && !is_error(why)), self.destination.patches)
         {
             self.note_patches(patches);
             if let Subject::User(_) = subject {
