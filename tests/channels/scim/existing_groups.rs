@@ -21,7 +21,7 @@ const RENAME: &str = "update postrider_identity.accounts set handle = 'ida' wher
 const DISABLE: &str = "update postrider_identity.accounts set state = 'disabled' where id = $1";
 const ENABLE: &str = "update postrider_identity.accounts set state = 'active' where id = $1";
 
-/// The destination has the accounts `m1` to `mN`. Its group has all but the first, and the host's all but the last.
+/// The destination has the accounts `m1` to `mN`. The group there lacks the first account, and the host's group lacks the last.
 async fn with_existing_group(profile: Profile, size: usize) -> (Imitated, Vec<String>) {
     let site = Imitated::new(profile).await;
     let names: Vec<String> = (1..=size).map(|n| format!("m{n:04}")).collect();

@@ -1,5 +1,5 @@
-//! No statement's cost follows history. The same work is done beside some finished deliveries and beside ten times as many,
-//! and the buffers of each statement are compared, also of those inside functions.
+//! No statement's cost follows history. The test works beside some finished deliveries, and again beside ten times as many.
+//! It compares the buffers of each statement, also of those inside functions.
 //!
 //! The test has a server of its own, because it needs pg_stat_statements and must decide which snapshots are open.
 
