@@ -297,6 +297,20 @@ class Clone(unittest.TestCase):
         project.types('npm install --prefix . --ignore-scripts "git+$REPO"')
         self.uses(project)
 
+    def installs_with(self, name: str, version: str) -> None:
+        project, tools = Project(name), HOME / f"tools-of-{name}"
+        project.saves("package.json", "{}")
+        project.types(f"npm install --prefix {tools} {name}@{version}")
+        # With its own HOME, the tool starts with an empty store and leaves nothing behind.
+        project.types(f'HOME={tools} {tools}/node_modules/.bin/{name} add "git+$REPO"')
+        self.uses(project)
+
+    def test_pnpm_installs_the_git_url(self) -> None:
+        self.installs_with("pnpm", "12.31.0")
+
+    def test_bun_installs_the_git_url(self) -> None:
+        self.installs_with("bun", "1.5.0")
+
     def test_a_tarball_from_npm_pack_installs_without_scripts(self) -> None:
         project = Project("tarball")
         project.types('git clone --quiet "$REPO" clone && cd clone && npm pack')
