@@ -113,8 +113,8 @@ test-postgres test-postgres-18: prerequisites peers
 # Packages the crates of the last commit. From the packages and from a git URL alike, outside the checkout, it installs
 # the program and builds the README's example, and each must deliver. So must the program in each file of `make dist`, and
 # in the quick starts. It needs micromamba, mamba or conda for glibc 2.28. `make test-dist` runs only that second half.
-.PHONY: test-dist test-libraries
-test-install: prerequisites test-dist test-libraries
+.PHONY: test-dist test-libraries test-released-packages
+test-install: prerequisites test-dist test-libraries test-released-packages
 	scripts/with-postgres.sh python3 tests/install/run.py
 test-dist: prerequisites peers dist
 	@scripts/install-old-glibc.sh
@@ -128,6 +128,12 @@ test-libraries: prerequisites peers
 	scripts/with-postgres.sh python3 -B tests/install/libraries.py $(or $(PROGRAM),target/debug/postrider)
 	TEST_PROGRAM="$(or $(PROGRAM),target/debug/postrider)" \
 		target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py --from-git
+
+# Another part of test-install. It takes the packages of earlier releases from git, and runs their own tests on today's schema.
+# PROGRAM=FILE takes a program that is already built.
+test-released-packages: prerequisites peers
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
+	scripts/with-postgres.sh python3 -B tests/install/released_packages.py $(or $(PROGRAM),target/debug/postrider)
 
 # Installs and upgrades the Helm chart against a Kubernetes API server, and runs its pods as processes. It needs micromamba,
 # mamba or conda, and promtool. It builds the program as `make test` does, so that nothing is compiled twice. PROGRAM=FILE

@@ -1,0 +1,178 @@
+"""Runs the Python and Node.js packages of earlier releases, with their own tests, on the schema of PROGRAM.
+
+The tests also get PROGRAM for `serve` and `dev`. Python runs with the newest libraries only.
+
+usage: released_packages.py PROGRAM [COMMIT...]
+"""
+
+import os
+import re
+import secrets
+import socketserver
+import subprocess
+import sys
+import tempfile
+import threading
+from dataclasses import dataclass
+from pathlib import Path
+
+from run import ROOT, new_database
+
+PEERS = ROOT / "target/peers"
+PATIENCE = 900
+# The folder of each release's tests.
+RELEASES = {"5d12e26c": "tests/channels/interop/packages", "bf0734d": "tests/interop/packages"}
+
+
+@dataclass
+class Excepted:
+    """Tests that expect a result that a later release has corrected.
+
+    They run with the corrected expectation, so they fail if the old result returns. Skipping them would hide their
+    other checks, and one test of try_tarball.py leaves mail behind for the next if it stops early.
+    """
+
+    tests: list[str]
+    reason: str
+    # Each has the name of a file, a text that occurs once in that file, and its replacement.
+    edits: list[tuple[str, str, str]]
+
+
+LANGUAGES = '{"template": "join", "fields": {"name": "Ada"}, "language": "de-CH,en;q=0.5"}'
+EXCEPTED = {
+    "5d12e26c": [
+        Excepted(
+            ["try_tarball.py: test_own_templates_follow_the_language_of_the_browser"],
+            "A browser's second language counts only if the language of the default templates is named.",
+            [("try_tarball.py", '[f"Grüezi {kind}" for', '[f"Hello {kind}" for')],
+        ),
+    ],
+    "bf0734d": [
+        Excepted(
+            [
+                "python_content.py: test_ten_megabytes_are_recorded_and_read_back_sealed_or_not",
+                "content.test.ts: ten megabytes are recorded and read back, sealed or not",
+            ],
+            "Large mail stays in `email`. In `announcement`, cancelling a newsletter erased it.",
+            [(file, '"7", "announcement"', '"7", "email"') for file in ("python_content.py", "content.test.ts")],
+        ),
+        Excepted(
+            [
+                "python_verdicts.py: test_sealed_and_unsealed_content_get_the_verdicts_of_the_vectors",
+                "content.test.ts: sealed and unsealed content get the verdicts of the vectors",
+            ],
+            "Unsealed mail takes a whole Accept-Language header as its language. 0.3.0 refused it.",
+            [
+                ("mail_verdicts.json", f",\n    {LANGUAGES}", ""),
+                ("mail_verdicts.json", '"accepted": [', f'"accepted": [{LANGUAGES},'),
+            ],
+        ),
+    ],
+}
+
+
+def output(*command: str | Path) -> bytes:
+    return subprocess.run(command, check=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE).stdout
+
+
+def start_relay(maildir: Path) -> str:
+    """Saves one file for each recipient, as the Postfix of the Rust tests does. Returns the relay's URL."""
+
+    class Session(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            self.wfile.write(b"220 relay\r\n")
+            recipients: list[bytes] = []
+            for line in self.rfile:
+                if line.startswith(b"MAIL"):
+                    recipients = []
+                elif line.startswith(b"RCPT"):
+                    recipients.append(re.split(b"[<>]", line)[1])
+                elif line.startswith(b"DATA"):
+                    self.wfile.write(b"354 go on\r\n")
+                    self.save(recipients)
+                self.wfile.write(b"221 bye\r\n" if line.startswith(b"QUIT") else b"250 ok\r\n")
+
+        def save(self, recipients: list[bytes]) -> None:
+            mail = b""
+            for line in self.rfile:
+                if line == b".\r\n":
+                    break
+                mail += line.removeprefix(b".").replace(b"\r\n", b"\n")
+            for address in recipients:
+                (maildir / secrets.token_hex(8)).write_bytes(b"Delivered-To: %s\n%s" % (address, mail))
+
+    maildir.mkdir()
+    server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Session)
+    server.daemon_threads = True
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"smtp+plain://127.0.0.1:{server.server_address[1]}"
+
+
+def unpack(commit: str, folder: Path) -> None:
+    """Takes the whole commit, because its tests also read its manual and its test data."""
+    folder.mkdir()
+    subprocess.run(["tar", "-x", "-C", folder], input=output("git", "-C", ROOT, "archive", commit), check=True)
+    (folder / "target").symlink_to(ROOT / "target")
+    # The build of bf0734d takes its version from the program. It takes Django's SQL from there too, so that is today's.
+    build = folder / "scripts/build-packages.sh"
+    build.write_text(build.read_text().replace('"$program" --version', "echo postrider 0.3.0"))
+    for excepted in EXCEPTED[commit]:
+        for name, old, new in excepted.edits:
+            [file] = (folder / "tests").rglob(name)
+            assert file.read_text().count(old) == 1, f"{name} of {commit} must have {old} once"
+            file.write_text(file.read_text().replace(old, new))
+        for test in excepted.tests:
+            print(f"{commit}, excepted: {test}\n    {excepted.reason}", flush=True)
+
+
+def passes(program: Path, command: list[str | Path], folder: Path) -> bool:
+    """Runs a suite with the variables that tests/channels/interop/packages.rs sets."""
+    folder.mkdir()
+    key, roots = folder / "server.key", folder / "roots.pem"
+    request = "req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=server"
+    request += " -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
+    subprocess.run(["openssl", *request.split(), "-keyout", key, "-out", roots], check=True, capture_output=True)
+    (folder / "server.pem").write_text(key.read_text() + roots.read_text())
+    variables = {
+        "DATABASE_URL": new_database(folder.name),
+        "POSTRIDER_NAME_SERVER": "127.0.0.1:9",
+        "TEST_MAILDIR": str(folder / "mail"),
+        "TEST_PEERS": str(PEERS),
+        "TEST_PG_DUMP": output(ROOT / "scripts/find-postgres.sh").decode().strip() + "/pg_dump",
+        "TEST_PROGRAM": str(program),
+        "TEST_RELAY": start_relay(folder / "mail"),
+        "TEST_ROOTS": str(roots),
+    }
+    done = subprocess.run(
+        [PEERS / "bin/python", *command],
+        cwd=folder,
+        env=os.environ | variables,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=PATIENCE,
+    )
+    counts = re.findall(r"^Ran ([1-9]\d*) tests? in", done.stdout, re.MULTILINE)
+    has_passed = done.returncode == 0 and bool(counts)
+    result = f"{' + '.join(counts)} tests passed" if has_passed else f"failed\n{done.stdout}"
+    print(f"{folder.name}: {result}", flush=True)
+    return has_passed
+
+
+def main(program: Path, commits: list[str]) -> bool:
+    # Every new database copies template1, also the one that Django's test runner creates.
+    template = os.environ["POSTRIDER_TEST_DATABASE_URL"].replace("/postgres?", "/template1?")
+    output(program, "migrate", "--database-url", template)
+    results = []
+    with tempfile.TemporaryDirectory() as scratch:
+        for commit in commits:
+            unpack(commit, Path(scratch, commit))
+            tests = Path(scratch, commit, RELEASES[commit])
+            results.append(passes(program, [tests / "try_wheel.py", "newest"], Path(scratch, f"python_{commit}")))
+            results.append(passes(program, [tests / "try_tarball.py"], Path(scratch, f"node_{commit}")))
+    return all(results)
+
+
+if __name__ == "__main__":
+    sys.exit(not main(Path(sys.argv[1]).resolve(), sys.argv[2:] or list(RELEASES)))
