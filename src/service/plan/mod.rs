@@ -3,6 +3,8 @@
 pub mod custom_mail;
 pub(super) mod engine;
 pub(super) mod mail;
+#[cfg(test)]
+mod released;
 mod scim;
 pub(super) mod ssf;
 pub mod webhooks;

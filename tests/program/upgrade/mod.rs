@@ -10,7 +10,8 @@
 //! * `NAME.names`, what its users may have written into scripts, rules and dashboards ([`names`]),
 //! * `NAME.api`, the public interface of both crates, without hidden items, which `make api` compares,
 //! * `NAME.openapi`, `NAME.python` and `NAME.node`, the HTTP API ([`openapi`]) and the public names of the packages, if it
-//!   has them. `make api` compares these too.
+//!   has them. `make api` compares these too,
+//! * `NAME.values.yaml`, the defaults of its Helm chart, if it has one, for `tests/chart/released.py`.
 //!
 //! `tests/data/unreleased` lists the public items that no release has yet. A release adds its own files with the code
 //! that it is made of:
@@ -20,7 +21,8 @@
 //! POSTRIDER_KEEP_RELEASE=NAME scripts/with-postgres.sh cargo test --bin postrider --test program -- a_database_in_use the_names_of
 //! ```
 //!
-//! The statements are copied from the source and the manual by hand.
+//! The statements and the chart's defaults are copied from the source and the manual by hand. Each new flag of `serve` needs a
+//! row with its effect in `src/service/plan/released.rs`.
 
 mod carried_over;
 mod dump;
@@ -35,6 +37,7 @@ mod past;
 mod receivers;
 mod rolling;
 mod secrets;
+mod settings;
 mod under_load;
 mod world;
 
