@@ -7,7 +7,8 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::destinations::destination;
-use super::doubts::groups_doubting;
+use super::doubts::{doubt_everything, groups_doubting};
+use super::links::owners_of;
 use super::order::new_deliveries;
 use super::subject::Subject;
 use super::synchronise::SynchronisationRequested;
@@ -20,12 +21,13 @@ use crate::queue::record::insert::{NewEvent, insert};
 
 /// Finds the groups that lack `subject`, if it is an account, or doubt the membership of one of the remote ids `doubted`.
 /// If it is a group, finds the group itself if a member that it lacks has arrived. Returns an effect that records a
-/// delivery for each, unless one waits already.
+/// delivery for each, unless one waits already. Users with the remote ids `lost` get one too, which creates them again.
 pub(super) async fn refresh_groups(
     connection: &mut PgConnection,
     id: DestinationId,
     subject: Subject,
     doubted: &[&str],
+    lost: &[String],
 ) -> Result<Option<Effect>, sqlx::Error> {
     let select = match subject {
         Subject::User(_) => {
@@ -44,38 +46,48 @@ pub(super) async fn refresh_groups(
     for remote_id in doubted {
         groups.extend(groups_doubting(&mut *connection, id, remote_id).await?);
     }
-    Ok((!groups.is_empty()).then(|| {
+    let mut subjects: Vec<Subject> = Vec::new();
+    if !lost.is_empty() {
+        let lost: Vec<&str> = lost.iter().map(String::as_str).collect();
+        subjects.extend(owners_of(&mut *connection, id, "user", &lost).await?.into_values());
+        doubt_everything(connection, id, &subjects).await?;
+    }
+    subjects.extend(groups.into_iter().map(|group| Subject::of("group", group)));
+    Ok((!subjects.is_empty()).then(|| {
         Effect::new(move |connection| {
-            let groups = groups.clone();
-            Box::pin(async move { Ok(request(connection, id, groups).await?) })
+            let subjects = subjects.clone();
+            Box::pin(async move { Ok(request(connection, id, subjects).await?) })
         })
     }))
 }
 
 /// Records the event as a [`Recorder`](crate::host::recorder::Recorder) does.
-async fn request(connection: &mut PgConnection, id: DestinationId, mut groups: Vec<Uuid>) -> Result<(), sqlx::Error> {
+async fn request(
+    connection: &mut PgConnection,
+    id: DestinationId,
+    mut subjects: Vec<Subject>,
+) -> Result<(), sqlx::Error> {
     let waiting: Vec<Uuid> = sqlx::query_scalar(
         "select d.subject::uuid from postrider.deliveries d
           where d.channel = 'scim' and d.status = 'pending' and d.owner = $1 and d.subject = any ($2)
             and d.claim_token is null",
     )
     .bind(id.to_string())
-    .bind(groups.iter().map(Uuid::to_string).collect::<Vec<_>>())
+    .bind(subjects.iter().map(|subject| subject.id().to_string()).collect::<Vec<_>>())
     .persistent(false)
     .fetch_all(&mut *connection)
     .await?;
-    groups.sort_unstable();
-    groups.dedup();
-    groups.retain(|group| !waiting.contains(group));
+    subjects.sort_unstable_by_key(|subject| subject.id());
+    subjects.dedup();
+    subjects.retain(|subject| !waiting.contains(&subject.id()));
     let Some(destination) = destination(&mut *connection, id).await? else { return Ok(()) };
-    if groups.is_empty() {
+    if subjects.is_empty() {
         return Ok(());
     }
     let unfit = |error: RecordError| match error {
         RecordError::Database(error) => error,
         error => sqlx::Error::Encode(Box::new(error)),
     };
-    let subjects = groups.into_iter().map(|group| Subject::of("group", group)).collect();
     let event = SynchronisationRequested { destination: id, subjects };
     let payload = json_text("event", &event).map_err(|error| unfit(error.into()))?;
     let channel = names::named(names::SCIM);

@@ -91,6 +91,7 @@ impl Sending {
             has_arrived: false,
             may_lack_address: false,
             lost: Vec::new(),
+            left_out: Vec::new(),
             may_be_disabled,
         };
         // End the attempt before the engine does. The facts learnt so far are then written, so that a slow destination is
@@ -123,7 +124,12 @@ impl Sending {
             provisioner.learn(Learnt::Has(subject, link.changed_there(None)));
         }
         provisioner.note_members(None);
-        let Provisioner { learnt, has_arrived, lost, may_be_disabled, peer, .. } = provisioner;
+        let Provisioner { learnt, has_arrived, lost, mut left_out, may_be_disabled, peer, .. } = provisioner;
+        // A restored user puts her memberships in doubt. To restore her again could go on for ever, without any wait.
+        if !left_out.is_empty() && heeded.members > 0 && lease.attempt == 1 {
+            tracing::warn!(destination = %id, group = %subject.id(), "a group is sent without a member whom the destination has lost; `scim sync --read` restores her");
+            left_out.clear();
+        }
         let has_succeeded = outcome == Outcome::Succeeded;
         // An earlier attempt may have sent the change.
         let is_unsent = has_succeeded && lease.attempt == 1 && !peer.was_asked.into_inner();
@@ -143,8 +149,8 @@ impl Sending {
             // the writing of its facts and the search for groups.
             Subject::User(_) => has_arrived || !doubted.is_empty() || (has_succeeded && lease.attempt > 1),
             Subject::Group(_) => {
-                has_succeeded
-                    && learnt.iter().any(|one| matches!(one, Learnt::Has(_, link) if !link.missing.is_empty()))
+                let lacks_members = |one: &Learnt| matches!(one, Learnt::Has(_, link) if !link.missing.is_empty());
+                !left_out.is_empty() || (has_succeeded && learnt.iter().any(lacks_members))
             }
         };
         if learnt.is_empty() && !concerns_groups {
@@ -161,7 +167,7 @@ impl Sending {
                 write_all(&mut *connection, lease, id, &learnt, heeded).await?;
                 doubted.extend(enabled.filter(|_| !may_be_disabled && lease.attempt > 1));
                 match concerns_groups {
-                    true => refresh_groups(connection, id, subject, &doubted).await,
+                    true => refresh_groups(connection, id, subject, &doubted, &left_out).await,
                     false => Ok(None),
                 }
             };

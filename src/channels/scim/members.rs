@@ -197,16 +197,16 @@ impl Provisioner<'_> {
                     match user.outcome() {
                         // A deleted user has no access, even if the group still lists her.
                         _ if is_gone(&user) && change.removes => None,
-                        // The lost user counts as sent, because a failure would block later removals from the group.
+                        // A failure would block later removals from the group. The user's own delivery restores her instead.
                         _ if is_gone(&user) && may_leave_out && answer.status() < 500 => {
-                            let (destination, group) = (self.destination.id, content.subject.id());
-                            tracing::warn!(%destination, %group, "a group is sent without a member whom the destination has lost; `scim sync --read` restores her");
+                            self.left_out.push(id.clone());
                             None
                         }
                         _ if is_gone(&user) => Some(answer.outcome()),
-                        retry @ Outcome::Retry { .. } if matches!(user.status(), 401 | 429 | 503) => return Err(retry),
-                        // Another error may be about this user alone.
-                        retry @ Outcome::Retry { .. } => Some(retry),
+                        retry @ Outcome::Retry { not_before: Some(_), .. } => return Err(retry),
+                        retry @ Outcome::Retry { .. } if matches!(user.status(), 429 | 503) => return Err(retry),
+                        // Another error may be about this user alone. A 501 would be taken for a refusal of PATCH.
+                        retry @ Outcome::Retry { .. } if user.status() != 501 => Some(retry),
                         _ if finds_no_target(&answer) => Some(CONTRADICTED),
                         _ => Some(answer.outcome()),
                     }
@@ -223,15 +223,15 @@ impl Provisioner<'_> {
             };
             // A refused member explains the refusals of larger requests, so later attempts need not keep them small.
             if answer.outcome() != Outcome::Succeeded {
-                let Quirk { sets_no_members, adds_at_once, removes_at_once, .. } = Quirk::default();
-                self.peer
-                    .note_quirk(|quirk| *quirk = Quirk { sets_no_members, adds_at_once, removes_at_once, ..*quirk });
+                self.peer.note_quirk(Quirk::forget_limits);
             }
             self.member_change.iter_mut().for_each(|members| members.pass(refused.is_some()));
             self.learn(Learnt::Has(content.subject, link.clone()));
             self.has_advanced |= refused.is_none();
             refusal = refused.or(refusal);
         }
+        // The limits may come from a member whose refusal ended an earlier attempt, so they end with the change.
+        self.peer.note_quirk(Quirk::forget_limits);
         refusal.map_or(Ok(true), Err)
     }
 

@@ -74,6 +74,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) may_lack_address: bool,
     /// The remote ids of accounts that the destination has lost.
     pub(super) lost: Vec<String>,
+    /// The remote ids of joiners that the group was sent without, because the destination has lost them.
+    pub(super) left_out: Vec<String>,
     /// Whether the account may have been disabled at the destination before this attempt.
     pub(super) may_be_disabled: bool,
 }

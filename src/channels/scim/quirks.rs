@@ -35,6 +35,12 @@ impl Quirk {
     pub(super) fn declares_nothing(&self) -> bool {
         self.undeclared_at.is_some_and(|asked| asked.elapsed() < UNDECLARED_FOR)
     }
+
+    /// Forgets which changes of members were refused.
+    pub(super) fn forget_limits(&mut self) {
+        let Self { sets_no_members, adds_at_once, removes_at_once, .. } = Self::default();
+        *self = Self { sets_no_members, adds_at_once, removes_at_once, ..*self };
+    }
 }
 
 impl Default for Quirk {

@@ -1,7 +1,9 @@
 //! After a refused change of members, the destination's own state decides what happens next.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use postrider::identity::AccountId;
 use postrider::scim::{destination, pause_destination};
 use serde_json::{Value, json};
 
@@ -128,7 +130,7 @@ async fn a_group_that_is_gone_is_created_again_by_a_change_of_members() {
 }
 
 #[tokio::test]
-async fn a_new_member_who_is_not_found_keeps_no_other_out_and_teaches_no_limit() {
+async fn a_new_member_who_is_not_found_is_created_again_and_teaches_no_limit() {
     let site = Imitated::new(STRICT).await;
     let (([ada, ben, eve], staff), world) = (site.staff().await, &site.world);
     let zoe = world.account("zoe").await;
@@ -138,10 +140,10 @@ async fn a_new_member_who_is_not_found_keeps_no_other_out_and_teaches_no_limit()
     let subsystem = world.start().await;
     world.settled().await;
     assert_eq!((failures(&site).await, puts(&site)), (vec![], 0));
-    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "zoe"]);
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve", "zoe"]);
     world.leave(staff, zoe).await;
     world.settled().await;
-    assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve"]);
     site.front.requests();
 
     hold(&site, true).await;
@@ -151,6 +153,80 @@ async fn a_new_member_who_is_not_found_keeps_no_other_out_and_teaches_no_limit()
     world.settled().await;
     assert_eq!(site.front.lines().iter().filter(|line| line.starts_with("PATCH")).count(), 1);
     subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_new_member_whom_the_destination_keeps_losing_is_created_again_only_once() {
+    let mock = Mock::new(STRICT);
+    let (Behind::Script(script), there) = (mock.behind(), mock.clone()) else { panic!("a script") };
+    let answer = move |request: &Request| {
+        let answer = script(request);
+        there.named("eve")["id"].as_str().inspect(|id| there.delete("Users", id));
+        answer
+    };
+    let site = Imitated::behind(Behind::Script(Arc::new(answer)), mock).await;
+    let (([_, _, eve], staff), world) = (site.staff().await, &site.world);
+    world.join(staff, eve).await;
+    world.deliver().await;
+    assert_eq!(site.front.lines().iter().filter(|line| *line == "POST /v2/Users").count(), 1);
+}
+
+/// Eve and Zoe join. The destination lacks Eve until it has answered the question for her with `head`.
+async fn with_unreadable_joiner(head: &'static str) -> (Imitated, [AccountId; 3]) {
+    let (mock, was_asked) = (Mock::new(STRICT), AtomicBool::new(false));
+    let (Behind::Script(script), there) = (mock.behind(), mock.clone()) else { panic!("a script") };
+    let answer = move |request: &Request| {
+        let id = request.target.strip_prefix("/v2/Users/").and_then(|id| id.split('?').next());
+        match id.filter(|_| request.method == "GET" && !was_asked.swap(true, Ordering::Relaxed)) {
+            Some(id) => {
+                there.add_user(id);
+                (head.into(), String::new())
+            }
+            None => script(request),
+        }
+    };
+    let site = Imitated::behind(Behind::Script(Arc::new(answer)), mock).await;
+    let ((accounts, staff), world) = (site.staff().await, &site.world);
+    let zoe = world.account("zoe").await;
+    world.deliver().await;
+    delete(&site, "Users", "eve");
+    assert!(world.join(staff, accounts[2]).await && world.join(staff, zoe).await);
+    site.front.requests();
+    (site, accounts)
+}
+
+#[tokio::test]
+async fn a_size_limit_ends_with_the_change_even_if_an_attempt_ends_at_the_refused_member() {
+    let (site, [ada, ben, _]) = with_unreadable_joiner("503 Service Unavailable").await;
+    let (world, subsystem) = (&site.world, site.world.start().await);
+    world.settled().await;
+    hold(&site, true).await;
+    let crew = world.group("Crew").await;
+    assert!(world.join(crew, ada).await && world.join(crew, ben).await);
+    site.front.requests();
+    hold(&site, false).await;
+    world.settled().await;
+    assert_eq!(site.front.lines().iter().filter(|line| line.starts_with("PATCH")).count(), 1);
+    subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_user_who_cannot_be_read_ends_the_attempt_only_if_the_destination_asks_for_a_pause() {
+    for (head, goes_on) in [("502 Bad Gateway", true), ("403 Forbidden\r\nretry-after: 1", false)] {
+        let (site, _) = with_unreadable_joiner(head).await;
+        site.world.deliver().await;
+        let requests = site.front.requests();
+        let read = requests.iter().position(|request| request.target.starts_with("/v2/Users/")).unwrap();
+        let adds_zoe = requests[read + 1].body["Operations"][0]["value"] == site.users(&["zoe"]);
+        assert_eq!((adds_zoe, site.mock.members("Staff").len()), (goes_on, 4), "{head}");
+    }
+}
+
+#[tokio::test]
+async fn a_501_to_the_reading_of_a_user_stores_no_method() {
+    let (site, _) = with_unreadable_joiner("501 Not Implemented").await;
+    site.world.deliver().await;
+    assert_eq!(stored_patches(&site).await, Some(true));
 }
 
 /// Release 0.4.0 has stored PUT after a 404 about a member.
