@@ -14,15 +14,15 @@ const BETWEEN_WARNINGS: Duration = Duration::from_secs(60);
 /// Names the first of Postrider's `tables` whose policies can hide rows from this role. An empty list stands for all that the
 /// role must read.
 ///
-/// No role can count the rows that it does not see. So the policies are tried on invented rows: with and without nulls, and with each
-/// text that a policy names.
+/// No role can count the rows that it does not see. So the policies must be true whatever a row contains.
 pub(crate) async fn hidden(
     connection: &mut PgConnection,
     tables: &[&str],
 ) -> Result<Option<MissingRights>, sqlx::Error> {
-    let secured: Vec<(String, String, String)> =
+    let secured: Vec<(String, String, String, Vec<String>, Vec<String>)> =
         sqlx::query_as(include_str!("row_security.sql")).bind(tables).fetch_all(&mut *connection).await?;
-    for (table, role, test) in secured {
+    for (table, role, rule, names, never_null) in secured {
+        let test = format!("select ({}) is true", Row { names, never_null }.for_all(&rule));
         // A policy may fail without a setting that only the host's sessions have.
         if !matches!(
             sqlx::query_scalar(AssertSqlSafe(test)).persistent(false).fetch_one(&mut *connection).await,
@@ -34,6 +34,87 @@ pub(crate) async fn hidden(
         }
     }
     Ok(None)
+}
+
+/// The row that a policy judges.
+struct Row {
+    /// The table's name and its columns.
+    names: Vec<String>,
+    never_null: Vec<String>,
+}
+
+impl Row {
+    /// Returns a condition without the row that is true only if `rule` is true for every row. `rule` is as PostgreSQL prints
+    /// it, with parentheses around each operation.
+    fn for_all(&self, rule: &str) -> String {
+        if !self.is_named_in(rule) {
+            return rule.to_owned();
+        }
+        let inner = between(rule, "(", ")").unwrap_or_default();
+        for operator in ["OR", "AND"] {
+            if let parts @ [_, _, ..] = &split(inner, operator)[..] {
+                let parts: Vec<_> = parts.iter().map(|part| self.for_all(part)).collect();
+                return format!("({})", parts.join(&format!(" {operator} ")));
+            }
+        }
+        self.of_case(rule).or_else(|| self.of_default(inner)).unwrap_or_else(|| "false".to_owned())
+    }
+
+    /// Handles `CASE WHEN current_user = 'shop' THEN owner = 'shop' ELSE true END`.
+    fn of_case(&self, rule: &str) -> Option<String> {
+        let [when, branches] = split(between(between(rule, "CASE", "END")?, "WHEN", "")?, "THEN")[..] else {
+            return None;
+        };
+        let [then, otherwise] = split(branches, "ELSE")[..] else { return None };
+        let (then, otherwise) = (self.for_all(then), self.for_all(otherwise));
+        (!self.is_named_in(when)).then(|| format!("case when {when} then {then} else {otherwise} end"))
+    }
+
+    /// Handles `owner = COALESCE(current_setting('app.owner', true), owner)`.
+    fn of_default(&self, comparison: &str) -> Option<String> {
+        let [left, right] = split(comparison, "=")[..] else { return None };
+        let setting = |column: &str, other| {
+            let setting = between(other, "COALESCE(", &format!(", {column})"))?;
+            let is_certain = self.never_null.iter().any(|name| name == column) && !self.is_named_in(setting);
+            is_certain.then(|| format!("(coalesce({setting}) is null)"))
+        };
+        setting(left, right).or_else(|| setting(right, left))
+    }
+
+    /// A word behind `.` or `::` is another table's column or a type. If a name is missed here, the condition fails.
+    fn is_named_in(&self, rule: &str) -> bool {
+        let code = rule.split('\'').step_by(2);
+        let words = code.flat_map(|code| code.split(|c: char| !c.is_alphanumeric() && !"_.:".contains(c)));
+        words.filter_map(|word| word.split(['.', ':']).next()).any(|word| self.names.iter().any(|name| name == word))
+    }
+}
+
+fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
+    text.trim().strip_prefix(start)?.strip_suffix(end)
+}
+
+/// Splits `text` at each `word` that stands outside parentheses and quotes.
+fn split<'a>(text: &'a str, word: &str) -> Vec<&'a str> {
+    let (mut parts, mut from, mut depth, mut quote) = (Vec::new(), 0, 0, None);
+    let is_word_at = |at: usize| {
+        text[..at].ends_with(char::is_whitespace)
+            && text[at..].strip_prefix(word).is_some_and(|rest| rest.starts_with(char::is_whitespace))
+    };
+    for (at, c) in text.char_indices() {
+        match c {
+            _ if quote.is_some() => quote = quote.filter(|quote| *quote != c),
+            '\'' | '"' => quote = Some(c),
+            '(' => depth += 1,
+            ')' => depth -= 1,
+            _ if depth == 0 && is_word_at(at) => {
+                parts.push(text[from..at].trim());
+                from = at + word.len();
+            }
+            _ => {}
+        }
+    }
+    parts.push(text[from..].trim());
+    parts
 }
 
 /// Logs the cause, at most once a minute.

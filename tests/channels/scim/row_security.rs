@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
-use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
+use postrider::identity::ReferenceDirectory;
+use postrider::scim::synchronise;
+use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use sqlx::postgres::PgConnectOptions;
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use crate::scim::mock::PLAIN;
 use crate::scim::world::Imitated;
@@ -29,4 +32,48 @@ async fn a_hidden_account_is_not_deleted_at_the_destination() {
     .await;
     subsystem.shut_down().await;
     assert!(site.front.requests().is_empty());
+}
+
+#[tokio::test]
+async fn only_policies_that_are_certain_to_show_every_row_are_trusted() {
+    let site = Imitated::new(PLAIN).await;
+    let setup = "alter table postrider_identity.groups enable row level security;
+                 create table public.secret_names (name text); grant select on public.secret_names to public;
+                 create function public.is_open(text) returns boolean language sql as $$ select $1 <> 'Board' $$;
+                 create function public.is_service() returns boolean language sql as $$ select current_user ~ 'app' $$";
+    site.world.execute(setup).await;
+    let recorder = Recorder::new(Channels::new(vec![Arc::new(site.world.channel()) as Arc<dyn Channel>]).unwrap());
+    let connection = &mut PgConnection::connect(&site.world.database.url()).await.unwrap();
+    let mut wrong = Vec::new();
+    for (policies, is_trusted) in [
+        ("using (true)", true),
+        ("to postrider_test_app using (true)", true),
+        ("using (name = 'a OR (b' or current_user = 'postrider_test_app')", true),
+        ("using (current_setting('app.name', true) is null or name = current_setting('app.name', true))", true),
+        ("using (name = coalesce(current_setting('app.name', true), name))", true),
+        ("using (case when pg_has_role('postrider_test_app', 'member') then true else name = 'a' end)", true),
+        ("using (name = 'a' or case when current_user = 'shop' then name = 'b' else true end)", true),
+        ("using (public.is_service() or public.is_open(name))", true),
+        ("using (not exists (select from public.secret_names s where s.name = current_user))", true),
+        ("using (public.is_open(name)); # using (true)", true),
+        ("to postgres using (true)", false),
+        ("using (not exists (select from public.secret_names s where s.name = groups.name))", false),
+        ("using (public.is_open(name))", false),
+        ("using (length(name) < 20)", false),
+        ("using (name = coalesce(current_user, name))", false),
+        ("using (not (name = 'a' or current_user = 'shop'))", false),
+        ("using (case when length(name) > 20 then false else true end)", false),
+        ("using (current_setting('app.name') = '')", false),
+        ("using (true); # as restrictive using (length(name) < 20)", false),
+    ] {
+        let create = format!(
+            "drop policy if exists one on postrider_identity.groups; drop policy if exists two on postrider_identity.groups;
+             create policy one on postrider_identity.groups {}",
+            policies.replace('#', "create policy two on postrider_identity.groups")
+        );
+        sqlx::raw_sql(AssertSqlSafe(create)).execute(site.world.pool()).await.unwrap();
+        let synced = synchronise(connection, &recorder, &ReferenceDirectory, site.destination, &mut |_| ()).await;
+        wrong.extend((synced.is_ok() != is_trusted).then_some(policies));
+    }
+    assert_eq!(wrong, [""; 0]);
 }
