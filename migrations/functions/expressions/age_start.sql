@@ -1,4 +1,4 @@
--- The time from which a pending delivery's age counts: its status_since, or the end of a later hold of its channel or its owner.
+-- A pending delivery's age counts from status_since, or from the end of a later hold of the channel or the owner.
 --
 -- It returns a set of one row, because PostgreSQL then puts its text into the statement that calls it.
 create or replace function postrider.age_start(since timestamptz, channel text, owner text) returns setof timestamptz

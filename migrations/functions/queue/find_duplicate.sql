@@ -27,7 +27,7 @@ begin
                pg_catalog.array_agg(p.id order by p.created_at desc) filter (where p.claim_token is null),
                bool_or(p.due_at < statement_timestamp() - interval '2 seconds') filter (where p.claim_token is null)
           into tokens, taken, ids, is_late
-          -- A delivery whose cancel is postponed no longer waits. Its id serves as its token.
+          -- A delivery whose cancel is postponed no longer waits. The delivery's id then serves as the token.
           from (select coalesce(d.claim_token, (select c.delivery from postrider.postponed_cancels c
                                                  where c.delivery = d.id limit 1)) as claim_token,
                        d.dedup_after, d.id, d.created_at, d.due_at

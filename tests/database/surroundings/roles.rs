@@ -133,6 +133,31 @@ async fn the_grants_of_the_manual_cover_the_functions_and_a_missing_one_is_named
     .await;
 }
 
+/// The check of a delay reads tables, and must do so with the privileges of the functions' owner.
+#[tokio::test]
+async fn a_long_delay_is_judged_for_a_role_with_the_grants_of_any_release() {
+    let only_records = ["usage on schema postrider", "execute on function postrider.send_mail"];
+    for (grants, release) in [(&only_records[..], None), (&WORKS[..], Some((18, 10)))] {
+        let database = support::empty_database().await;
+        let owner = &mut database.connect().await;
+        match release {
+            Some(release) => migrate_as_older_release(owner, release).await.unwrap(),
+            None => postrider::migrate(owner).await.unwrap(),
+        }
+        as_role(&database, "", grants, async |options| {
+            postrider::migrate(owner).await.unwrap();
+            let connection = &mut options.connect().await.unwrap();
+            let mail = Mail::new("s", "t").to("ada@rcpt.example").after(std::time::Duration::from_secs(7 * 86_400));
+            mail.clone().send(connection).await.unwrap();
+            let declare = "insert into postrider.channels values ('email', '1 day', '{}', now())";
+            sqlx::query(declare).execute(database.pool()).await.unwrap();
+            let refused = format!("{:?}", mail.send(connection).await.unwrap_err());
+            assert!(refused.contains("the delay reaches the maximum age"), "{refused}");
+        })
+        .await;
+    }
+}
+
 /// The manual of release 8fe1c16 granted only the tables.
 #[tokio::test]
 async fn an_upgrade_lets_a_role_that_may_insert_deliveries_call_the_functions() {

@@ -2925,7 +2925,7 @@ begin
                pg_catalog.array_agg(p.id order by p.created_at desc) filter (where p.claim_token is null),
                bool_or(p.due_at < statement_timestamp() - interval '2 seconds') filter (where p.claim_token is null)
           into tokens, taken, ids, is_late
-          -- A delivery whose cancel is postponed no longer waits. Its id serves as its token.
+          -- A delivery whose cancel is postponed no longer waits. The delivery's id then serves as the token.
           from (select coalesce(d.claim_token, (select c.delivery from postrider.postponed_cancels c
                                                  where c.delivery = d.id limit 1)) as claim_token,
                        d.dedup_after, d.id, d.created_at, d.due_at
@@ -4816,7 +4816,7 @@ return string_to_array(btrim(regexp_replace(lower(words),
     chr(92) || '1' || chr(92) || '2 ', 'g')), ' ');
 $text$;
 
-execute $text$-- The time from which a pending delivery's age counts: its status_since, or the end of a later hold of its channel or its owner.
+execute $text$-- A pending delivery's age counts from status_since, or from the end of a later hold of the channel or the owner.
 --
 -- It returns a set of one row, because PostgreSQL then puts its text into the statement that calls it.
 create or replace function postrider.age_start(since timestamptz, channel text, owner text) returns setof timestamptz
