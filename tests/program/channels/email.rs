@@ -19,7 +19,7 @@ use crate::world::RSA_KEY;
 use support::program::{PATIENCE, Scratch, Serve, command, key, run};
 use support::{TestDatabase, eventually};
 
-async fn account_at(database: &TestDatabase, address: &str) -> AccountId {
+pub async fn account_at(database: &TestDatabase, address: &str) -> AccountId {
     let account = create_account(&mut database.connect().await, address).await.unwrap();
     sqlx::query(
         "insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
@@ -34,7 +34,7 @@ async fn account_at(database: &TestDatabase, address: &str) -> AccountId {
     account
 }
 
-async fn announce(database: &TestDatabase) {
+pub async fn announce(database: &TestDatabase) {
     let channel: Arc<dyn Channel> = Arc::new(Announcement::recording(Arc::new(ReferenceDirectory)));
     let recorder = Recorder::new(Channels::new(vec![channel]).unwrap());
     let mut connection = database.connect().await;

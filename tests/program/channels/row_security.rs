@@ -1,0 +1,61 @@
+//! A row that row security hides does not count as gone.
+
+use std::time::Duration;
+
+use postrider::channels::mail::Mail;
+use postrider::local::mailbox::Mailbox;
+use postrider::queue::PgQueue;
+use postrider_actors::{Queue, Retention};
+use sqlx::{AssertSqlSafe, PgPool};
+
+use crate::channels::any_mail::text;
+use crate::channels::email::{account_at, announce};
+use crate::world::Receiving;
+use support::eventually;
+use support::program::{PATIENCE, Scratch, run};
+
+#[tokio::test]
+async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let execute = async |statements: String| {
+        sqlx::raw_sql(AssertSqlSafe(statements)).execute(database.pool()).await.unwrap();
+    };
+    let hide =
+        |table| format!("alter table {table} enable row level security; create policy own on {table} using (false)");
+    let (receiving, mailbox) = (Receiving::content(&scratch).await, Mailbox::start(None).await.unwrap());
+    let (url, relay, link_key) =
+        (database.url(), format!("smtp+plain://{}", mailbox.address()), scratch.arg("link.key"));
+    run(&["keys", "generate-link-key", &link_key]).await.ok();
+    let flags = ["--database-url", &url, "--smtp-url", &relay, "--link-key", &link_key, "--ssf"];
+
+    let mail = Mail::mime(format!("Subject: s\r\n\r\n{}", "long\r\n".repeat(1000))).to("bob@rcpt.example");
+    mail.send(&mut database.connect().await).await.unwrap();
+    account_at(&database, "ada@rcpt.example").await;
+    announce(&database).await;
+    execute(format!(
+        "insert into postrider_identity.event_streams (id, receiver, audience, method, endpoint, events, algorithm)
+         values (gen_random_uuid(), 'r', 'a', 'push', '{}', '{{account-disabled}}', 'ES256');
+         select postrider.tell_streams('account-disabled', 'ada')",
+        receiving.uri()
+    ))
+    .await;
+    let cases = [
+        ("postrider.bodies", "email"),
+        ("postrider_identity.email_addresses", "announcement"),
+        ("postrider_identity.event_streams", "ssf_push"),
+    ];
+    execute(cases.map(|(table, _)| hide(table)).join(";")).await;
+    let serve = receiving.serve(&scratch, &flags).await;
+    for (table, channel) in cases {
+        let state =
+            format!("select concat_ws(' ', status, last_error) from postrider.deliveries where channel = '{channel}'");
+        eventually(PATIENCE, channel, async || text(&database, &state).await != "pending").await;
+        assert_eq!(text(&database, &state).await, "pending database", "{table}");
+    }
+    serve.terminate().await;
+
+    execute(format!("alter table postrider.bodies disable row level security; {}", hide("postrider.deliveries"))).await;
+    let at_once = Retention { succeeded: Duration::ZERO, failed: Duration::ZERO };
+    PgQueue::new(PgPool::connect(&url).await.unwrap()).clean_up(&at_once).await.unwrap();
+    assert_eq!(text(&database, "select count(*)::text from postrider.bodies").await, "1");
+}
