@@ -6,10 +6,12 @@
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::content::ACTIVE;
 use super::destinations::destination;
-use super::doubts::{doubt_everything, groups_doubting};
+use super::doubts::{doubt, doubt_everything, groups_doubting};
 use super::links::owners_of;
 use super::order::new_deliveries;
+use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use super::synchronise::SynchronisationRequested;
 use crate::identity::directory::ids::DestinationId;
@@ -50,7 +52,11 @@ pub(super) async fn refresh_groups(
     if !lost.is_empty() {
         let lost: Vec<&str> = lost.iter().map(String::as_str).collect();
         subjects.extend(owners_of(&mut *connection, id, "user", &lost).await?.into_values());
-        doubt_everything(connection, id, &subjects).await?;
+        doubt_everything(&mut *connection, id, &subjects).await?;
+        // The destination may have her after all. With this doubt, her delivery sends her groups in that case too.
+        for user in &subjects {
+            doubt(&mut *connection, id, *user, &[ACTIVE.to_owned()], &RemoteIds::default()).await?;
+        }
     }
     subjects.extend(groups.into_iter().map(|group| Subject::of("group", group)));
     Ok((!subjects.is_empty()).then(|| {

@@ -317,6 +317,7 @@ impl Provisioner<'_> {
             200..=299 => {
                 self.learn(Learnt::Has(content.subject, content.sent_whole(link.remote_id.clone(), answer.etag())));
                 self.member_change = None;
+                self.peer.note_quirk(Quirk::forget_limits);
                 return Ok(true);
             }
             404 | 410 => {}

@@ -172,8 +172,8 @@ async fn a_new_member_whom_the_destination_keeps_losing_is_created_again_only_on
 }
 
 /// Eve and Zoe join. The destination lacks Eve until it has answered the question for her with `head`.
-async fn with_unreadable_joiner(head: &'static str) -> (Imitated, [AccountId; 3]) {
-    let (mock, was_asked) = (Mock::new(STRICT), AtomicBool::new(false));
+async fn with_unreadable_joiner(profile: Profile, head: &'static str) -> (Imitated, [AccountId; 3]) {
+    let (mock, was_asked) = (Mock::new(profile), AtomicBool::new(false));
     let (Behind::Script(script), there) = (mock.behind(), mock.clone()) else { panic!("a script") };
     let answer = move |request: &Request| {
         let id = request.target.strip_prefix("/v2/Users/").and_then(|id| id.split('?').next());
@@ -197,23 +197,35 @@ async fn with_unreadable_joiner(head: &'static str) -> (Imitated, [AccountId; 3]
 
 #[tokio::test]
 async fn a_size_limit_ends_with_the_change_even_if_an_attempt_ends_at_the_refused_member() {
-    let (site, [ada, ben, _]) = with_unreadable_joiner("503 Service Unavailable").await;
-    let (world, subsystem) = (&site.world, site.world.start().await);
-    world.settled().await;
-    hold(&site, true).await;
-    let crew = world.group("Crew").await;
-    assert!(world.join(crew, ada).await && world.join(crew, ben).await);
-    site.front.requests();
-    hold(&site, false).await;
-    world.settled().await;
-    assert_eq!(site.front.lines().iter().filter(|line| line.starts_with("PATCH")).count(), 1);
-    subsystem.shut_down().await;
+    for sets_members in [false, true] {
+        let (site, [ada, ben, _]) =
+            with_unreadable_joiner(Profile { sets_members, ..STRICT }, "503 Service Unavailable").await;
+        let (world, subsystem) = (&site.world, site.world.start().await);
+        world.settled().await;
+        hold(&site, true).await;
+        let crew = world.group("Crew").await;
+        assert!(world.join(crew, ada).await && world.join(crew, ben).await);
+        site.front.requests();
+        hold(&site, false).await;
+        world.settled().await;
+        assert_eq!(site.front.lines().iter().filter(|line| line.starts_with("PATCH")).count(), 1, "{sets_members}");
+        subsystem.shut_down().await;
+    }
+}
+
+#[tokio::test]
+async fn a_new_member_who_is_not_found_only_for_a_moment_joins_the_group() {
+    for sets_members in [false, true] {
+        let (site, _) = with_unreadable_joiner(Profile { sets_members, ..STRICT }, NOT_FOUND).await;
+        site.world.deliver().await;
+        assert_eq!((failures(&site).await, site.mock.members("Staff").len()), (vec![], 4), "{sets_members}");
+    }
 }
 
 #[tokio::test]
 async fn a_user_who_cannot_be_read_ends_the_attempt_only_if_the_destination_asks_for_a_pause() {
     for (head, goes_on) in [("502 Bad Gateway", true), ("403 Forbidden\r\nretry-after: 1", false)] {
-        let (site, _) = with_unreadable_joiner(head).await;
+        let (site, _) = with_unreadable_joiner(STRICT, head).await;
         site.world.deliver().await;
         let requests = site.front.requests();
         let read = requests.iter().position(|request| request.target.starts_with("/v2/Users/")).unwrap();
@@ -224,7 +236,7 @@ async fn a_user_who_cannot_be_read_ends_the_attempt_only_if_the_destination_asks
 
 #[tokio::test]
 async fn a_501_to_the_reading_of_a_user_stores_no_method() {
-    let (site, _) = with_unreadable_joiner("501 Not Implemented").await;
+    let (site, _) = with_unreadable_joiner(STRICT, "501 Not Implemented").await;
     site.world.deliver().await;
     assert_eq!(stored_patches(&site).await, Some(true));
 }
