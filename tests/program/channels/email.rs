@@ -105,6 +105,24 @@ async fn it_sends_mail_and_who_posts_to_the_link_in_it_gets_no_more() {
     assert!(!log.contains("rcpt.example") && !log.contains(path), "{log}");
 }
 
+#[tokio::test]
+async fn mail_is_signed_with_the_dkim_key_that_the_flag_names() {
+    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let mailbox = Mailbox::start(None).await.unwrap();
+    mailbox.require_login("idp", "hunter2");
+    let folder = credentials(&scratch, &database, &mailbox).await;
+    std::fs::remove_file(folder.join("postrider_dkim.pem")).unwrap();
+    let mut serving = command(&["serve", "--listen", "127.0.0.1:0", "--issuer", "https://id.example"]);
+    serving.args(["--dkim-key", RSA_KEY, "--dkim-selector", "s1", "--name-server", "127.0.0.1:9"]);
+    serving.env("CREDENTIALS_DIRECTORY", folder);
+    let serve = Serve::of(&scratch, serving).await;
+    account_at(&database, "ada@rcpt.example").await;
+    announce(&database).await;
+    eventually(PATIENCE, "the announcement has arrived", async || !mailbox.received().is_empty()).await;
+    assert!(mailbox.received()[0].field("DKIM-Signature").unwrap().contains("s=s1;"));
+    serve.terminate().await;
+}
+
 /// Without a relay it drops mail, and says so when it starts.
 #[tokio::test]
 async fn without_a_relay_it_says_that_mail_is_dropped_and_drops_it() {
