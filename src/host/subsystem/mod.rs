@@ -382,6 +382,6 @@ async fn pool(
 async fn check(connection: &mut PgConnection, deletes_events: bool) -> Result<(), SchemaError> {
     queue::check_privileges(connection, &["postrider"], deletes_events).await?;
     // No refusal, because the channels that need none of these rows work.
-    queue::row_security::hidden(&mut *connection, &[]).await?.iter().for_each(queue::row_security::warn);
+    queue::row_security::can_hide(&mut *connection).await?.iter().for_each(queue::row_security::warn);
     check_schema(connection).await
 }

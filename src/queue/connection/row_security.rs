@@ -4,6 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use postrider_actors::QueueError;
+use serde_json::Value;
 use sqlx::{AssertSqlSafe, PgConnection};
 
 use super::reads::Reads;
@@ -11,16 +12,43 @@ use super::rights::MissingRights;
 
 const BETWEEN_WARNINGS: Duration = Duration::from_secs(60);
 
-/// Names the first of Postrider's `tables` whose policies can hide rows from this role. An empty list stands for all that the
-/// role must read.
+/// Names the first of Postrider's `tables` whose policies hide a row from this role now.
 ///
-/// No role can count the rows that it does not see. So the policies must be true whatever a row contains.
+/// A table is scanned only if its policies are not certain to show every row.
 pub(crate) async fn hidden(
     connection: &mut PgConnection,
     tables: &[&str],
 ) -> Result<Option<MissingRights>, sqlx::Error> {
+    for (table, cause) in uncertain(&mut *connection, tables).await? {
+        // No query can count hidden rows, but its plan does. `tablesample` rules out indexes, which would skip them uncounted.
+        let scan = format!("explain (analyze, timing off, format json) select from {table} tablesample system (100)");
+        let plans = sqlx::query_scalar(AssertSqlSafe(scan)).persistent(false).fetch_one(&mut *connection).await;
+        if !plans.is_ok_and(|plans: Value| returns_every_row(&plans[0]["Plan"])) {
+            return Ok(Some(cause));
+        }
+    }
+    Ok(None)
+}
+
+/// Names the first table that the role must read and whose policies might hide a row, now or later. It scans no table.
+pub(crate) async fn can_hide(connection: &mut PgConnection) -> Result<Option<MissingRights>, sqlx::Error> {
+    Ok(uncertain(connection, &[]).await?.into_iter().next().map(|(_, cause)| cause))
+}
+
+/// Whether the scan removed no row. A policy that is always false gives a plan without a scan.
+fn returns_every_row(plan: &Value) -> bool {
+    plan["Node Type"] == "Sample Scan" && (plan["Filter"].is_null() || plan["Rows Removed by Filter"] == 0)
+}
+
+/// Lists the `tables` whose policies are not certain to be true whatever a row contains. An empty list stands for all that
+/// the role must read.
+async fn uncertain(
+    connection: &mut PgConnection,
+    tables: &[&str],
+) -> Result<Vec<(String, MissingRights)>, sqlx::Error> {
     let secured: Vec<(String, String, String, Vec<String>, Vec<String>)> =
         sqlx::query_as(include_str!("row_security.sql")).bind(tables).fetch_all(&mut *connection).await?;
+    let mut found = Vec::new();
     for (table, role, rule, names, never_null) in secured {
         let test = format!("select ({}) is true", Row { names, never_null }.for_all(&rule));
         // A policy may fail without a setting that only the host's sessions have.
@@ -30,10 +58,10 @@ pub(crate) async fn hidden(
         ) {
             let problem = format!("row security can hide rows of {table} from {role}");
             let fix = format!("as the table's owner: create policy postrider on {table} to {role} using (true);");
-            return Ok(Some(MissingRights { problem, fix }));
+            found.push((table, MissingRights { problem, fix }));
         }
     }
-    Ok(None)
+    Ok(found)
 }
 
 /// The row that a policy judges.
@@ -123,12 +151,12 @@ pub(crate) fn warn(hidden: &MissingRights) {
     let mut warned_at = WARNED_AT.lock().unwrap_or_else(PoisonError::into_inner);
     if warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS) {
         *warned_at = Some(Instant::now());
-        tracing::warn!("some deliveries and cleanup wait, because {hidden}");
+        tracing::warn!("some deliveries and cleanup may wait, because {hidden}");
     }
 }
 
 impl Reads {
-    /// Checks `tables` before and after the read, because a policy may come or go just then.
+    /// Checks `tables` before and after the read, because a policy or a row may change just then.
     pub(crate) async fn while_visible<T>(
         &self,
         tables: &[&str],
@@ -139,7 +167,7 @@ impl Reads {
         self.require_visible(tables).await.map(|()| found)
     }
 
-    /// Fails if rows of `tables` can be hidden. Call it before a missing row counts as gone, while you hold no connection.
+    /// Fails if a row of `tables` is hidden. Call it before a missing row counts as gone, while you hold no connection.
     pub(crate) async fn require_visible(&self, tables: &[&str]) -> Result<(), QueueError> {
         let mut reading = self.connection().await?;
         let found = hidden(reading.get()?, tables).await;

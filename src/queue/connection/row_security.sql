@@ -2,7 +2,9 @@
 -- that can refer to the row, and the columns that are never null.
 select t.name, pg_catalog.quote_ident(current_user),
        (select pg_catalog.format('((%s OR false) AND %s)',
-                                 coalesce(pg_catalog.string_agg(rule, ' OR ') filter (where p.polpermissive), 'false'),
+                                 -- Beside `true` the others do not matter, and may name a schema that this role cannot use.
+                                 case when pg_catalog.bool_or(p.polpermissive and rule = 'true') then 'true'
+                                      else coalesce(pg_catalog.string_agg(rule, ' OR ') filter (where p.polpermissive), 'false') end,
                                  coalesce(pg_catalog.string_agg(rule, ' AND ') filter (where not p.polpermissive), 'true'))
           from pg_catalog.pg_policy p, pg_catalog.pg_get_expr(p.polqual, p.polrelid) as rule
          where p.polrelid = c.oid and p.polcmd in ('r', '*')

@@ -35,12 +35,19 @@ async fn a_hidden_account_is_not_deleted_at_the_destination() {
 }
 
 #[tokio::test]
-async fn only_policies_that_are_certain_to_show_every_row_are_trusted() {
+async fn only_policies_that_show_every_row_are_trusted() {
     let site = Imitated::new(PLAIN).await;
     let setup = "alter table postrider_identity.groups enable row level security;
                  create table public.secret_names (name text); grant select on public.secret_names to public;
+                 insert into public.secret_names values ('Board'); create schema private;
+                 create function private.is_user() returns boolean language plpgsql as $$ begin return true; end $$;
+                 create function public.may_see(uuid) returns boolean language plpgsql
+                     as $$ begin return current_user ~ 'app'; end $$;
                  create function public.is_open(text) returns boolean language sql as $$ select $1 <> 'Board' $$;
                  create function public.is_service() returns boolean language sql as $$ select current_user ~ 'app' $$";
+    for name in ["Staff", "Board", "Friends of the long names"] {
+        site.world.group(name).await;
+    }
     site.world.execute(setup).await;
     let recorder = Recorder::new(Channels::new(vec![Arc::new(site.world.channel()) as Arc<dyn Channel>]).unwrap());
     let connection = &mut PgConnection::connect(&site.world.database.url()).await.unwrap();
@@ -56,12 +63,25 @@ async fn only_policies_that_are_certain_to_show_every_row_are_trusted() {
         ("using (public.is_service() or public.is_open(name))", true),
         ("using (not exists (select from public.secret_names s where s.name = current_user))", true),
         ("using (public.is_open(name)); # using (true)", true),
+        ("using (coalesce(name = current_setting('app.name', true), true))", true),
+        ("using (id::text = coalesce(current_setting('app.id', true), id::text))", true),
+        ("using (name like coalesce(current_setting('app.name', true), '%'))", true),
+        ("using (case current_user when 'postrider_test_app' then true else name = 'a' end)", true),
+        ("using (case when current_user = 'a' then name = 'a' when current_user = 'b' then false else true end)", true),
+        ("using (public.may_see(id))", true),
+        ("using (private.is_user())", true),
+        ("using (current_user <> 'shop' and public.may_see(id))", true),
+        ("using (name <> 'Nobody')", true),
+        ("using (coalesce(name = current_user, true))", false),
+        ("using (current_user = 'shop' and public.may_see(id))", false),
+        ("using (id = '00000000-0000-0000-0000-000000000000')", false),
+        ("using (name in (select s.name from public.secret_names s))", false),
         ("to postgres using (true)", false),
         ("using (not exists (select from public.secret_names s where s.name = groups.name))", false),
         ("using (public.is_open(name))", false),
         ("using (length(name) < 20)", false),
         ("using (name = coalesce(current_user, name))", false),
-        ("using (not (name = 'a' or current_user = 'shop'))", false),
+        ("using (not (name = 'Board' or current_user = 'shop'))", false),
         ("using (case when length(name) > 20 then false else true end)", false),
         ("using (current_setting('app.name') = '')", false),
         ("using (true); # as restrictive using (length(name) < 20)", false),

@@ -492,4 +492,14 @@ async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
     let have_ended = async || count("status = 'succeeded' or last_error = 'receiver_removed'").await == 2;
     eventually(PATIENCE, "one is sent, and one cancelled", have_ended).await;
     assert_eq!(site.messages().len(), 1);
+
+    // The advised policy is enough, even beside one whose schema the service cannot use.
+    execute(
+        "create schema private; create function private.is_admin() returns boolean language sql as 'select false';
+         create policy admin on postrider.webhook_endpoints using (private.is_admin());
+         create policy postrider on postrider.webhook_endpoints to postrider_test_app using (true)",
+    )
+    .await;
+    let doctor = run(&["doctor", "--database-url", &site.database.url(), "--name-server", "127.0.0.1:9"]).await;
+    assert!(!doctor.stdout.contains(cause), "{doctor:?}");
 }
