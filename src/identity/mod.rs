@@ -27,7 +27,7 @@ mod recipient;
 mod recovery;
 mod reference_directory;
 mod secure;
-#[cfg(feature = "http")]
+#[cfg_attr(not(feature = "http"), allow(dead_code))]
 pub(crate) mod sent_announcements;
 mod sessions;
 mod stream_directory;

@@ -66,6 +66,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "name_digest",
         "new_destination",
         "note_former_url",
+        "receiver_name",
         "send_mail",
         "send_webhook",
         "sender_of_mime",

@@ -7,10 +7,19 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::{IS_ACT, OperatorAct, Period};
+use crate::queue::{IS_ACT, OperatorAct, Period, add_batches};
 
-/// The most acts that one page reads. Only the time has an index, so another filter could read all of them.
+/// The most rows that one page reads. Each batch of an act is one. Only the time has an index, so another filter could read all of them.
 const READ: i64 = 10_000;
+
+/// Whether the row `e` matches the filter.
+const MATCHES: &str = "
+    ($1::text is null or e.kind ~ $1 or ($12 and e.payload ? 'announcement'))
+    and (not $2 or pg_catalog.starts_with(e.payload ->> 'by', 'token '))
+    and ($3::text is null or pg_catalog.strpos(pg_catalog.lower(e.payload ->> 'by'), pg_catalog.lower($3)) > 0)
+    and ($4::text is null or e.payload ->> 'owner' = any ($5::text[]) or e.payload -> 'receivers' ?| $5::text[]
+         or e.payload #>> '{filter,owner}' = any ($5::text[])
+         or pg_catalog.strpos(pg_catalog.lower((e.payload - 'by')::text), pg_catalog.lower($4)) > 0)";
 
 /// A group of acts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +31,7 @@ pub enum ActTopic {
     Holds,
     /// Acts on endpoints, clients, streams and destinations.
     Receivers,
-    /// Announcements that were sent. A withdrawal is a cancel of deliveries.
+    /// Announcements, their withdrawals, and other acts whose filter names one.
     Announcements,
     /// Tokens that operators added and revoked.
     Tokens,
@@ -88,6 +97,8 @@ pub struct ActFilter {
     pub about: Option<String>,
     /// Only the acts of this time.
     pub period: Period,
+    /// Also reads the ids of all deliveries that an act has changed in batches.
+    pub with_deliveries: bool,
 }
 
 /// The place in the history at which a page ends.
@@ -151,15 +162,20 @@ pub(super) async fn act_page(
                   then not pg_catalog.starts_with(e.payload ->> 'by', 'token ') and e.is_act else {IS_ACT} end"
         ),
     };
+    // The first batch that matches stands for its entry, so no other page has that entry again.
     let statement = format!(
         "select e.id, e.recorded_at, e.kind, e.payload, e.nth, e.matches
            from (select e.id, e.recorded_at, e.kind, e.payload,
                         pg_catalog.row_number() over (order by e.recorded_at desc, e.id desc rows unbounded preceding) as nth,
-                        (($1::text is null or e.kind ~ $1)
-                         and (not $2 or pg_catalog.starts_with(e.payload ->> 'by', 'token '))
-                         and ($3::text is null or pg_catalog.strpos(pg_catalog.lower(e.payload ->> 'by'), pg_catalog.lower($3)) > 0)
-                         and ($4::text is null or e.payload ->> 'owner' = any ($5)
-                              or pg_catalog.strpos(pg_catalog.lower((e.payload - 'by')::text), pg_catalog.lower($4)) > 0)) is true as matches
+                        case when {MATCHES}
+                             then (select true
+                                     from (select b.kind, b.payload from postrider.events b
+                                            where b.id >= (e.payload ->> 'act')::uuid and b.id < e.id
+                                              and b.recorded_at >= coalesce($6, '-infinity'::timestamptz)
+                                            order by b.id desc offset 0) e
+                                    where {MATCHES}
+                                    limit 1) is null
+                             else false end as matches
                    from postrider.events e
                   where {of_index}
                     and e.recorded_at >= coalesce($6, '-infinity'::timestamptz) and e.recorded_at < coalesce($7, 'infinity'::timestamptz)
@@ -182,14 +198,16 @@ pub(super) async fn act_page(
         .bind(after.map_or(Uuid::max(), |after| after.id))
         .bind(READ)
         .bind(i64::from(limit) + 1)
+        .bind(filter.topic == Some(ActTopic::Announcements))
         .persistent(false);
-    let mut rows: Vec<Row> = rows.fetch_all(connection).await?;
+    let mut rows: Vec<Row> = rows.fetch_all(&mut *connection).await?;
     let place = |row: &Row| ActCursor { at: row.act.recorded_at, id: row.id };
     let cut = rows.last().filter(|row| row.nth == READ).map(place);
     rows.retain(|row| row.matches);
     let has_more = rows.len() > limit as usize;
     rows.truncate(limit as usize);
     let next = if has_more { rows.last().map(place) } else { cut };
+    add_batches(connection, rows.iter_mut().map(|row| &mut row.act), filter.with_deliveries).await?;
     let acts = rows.into_iter().map(|row| (row.id, row.act)).collect();
     Ok(ActPage { acts, next, is_cut: !has_more && next.is_some() })
 }

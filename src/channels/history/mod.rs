@@ -25,7 +25,7 @@ use crate::receivers::{ReceiverKind, Receivers};
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Entry {
-    /// The id of its row in `postrider.events`.
+    /// The id of its row in `postrider.events`, or of the first batch that matches.
     pub id: Uuid,
     /// When it was done.
     pub recorded_at: DateTime<Utc>,
@@ -33,9 +33,9 @@ pub struct Entry {
     pub by: String,
     /// The kind of the event, such as `owner_held`.
     pub kind: String,
-    /// The act in words, without the author.
+    /// The act in words, without the author, and with the names of that time.
     pub words: String,
-    /// A line for each setting that it changed.
+    /// Lines for its filter and receivers, and for each setting that it changed.
     pub changes: Vec<String>,
     /// All that it has recorded.
     pub payload: Value,
@@ -72,21 +72,32 @@ fn entry(id: Uuid, act: &OperatorAct, names: &HashMap<(String, String), String>)
     let owner = act.text("owner");
     let receiver = (channel(act).to_owned(), owner.to_owned());
     let name = names.get(&receiver);
+    // Earlier releases stored no name, and no act stores a person's.
+    let of_that_time = act.payload()["owner_name"].as_str().or(name.map(String::as_str));
     // Other ids are readable, and could be a part of another word.
-    let words = match name.filter(|_| Uuid::try_parse(owner).is_ok()) {
+    let words = match of_that_time.filter(|_| Uuid::try_parse(owner).is_ok()) {
         Some(name) => act.words().replace(owner, name),
         None => act.words(),
     };
+    let announcement = act.payload()["announcement"].as_str().map(|id| format!("id: {id}"));
     Entry {
         id,
         recorded_at: act.recorded_at,
         by: act.by().to_owned(),
         kind: act.kind.clone(),
-        words,
-        changes: act.changes(),
+        words: withdrawal(act).unwrap_or(words),
+        changes: announcement.into_iter().chain(act.changes()).collect(),
         payload: act.payload().clone(),
         receiver: name.is_some().then_some(receiver),
     }
+}
+
+/// The words for a cancel of all e-mails of an announcement.
+fn withdrawal(act: &OperatorAct) -> Option<String> {
+    let mut filters = act.payload()["filter"].as_object()?.keys();
+    let subject = act.payload()["subject"].as_str()?;
+    (act.kind == "deliveries_cancelled" && filters.all(|name| name == "announcement" || name == "channel"))
+        .then(|| format!("withdrew “{subject}”: {}", act.words()))
 }
 
 /// The channel of an act's owner. An act on a registered receiver names its kind instead.

@@ -7,7 +7,7 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use super::{EndpointId, Webhook};
-use crate::queue::{InFlight, Operator, Period, cancel_listed, follow_receivers, note_event, retry_all};
+use crate::queue::{Act, InFlight, Operator, Period, cancel_listed, follow_receivers, note_event, retry_all};
 
 /// How many messages one statement sends again.
 const BATCH: i64 = 1_000;
@@ -52,6 +52,7 @@ impl Replay {
         customer: Option<&str>,
         by: &Operator,
     ) -> Result<usize, sqlx::Error> {
+        let by = &by.doing(act(self.period));
         let mut sent = 0;
         // The copies come first, so that no retried message overtakes them.
         if self.accepted {
@@ -68,6 +69,10 @@ impl Replay {
         redirect_pending(connection, endpoint, self.period, by).await?;
         Ok(sent)
     }
+}
+
+fn act(period: Period) -> Act {
+    Act::new().with(json!({ "filter": { "recorded_since": period.since, "recorded_until": period.until } }))
 }
 
 /// A wrong URL is retried for a day, so its latest messages have not failed yet.
@@ -133,6 +138,7 @@ async fn retry(
     status: Status,
     by: &Operator,
 ) -> Result<usize, sqlx::Error> {
+    let by = &by.doing(act(period));
     let (mut after, mut sent) = (Uuid::nil(), 0);
     loop {
         let found: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(

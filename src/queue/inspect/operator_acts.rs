@@ -1,8 +1,13 @@
 //! The acts of operators, and their words.
 
+use std::collections::BTreeSet;
+
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, PgConnection};
+use uuid::Uuid;
+
+use crate::queue::operate::act::last_row;
 
 /// The condition of the index `events_of_operators`, for the events `e`.
 pub(crate) const IS_ACT: &str = "
@@ -10,8 +15,11 @@ pub(crate) const IS_ACT: &str = "
                            'deliveries_moved', 'owner_held', 'owner_released', 'channel_held', 'channel_released')";
 
 /// The fields that some acts have in place of `changes`.
-const SETTINGS: [&str; 7] =
-    ["customer", "is_read_only", "is_send_only", "permissions", "expires_at", "status", "remaining"];
+const SETTINGS: [&str; 8] =
+    ["customer", "is_read_only", "is_send_only", "permissions", "expires_at", "status", "remaining", "under_way"];
+
+/// The most receivers that a line names.
+const NAMED: usize = 5;
 
 /// Something that an operator did.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
@@ -23,7 +31,7 @@ pub struct OperatorAct {
     payload: Value,
 }
 
-/// Lists the latest acts.
+/// Lists the latest acts. Each batch of an act counts by itself.
 ///
 /// # Errors
 /// The database failed.
@@ -34,7 +42,56 @@ pub async fn operator_acts(connection: &mut PgConnection, limit: u32) -> Result<
     sqlx::query_as(AssertSqlSafe(latest)).bind(i64::from(limit)).fetch_all(connection).await
 }
 
+/// Gives each of `acts` that is a batch the result of its whole entry. The ids of the deliveries can take megabytes, so they are
+/// read only `with_deliveries`.
+pub(crate) async fn add_batches(
+    connection: &mut PgConnection,
+    acts: impl IntoIterator<Item = &mut OperatorAct>,
+    with_deliveries: bool,
+) -> Result<(), sqlx::Error> {
+    let batches = acts.into_iter().filter_map(|act| Some((Uuid::try_parse(act.text("act")).ok()?, act)));
+    let (firsts, mut acts): (Vec<Uuid>, Vec<&mut OperatorAct>) = batches.unzip();
+    let rows = sqlx::query_as(
+        "select a.nth - 1, b.payload
+           from rows from (pg_catalog.unnest($1::uuid[]), pg_catalog.unnest($2::uuid[])) with ordinality as a (first, last, nth)
+          cross join lateral (
+                select e.id, case when $3 then e.payload else e.payload - 'deliveries' end as payload
+                  from postrider.events e
+                 where e.id between a.first and a.last
+                 order by e.id) b
+          order by a.nth, b.id",
+    );
+    let lasts: Vec<Uuid> = firsts.iter().copied().map(last_row).collect();
+    let rows = rows.bind(&firsts).bind(lasts).bind(with_deliveries).persistent(false);
+    let rows: Vec<(i64, Value)> = rows.fetch_all(connection).await?;
+    let mut previous = None;
+    for (nth, batch) in rows {
+        let Some(act) = usize::try_from(nth).ok().and_then(|nth| acts.get_mut(nth)) else { continue };
+        if previous.replace(nth) == Some(nth) {
+            act.add(batch);
+        } else {
+            act.payload = batch;
+        }
+    }
+    Ok(())
+}
+
 impl OperatorAct {
+    fn add(&mut self, batch: Value) {
+        let Value::Object(batch) = batch else { return };
+        for (field, value) in batch {
+            match (field.as_str(), &mut self.payload[&field], value) {
+                ("count" | "under_way", sum, value) => {
+                    *sum = (sum.as_u64().unwrap_or_default() + value.as_u64().unwrap_or_default()).into();
+                }
+                ("deliveries", Value::Array(ids), Value::Array(more)) => ids.extend(more),
+                ("receivers", Value::Object(names), Value::Object(more)) => names.extend(more),
+                (_, missing @ Value::Null, value) => *missing = value,
+                _ => {}
+            }
+        }
+    }
+
     /// The operator's name.
     pub fn by(&self) -> &str {
         self.text("by")
@@ -44,25 +101,25 @@ impl OperatorAct {
     pub fn words(&self) -> String {
         let (channel, owner) = (self.text("channel"), self.text("owner"));
         let listed = self.payload["deliveries"].as_array().map(|ids| ids.len() as u64);
-        let deliveries = match listed.or(self.payload["count"].as_u64()).unwrap_or_default() {
-            1 => "1 delivery".to_owned(),
-            number => format!("{number} deliveries"),
+        let deliveries = match (listed.or(self.payload["count"].as_u64()), self.payload["planned"].as_u64()) {
+            (None, _) => "deliveries".to_owned(),
+            (Some(number), Some(planned)) if number < planned => format!("{number} of {planned} planned deliveries"),
+            (Some(1), _) => "1 delivery".to_owned(),
+            (Some(number), _) => format!("{number} deliveries"),
         };
         let of_owner = if owner.is_empty() { String::new() } else { format!(" of {owner}") };
         match self.kind.as_str() {
             "delivery_retried" => format!("retried delivery {}", self.text("delivery")),
             "delivery_cancelled" => format!("cancelled delivery {}", self.text("delivery")),
-            "delivery_made_due" => format!("sent delivery {} at once", self.text("delivery")),
+            "delivery_made_due" => format!("made delivery {} due", self.text("delivery")),
             "delivery_sent_again" => format!("sent delivery {} again", self.text("delivery")),
             "deliveries_retried" => format!("retried {deliveries}"),
             "deliveries_cancelled" => format!("cancelled {deliveries}"),
-            "deliveries_made_due" => {
-                format!("sent {deliveries}{of_owner} in {channel} at once")
-            }
+            "deliveries_made_due" => format!("made {deliveries}{of_owner} in {channel} due"),
             "deliveries_moved" if !owner.is_empty() => {
                 format!("redirected {deliveries}{of_owner} in {channel} to its new URL")
             }
-            "deliveries_moved" => format!("moved deliveries from {} to {}", self.text("from"), self.text("to")),
+            "deliveries_moved" => format!("moved {deliveries} from {} to {}", self.text("from"), self.text("to")),
             "owner_held" => format!("held {owner} in {channel}"),
             "owner_released" => format!("released {owner} in {channel}"),
             "channel_held" => format!("held the channel {channel}"),
@@ -84,7 +141,7 @@ impl OperatorAct {
         }
     }
 
-    /// A line for each setting that the act has set or changed: `is_ordered: no → yes`.
+    /// Lines for the act's filter and receivers, and for each setting that it has set or changed: `is_ordered: no → yes`.
     pub(crate) fn changes(&self) -> Vec<String> {
         let changed = |(name, change): (&String, &Value)| match (change.get("from"), change.get("to")) {
             (_, None) => format!("{name}: a new value, which is not recorded"),
@@ -98,8 +155,23 @@ impl OperatorAct {
             let value = shown(&self.payload[name]);
             (!["none", "no", "0"].contains(&value.as_str())).then(|| format!("{name}: {value}"))
         };
+        let listed = |name: &str| {
+            let parts = self.payload[name].as_object()?.iter().map(|(name, value)| format!("{name} {}", shown(value)));
+            Some(format!("{name}: {}", parts.collect::<Vec<_>>().join(", ")))
+        };
         let changes = self.payload["changes"].as_object().into_iter().flatten().map(changed);
-        changes.chain(SETTINGS.into_iter().filter_map(set)).collect()
+        let choice = ["filter", "left_out"].into_iter().filter_map(listed).chain(self.receivers());
+        choice.chain(changes).chain(SETTINGS.into_iter().filter_map(set)).collect()
+    }
+
+    /// The line that names the receivers of the act's deliveries.
+    fn receivers(&self) -> Option<String> {
+        let names: BTreeSet<String> = self.payload["receivers"].as_object()?.values().map(shown).collect();
+        let first = names.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
+        Some(match names.len().saturating_sub(NAMED) {
+            0 => format!("receivers: {first}"),
+            more => format!("receivers: {first} and {more} more"),
+        })
     }
 
     pub(crate) const fn payload(&self) -> &Value {

@@ -7,8 +7,9 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
+use crate::queue::operate::act::with_receivers;
 use crate::queue::operate::retry::retry_listed;
-use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::operate::single::Operator;
 use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
 
 /// The result for one batch.
@@ -35,7 +36,7 @@ pub async fn retry_all(
 ) -> Result<Operated, sqlx::Error> {
     let mut transaction = Connection::begin(connection).await?;
     let retried = retry_listed(&mut transaction, &uuids(ids), Some(selected_at), by).await?;
-    note(&mut transaction, "deliveries_retried", &retried, by).await?;
+    note(&mut transaction, "deliveries_retried", &retried, 0, by).await?;
     transaction.commit().await?;
     Ok(Operated { done: retried.into_iter().map(DeliveryId::from_uuid).collect(), under_way: 0 })
 }
@@ -64,7 +65,7 @@ pub async fn cancel_all(
     let under_way = cancelled.iter().filter(|one| one.leased_until.is_some()).count();
     let mut cancelled: Vec<Uuid> = cancelled.iter().map(|one| one.id).collect();
     cancelled.sort_unstable();
-    note(&mut transaction, "deliveries_cancelled", &cancelled, by).await?;
+    note(&mut transaction, "deliveries_cancelled", &cancelled, under_way, by).await?;
     transaction.commit().await?;
     Ok(Operated { done: cancelled.into_iter().map(DeliveryId::from_uuid).collect(), under_way })
 }
@@ -73,9 +74,17 @@ fn uuids(ids: &[DeliveryId]) -> Vec<Uuid> {
     ids.iter().map(|id| id.as_uuid()).collect()
 }
 
-async fn note(connection: &mut PgConnection, kind: &str, ids: &[Uuid], by: &Operator) -> Result<(), sqlx::Error> {
+async fn note(
+    transaction: &mut PgConnection,
+    kind: &str,
+    ids: &[Uuid],
+    under_way: usize,
+    by: &Operator,
+) -> Result<(), sqlx::Error> {
     if ids.is_empty() {
         return Ok(());
     }
-    note_event(connection, kind, &json!({ "deliveries": ids, "by": by.name() })).await
+    let what = json!({ "deliveries": ids, "count": ids.len(), "under_way": under_way });
+    let what = with_receivers(&mut *transaction, ids, what).await?;
+    by.note_batch(transaction, kind, what).await
 }

@@ -5,8 +5,9 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
+use crate::queue::operate::act::{Act, with_receivers};
 use crate::queue::operate::redirect::follow_receivers;
-use crate::queue::operate::single::{OperateError, Operator, lock, note, note_event};
+use crate::queue::operate::single::{OperateError, Operator, lock, note};
 use crate::queue::owners::probes::put_first;
 use crate::queue::sql::{is_failing, key_times};
 
@@ -169,6 +170,8 @@ async fn make_batches_due(
     url: Url,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
+    let error = if let Waiting::Retries(error) = waiting { error } else { None };
+    let by = &by.doing(Act::new().with(json!({ "filter": { "error": error.map(|error| error.to_string()) } })));
     let mut made_due = 0;
     loop {
         let batch = make_batch_due(&mut *connection, channel, owner, waiting, url, by).await?;
@@ -227,8 +230,9 @@ async fn make_batch_due(
     }
     let made_due = ids.len() as u64;
     if made_due + waits_ended > 0 {
-        let what = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due, "by": by.name() });
-        note_event(&mut transaction, "deliveries_made_due", &what).await?;
+        let what = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });
+        let what = if owner.is_some() { what } else { with_receivers(&mut transaction, &ids, what).await? };
+        by.note_batch(&mut transaction, "deliveries_made_due", what).await?;
     }
     transaction.commit().await?;
     Ok(made_due)

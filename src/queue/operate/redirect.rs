@@ -6,7 +6,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::inspect::bounded_count::COUNTED;
-use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::operate::single::Operator;
 
 /// Changes the destination of an owner's pending and failed deliveries, in the caller's transaction, and returns how many
 /// had another one. An attempt under way keeps its claim, so its key stays in order. A retry uses the new destination.
@@ -113,6 +113,5 @@ async fn note(
     count: u64,
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
-    let what = json!({ "channel": channel, "owner": owner, "count": count, "by": by.name() });
-    note_event(connection, "deliveries_moved", &what).await
+    by.note_batch(connection, "deliveries_moved", json!({ "channel": channel, "owner": owner, "count": count })).await
 }

@@ -8,7 +8,8 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::operate::act::Act;
+use crate::queue::operate::single::Operator;
 use crate::queue::ordering::abandon::within;
 
 /// The most unordered deliveries, and the most ordering keys, that one step moves.
@@ -37,6 +38,8 @@ pub struct Relocation {
     only: Option<Arc<[Uuid]>>,
     /// How many of `only` have had their step for unordered deliveries.
     seen: usize,
+    /// Set by the first step that moves a delivery.
+    act: Option<Act>,
 }
 
 impl Relocation {
@@ -108,8 +111,9 @@ async fn step(
     }
     if now.moved > so_far.moved {
         let count = now.moved - so_far.moved;
-        let what = json!({ "from": from.as_str(), "to": to.as_str(), "count": count, "by": by.name() });
-        note_event(&mut transaction, "deliveries_moved", &what).await?;
+        let what = json!({ "from": from.as_str(), "to": to.as_str(), "count": count });
+        let by = by.doing(now.act.get_or_insert_with(Act::new).clone());
+        by.note_batch(&mut transaction, "deliveries_moved", what).await?;
     }
     transaction.commit().await?;
     Ok(now)

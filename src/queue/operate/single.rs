@@ -4,34 +4,56 @@
 use postrider_actors::{DeliveryId, Status};
 use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
-use uuid::Uuid;
 
+use crate::queue::operate::act::{Act, note_event, with_receivers};
 use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::retry::retry_listed;
 use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
 use crate::queue::owners::probes::put_first;
-use crate::queue::pooler::statement;
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Operator(String);
+pub struct Operator {
+    name: String,
+    /// Set while the operator's changes are the batches of one act.
+    act: Option<Box<Act>>,
+}
 
 impl Operator {
     /// Names an operator; `None` if the name is empty, too long or contains control characters.
     pub fn new(name: impl Into<String>) -> Option<Self> {
         let name = name.into();
         let fits = !name.is_empty() && name.chars().count() <= 200 && !name.chars().any(char::is_control);
-        fits.then_some(Self(name))
+        fits.then_some(Self { name, act: None })
     }
 
     /// Names a part of the software that acts for itself.
     pub(crate) fn named(constant: &'static str) -> Self {
-        Self(constant.to_owned())
+        Self { name: constant.to_owned(), act: None }
     }
 
     /// The name as events record it.
     pub fn name(&self) -> &str {
-        &self.0
+        &self.name
+    }
+
+    /// Returns a copy for one act. The history shows all its batches as one entry. An act that has begun already goes on.
+    pub(crate) fn doing(&self, act: Act) -> Self {
+        Self { name: self.name.clone(), act: self.act.clone().or_else(|| Some(Box::new(act))) }
+    }
+
+    /// Records a change of many deliveries, as a batch of the present act if there is one. `what` has their number in `count`.
+    pub(super) async fn note_batch(
+        &self,
+        transaction: &mut PgConnection,
+        kind: &str,
+        mut what: Value,
+    ) -> Result<(), sqlx::Error> {
+        what["by"] = self.name().into();
+        match &self.act {
+            Some(act) => act.note(transaction, kind, what).await,
+            None => note_event(transaction, kind, &what).await,
+        }
     }
 }
 
@@ -130,11 +152,7 @@ pub(super) async fn note(
     id: DeliveryId,
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
-    note_event(connection, kind, &json!({ "delivery": id.to_string(), "by": by.name() })).await
-}
-
-/// Records an operator's action as an event. The admin page lists it, whatever its kind. `what` names the author in `by`.
-pub(crate) async fn note_event(connection: &mut PgConnection, kind: &str, what: &Value) -> Result<(), sqlx::Error> {
-    let insert = "insert into postrider.events (id, kind, payload, is_act) values ($1, $2, $3::jsonb, true)";
-    statement::query(insert).bind(Uuid::now_v7()).bind(kind).bind(what.to_string()).execute(connection).await.map(drop)
+    let what = json!({ "delivery": id.to_string(), "by": by.name() });
+    let what = with_receivers(&mut *connection, &[id.as_uuid()], what).await?;
+    note_event(connection, kind, &what).await
 }

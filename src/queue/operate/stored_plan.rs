@@ -4,6 +4,7 @@
 
 use chrono::{DateTime, Utc};
 use postrider_actors::DeliveryId;
+use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
@@ -106,13 +107,14 @@ impl Plan {
         let (id, mut ids) = (Uuid::new_v4(), Vec::with_capacity(self.ids.len() * ID_BYTES));
         self.ids.iter().for_each(|id| ids.extend_from_slice(id.as_uuid().as_bytes()));
         sqlx::query(
-            "insert into postrider.operator_plans (id, action, planned_at, deliveries, planned) values ($1, $2, $3, $4, $5)",
+            "insert into postrider.operator_plans (id, action, planned_at, deliveries, planned, act) values ($1, $2, $3, $4, $5, $6)",
         )
         .bind(id)
         .bind(self.action.word())
         .bind(self.at)
         .bind(ids)
         .bind(int(self.ids.len()))
+        .bind(json!(self.act()).to_string())
         .execute(connection)
         .await?;
         Ok(id)
@@ -149,8 +151,8 @@ impl StoredPlan {
         by: &Operator,
     ) -> Result<Option<Self>, sqlx::Error> {
         let mut transaction = connection.begin().await?;
-        let next: Option<(DateTime<Utc>, Vec<u8>)> = sqlx::query_as(
-            "select p.planned_at, pg_catalog.substr(p.deliveries, p.seen * $2 + 1, $3 * $2)
+        let next: Option<(DateTime<Utc>, Vec<u8>, Option<String>)> = sqlx::query_as(
+            "select p.planned_at, pg_catalog.substr(p.deliveries, p.seen * $2 + 1, $3 * $2), p.act
                from postrider.operator_plans p
               where p.id = $1 and p.state = 'running'
                 for update",
@@ -160,12 +162,14 @@ impl StoredPlan {
         .bind(int(BulkAction::BATCH))
         .fetch_optional(&mut *transaction)
         .await?;
-        let (at, ids, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
-            (Some((at, ids)), Some(plan)) => (at, ids, plan),
+        let (at, ids, act, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
+            (Some((at, ids, act)), Some(plan)) => (at, ids, act, plan),
             (_, plan) => return transaction.commit().await.map(|()| plan),
         };
         let ids = ids.as_chunks::<ID_BYTES>().0.iter();
         let batch: Vec<DeliveryId> = ids.map(|id| DeliveryId::from_uuid(Uuid::from_bytes(*id))).collect();
+        // The plan of an earlier release has no act, so each of its batches is an entry in the history.
+        let by = &act.and_then(|act| serde_json::from_str(&act).ok()).map_or_else(|| by.clone(), |act| by.doing(act));
         plan.result = plan.result.after(&batch, &plan.action.perform(&mut transaction, &batch, at, by).await?);
         plan.state = if plan.result.seen < plan.planned { PlanState::Running } else { PlanState::Done };
         sqlx::query(

@@ -3,7 +3,8 @@
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
-use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::operate::act::note_event;
+use crate::queue::operate::single::Operator;
 use crate::queue::ordering::unblock::{Key, make_heads_claimable};
 
 /// A host that records to the key waits behind this lock, and this lock waits for such a host.

@@ -5,7 +5,8 @@ use postrider_actors::{ChannelName, ChannelPolicy};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
-use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::operate::act::note_event;
+use crate::queue::operate::single::Operator;
 use crate::queue::rows::interval;
 
 /// A channel that is held as a whole.

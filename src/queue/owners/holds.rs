@@ -11,7 +11,8 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
 use crate::model::hold::HoldKind;
-use crate::queue::operate::single::{Operator, note_event};
+use crate::queue::operate::act::note_event;
+use crate::queue::operate::single::Operator;
 use crate::queue::sql::was_asked_to_wait;
 
 /// An owner that is held, or whose receiver asked for a wait.

@@ -38,7 +38,8 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     EmptyRange::check_order(period.since, period.until)?;
     EmptyRange::check_beginning(period.since, None, now)?;
     let text = |name| visit.query.get(name).map(str::to_owned);
-    let filter = ActFilter { topic: visit.query.read("topic")?, author: text("author"), about: text("about"), period };
+    let topic = visit.query.read("topic")?;
+    let filter = ActFilter { topic, author: text("author"), about: text("about"), period, with_deliveries: false };
     let after = visit.query.read("after")?;
     let page = history::page(&mut connection, &filter, after, ROWS).await?;
     let (filters, addresses) = (fields.only(&FILTERS), visit.addresses());

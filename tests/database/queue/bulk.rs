@@ -83,7 +83,7 @@ async fn many_are_retried_at_once_and_it_is_recorded_once_who_did_it() {
     assert_eq!(claimed, [unordered[0], unordered[1], key[0]]);
     let recorded = events(&postgres, "deliveries_retried").await;
     let ids: Vec<String> = done.iter().map(ToString::to_string).collect();
-    assert_eq!(recorded, [json!({ "deliveries": ids, "by": "a test" })]);
+    assert_eq!(recorded, [json!({ "deliveries": ids, "count": 3, "under_way": 0, "by": "a test" })]);
     nothing_is_found(&postgres, "after a retry of many").await;
 }
 

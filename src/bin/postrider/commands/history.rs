@@ -29,7 +29,8 @@ pub(crate) struct HistoryArguments {
     /// Only the acts of authors whose name has this text.
     #[arg(long, value_name = "TEXT")]
     author: Option<String>,
-    /// Only the acts on the receivers with this name, and those that have recorded this text, such as a delivery's id.
+    /// Only the acts on the receivers with this name, and those that have recorded this text, such as the id of a delivery
+    /// or an announcement.
     #[arg(long, value_name = "TEXT")]
     about: Option<String>,
     #[command(flatten)]
@@ -52,6 +53,7 @@ async fn read(connection: &mut PgConnection, arguments: &HistoryArguments) -> Re
     let mut filter = ActFilter::default();
     (filter.topic, filter.period) = (arguments.topic, arguments.period.resolve(&mut *connection, Purpose::List).await?);
     (filter.author, filter.about) = (arguments.author.clone(), arguments.about.clone());
+    filter.with_deliveries = arguments.json;
     let (limit, mut acts, mut after) = (arguments.limit.get(), Vec::new(), None);
     loop {
         let page = history::page(connection, &filter, after, limit).await.map_err(failed("reading the history"))?;
@@ -80,5 +82,5 @@ fn table(acts: Vec<Entry>) -> String {
         }
     }
     // A cut could hide the very change that the reader looks for.
-    table.render(None).unwrap_or_default()
+    table.render(None)
 }

@@ -41,6 +41,7 @@ select postrider.key_of_subject('00000000-0000-0000-0000-000000000001', 'Ida'::l
 select postrider.send_webhook('Acme'::label, 'user.added'::label, '{"weight": 0.1}')
 select r.channel, r.status, r.owner from postrider.results(postrider.last_delivery_ids()) r
 select postrider.new_destination((postrider.last_delivery_ids())[1])
+select postrider.receiver_name('client'::label, 'Shop'::label), postrider.receiver_name('webhook', 'acme'::label) as other
 select postrider.send_webhook('ACME'::label, 'user.added', '{}'), postrider.send_webhook('acme', 'USER.added'::label, '{}') as other
 select postrider.send_mail(array['ida@rcpt.example'::label, 'Ida@rcpt.example'], 'Hi'::label, 'Hello', dedup_key => 'hi')
 select postrider.send_mail('{ida@rcpt.example}', template => 'hello'::label, fields => '{"name": "Ida"}', language => 'de')

@@ -93,6 +93,92 @@ async fn every_act_can_be_reached_once_and_a_portals_sign_ins_stand_apart() {
 }
 
 #[tokio::test]
+async fn a_bulk_act_is_one_entry_with_its_filter_its_result_and_its_receivers() {
+    let site = Site::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let token = site.token(&["backend"]).await;
+    let api = Client { serve: &serve, token: &token };
+    for customer in ["acme", "bolt"] {
+        api.add("/endpoints", json!({ "customer": customer, "url": "https://a.example.com/in" })).await;
+    }
+    site.sql("select count(postrider.send_webhook('acme', 'invoice.paid', '{}')) from generate_series(1, 1100)").await;
+    let last = site.send("bolt").await;
+    site.run(&["deliveries", "cancel", "--channel", "webhook", "--yes", "--by", "nightshift"]).await.ok();
+
+    // Only the last of the three batches has Bolt's delivery.
+    for flags in [&[][..], &["--about", "acme"], &["--about", "bolt"], &["--about", &last], &["--topic", "deliveries"]]
+    {
+        let acts = site.history(&[flags, &["--author", "nightshift"]].concat()).await;
+        assert_eq!(acts.len(), 1, "{flags:?}");
+        assert_eq!(acts[0]["words"], "cancelled 1101 deliveries");
+        assert_eq!(acts[0]["changes"], json!(["filter: channel webhook", "receivers: acme, bolt"]));
+        assert_eq!(acts[0]["payload"]["deliveries"].as_array().unwrap().len(), 1101);
+    }
+    assert_eq!(page(&serve, "/admin/history").await.matches(">cancelled ").count(), 1);
+
+    // A stored plan keeps its filter between two requests. One delivery changes meanwhile.
+    let plan = api.send("POST /plans?customer=acme&status=cancelled", json!({ "action": "retry" })).await.is(201);
+    let first = site.sql("select min(id::text) from postrider.deliveries").await;
+    site.run(&["deliveries", "retry", &first]).await.ok();
+    api.ask(&format!("POST /plans/{}/run", plan["id"].as_str().unwrap())).await.is(200);
+    let acts = site.history(&["--topic", "deliveries", "--about", "acme"]).await;
+    let words: Vec<&Value> = acts.iter().map(|act| &act["words"]).collect();
+    let single = format!("retried delivery {first}");
+    assert_eq!(words, ["retried 1099 of 1100 planned deliveries", &single, "cancelled 1101 deliveries"]);
+    assert_eq!(acts[0]["payload"]["filter"], json!({ "customer": "acme", "status": "cancelled" }));
+
+    site.sql("update postrider.deliveries set due_at = now() + '1h', ready_at = now() + '1h' where status = 'pending'")
+        .await;
+    site.run(&["deliveries", "make-due", "--channel", "webhook", "--owner", "acme", "--by", "kim"]).await.ok();
+    site.run(&["deliveries", "move", "webhook", "email", "--yes", "--by", "kim"]).await.ok();
+    assert_eq!(
+        site.words(&["--author", "kim", "--topic", "deliveries", "--limit", "2"]).await,
+        ["moved 1100 deliveries from webhook to email", "made 1100 deliveries of acme in webhook due"]
+    );
+}
+
+#[tokio::test]
+async fn an_entry_keeps_the_name_of_its_time_and_those_of_earlier_releases_read_as_before() {
+    let site = Site::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let token = site.token(&["backend"]).await;
+    let api = Client { serve: &serve, token: &token };
+    let id = api.add("/endpoints", json!({ "customer": "acme", "url": "https://a.example.com/in" })).await;
+    site.run(&["deliveries", "hold", "--channel", "webhook", "--owner", "acme"]).await.ok();
+    site.sql("update postrider.webhook_endpoints set owner = 'bolt'").await;
+    assert_eq!(site.words(&["--about", "acme"]).await, ["held acme in webhook", "added endpoint acme"]);
+
+    site.sql(&format!(
+        r#"insert into postrider.events (id, kind, payload, recorded_at)
+           values (gen_random_uuid(), 'deliveries_cancelled', '{{"by": "olga", "deliveries": ["{id}", "{id}"]}}', now()),
+                  (gen_random_uuid(), 'owner_released', '{{"by": "olga", "channel": "webhook", "owner": "{id}"}}', now() - interval '1s')"#
+    ))
+    .await;
+    assert_eq!(site.words(&["--author", "olga"]).await, ["cancelled 2 deliveries", "released bolt in webhook"]);
+}
+
+#[tokio::test]
+async fn after_erase_no_filter_names_the_person() {
+    let site = Site::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let token = site.token(&["backend"]).await;
+    let api = Client { serve: &serve, token: &token };
+    site.sql(&format!("select postrider.put_account('u1', 'zoequill', '{ZOE}')")).await;
+    site.run(&["deliveries", "hold", "--channel", "email", "--owner", "zoequill"]).await.ok();
+    for to in [ZOE, "zoequill"] {
+        site.sql(&format!("select postrider.send_mail('{{{ZOE}}}', 'Hello', 'Hello', account => 'u1')")).await;
+        let plan = api.send(&format!("POST /plans?to={to}"), json!({ "action": "cancel" })).await.is(201);
+        api.ask(&format!("POST /plans/{}/run", plan["id"].as_str().unwrap())).await.is(200);
+    }
+    assert_eq!(site.words(&["--about", ZOE]).await, ["cancelled 1 delivery"]);
+    site.run(&["erase", "--account", "u1", "--address", ZOE, "--yes"]).await.ok();
+    assert_eq!(Vec::from_iter(site.dump().lines().filter(|line| line.contains("quill"))), [""; 0]);
+    let acts = site.history(&["--topic", "deliveries"]).await;
+    let lines: Vec<&Value> = acts.iter().map(|act| &act["changes"][0]).collect();
+    assert_eq!(lines, ["filter: to (not recorded)", "filter: to erased"]);
+}
+
+#[tokio::test]
 async fn an_act_says_what_it_changed_and_stores_no_secret() {
     let site = Site::new().await;
     let serve = site.serve_idle(&[]).await;
@@ -228,7 +314,7 @@ async fn after_the_command_erase_no_dump_has_the_address_and_before_it_no_page_s
     assert!(before > 10 && count(site.dump()) == before, "{before}");
     assert_eq!(
         site.run(&[&erase[..], &["--yes", "--json"]].concat()).await.json(),
-        json!({ "erased": 1, "remaining": 0 })
+        json!({ "erased": 1, "remaining": 0, "found": true, "account": { "id": "u1", "handle": "zq", "address": ZOE } })
     );
     zoe.ask(&format!("POST /endpoints/{held}/release")).await.is(200);
     let dump = site.dump();

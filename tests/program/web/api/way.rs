@@ -142,8 +142,7 @@ async fn the_guide_runs_with_curl_and_gets_the_answers_that_it_prints() {
     assert_eq!(shell.next().await["status"], 401);
     assert_eq!(shell.steps.len(), 0, "the manual has more commands");
 
-    let acts =
-        "select string_agg(kind, ' ' order by id) from postrider.events where payload ->> 'by' like 'token ada-%'";
+    let acts = "select string_agg(kind, ' ' order by recorded_at) from postrider.events where payload ->> 'by' like 'token ada-%'";
     assert_eq!(
         site.sql(acts).await,
         "receiver_added receiver_changed receiver_tested owner_released deliveries_moved deliveries_retried \

@@ -1,0 +1,112 @@
+//! Records the acts of operators.
+//!
+//! An act on many deliveries commits in batches, and each batch must be recorded in its own transaction. One row that all
+//! batches update would grow to megabytes, and could deadlock with a host that erases a person. So each batch adds a row. The
+//! rows of one entry in the history have consecutive ids, and name the first of them in the field `act`.
+
+use aws_lc_rs::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use sqlx::PgConnection;
+use uuid::{Builder, Uuid};
+
+use crate::queue::pooler::statement;
+
+/// The bits of an id that number the batches of an entry.
+const BATCH_BITS: u128 = u32::MAX as u128;
+
+/// An act that may take several transactions.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Act {
+    id: Uuid,
+    /// Every row of the act has them, so each row can be read alone.
+    fields: Map<String, Value>,
+}
+
+impl Act {
+    pub(crate) fn new() -> Self {
+        Self { id: Uuid::now_v7(), fields: Map::new() }
+    }
+
+    /// Adds the fields of an object. Those without a value are left out.
+    pub(crate) fn with(mut self, fields: Value) -> Self {
+        if let Value::Object(fields) = without_nulls(fields) {
+            self.fields.extend(fields);
+        }
+        self
+    }
+
+    /// The id of an entry's first row. An act has a further entry for another author who continues it, and for each receiver
+    /// whose deliveries it redirects. The id keeps the act's time, because cleanup finds old events by their ids.
+    fn first_row(&self, kind: &str, what: &Value) -> Uuid {
+        let hash = digest(&SHA256, json!([self.id, kind, what["by"], what["owner"]]).to_string().as_bytes());
+        let mut id = *self.id.as_bytes();
+        id[6..12].copy_from_slice(&hash.as_ref()[..6]);
+        id[12..].fill(0);
+        Builder::from_bytes(id).with_version(uuid::Version::SortRand).with_variant(uuid::Variant::RFC4122).into_uuid()
+    }
+
+    /// Records a batch. The batches of one act must not run at the same time.
+    pub(super) async fn note(
+        &self,
+        transaction: &mut PgConnection,
+        kind: &str,
+        mut what: Value,
+    ) -> Result<(), sqlx::Error> {
+        let first = self.first_row(kind, &what);
+        let latest = "select e.id from postrider.events e where e.id between $1 and $2 order by e.id desc limit 1";
+        let latest = sqlx::query_scalar(latest).bind(first).bind(last_row(first)).persistent(false);
+        let latest: Option<Uuid> = latest.fetch_optional(&mut *transaction).await?;
+        if let Value::Object(what) = &mut what {
+            what.extend(self.fields.clone());
+            what.insert("act".to_owned(), json!(first));
+        }
+        insert(transaction, latest.map_or(first, |latest| Uuid::from_u128(latest.as_u128() + 1)), kind, &what).await
+    }
+}
+
+/// The highest id that a row can have whose entry begins at `first`.
+pub(in crate::queue) const fn last_row(first: Uuid) -> Uuid {
+    Uuid::from_u128(first.as_u128() | BATCH_BITS)
+}
+
+fn without_nulls(value: Value) -> Value {
+    let Value::Object(fields) = value else { return value };
+    let fields = fields.into_iter().map(|(name, value)| (name, without_nulls(value)));
+    fields.filter(|(_, value)| !value.is_null() && *value != json!({})).collect()
+}
+
+/// Records an act that has one transaction. The history lists it, whatever its kind. `what` names the author in `by`.
+pub(crate) async fn note_event(connection: &mut PgConnection, kind: &str, what: &Value) -> Result<(), sqlx::Error> {
+    insert(connection, Uuid::now_v7(), kind, what).await
+}
+
+/// Adds the owner's present name, because a receiver can be renamed, removed or given to another customer.
+async fn insert(connection: &mut PgConnection, id: Uuid, kind: &str, what: &Value) -> Result<(), sqlx::Error> {
+    let insert = statement::query(
+        "insert into postrider.events (id, kind, payload, is_act)
+         select $1, $2, a.what || pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_build_object(
+                    'owner_name', postrider.receiver_name(coalesce(a.what ->> 'channel', a.what ->> 'receiver'), a.what ->> 'owner'))),
+                true
+           from (select $3::jsonb) as a (what)",
+    );
+    insert.bind(id).bind(kind).bind(what.to_string()).execute(connection).await.map(drop)
+}
+
+/// Adds `receivers` to an act on these deliveries: the present names of their registered receivers, by id.
+pub(super) async fn with_receivers(
+    connection: &mut PgConnection,
+    deliveries: &[Uuid],
+    mut what: Value,
+) -> Result<Value, sqlx::Error> {
+    let receivers = sqlx::query_scalar(
+        "select pg_catalog.jsonb_object_agg(o.owner, n.name)
+           from (select distinct d.channel, d.owner from postrider.deliveries d where d.id = any ($1)) o
+          cross join lateral postrider.receiver_name(o.channel, o.owner) as n (name)
+          where n.name is not null",
+    );
+    if let Some(receivers) = receivers.bind(deliveries).persistent(false).fetch_one(connection).await? {
+        what["receivers"] = receivers;
+    }
+    Ok(what)
+}
