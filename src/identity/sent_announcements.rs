@@ -4,17 +4,25 @@ use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::queue::Counted;
+
 /// The number of latest announcements that may count as going out.
 const LATEST: i64 = 10;
-/// The most pending deliveries that are read for each of them.
+/// The most rows that are read to find a pending e-mail of an announcement, or its act.
 const LOOKED_AT: i64 = 1_000;
+/// Counts stop at this number, because the overview repeats them every few seconds.
+const COUNTED: i64 = 10_000;
 
+/// An announcement that an operator has sent.
 #[derive(Debug, sqlx::FromRow)]
-pub(crate) struct SentAnnouncement {
-    pub(crate) id: Uuid,
-    pub(crate) subject: String,
+pub struct SentAnnouncement {
+    /// The id that `--announcement` takes.
+    pub id: Uuid,
+    /// Its subject line.
+    pub subject: String,
     pub(crate) text: String,
-    pub(crate) created_by: String,
+    /// The operator who sent it.
+    pub created_by: String,
     pub(crate) sent_at: DateTime<Utc>,
 }
 
@@ -29,7 +37,10 @@ pub(crate) async fn find(connection: &mut PgConnection, id: Uuid) -> Result<Opti
 }
 
 /// The latest announcements that have pending e-mails, the newest first.
-pub(crate) async fn going_out(connection: &mut PgConnection) -> Result<Vec<SentAnnouncement>, sqlx::Error> {
+///
+/// # Errors
+/// The database failed.
+pub async fn going_out(connection: &mut PgConnection) -> Result<Vec<SentAnnouncement>, sqlx::Error> {
     if !may_read(connection).await? {
         return Ok(Vec::new());
     }
@@ -54,6 +65,103 @@ pub(crate) async fn going_out(connection: &mut PgConnection) -> Result<Vec<SentA
     .persistent(false)
     .fetch_all(connection)
     .await
+}
+
+/// The numbers of an announcement's e-mails in each state.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// The number that was recorded. `None` if the history no longer has the act.
+    pub(crate) total: Option<u64>,
+    pub(crate) sent: Counted,
+    pub(crate) waiting: Counted,
+    pub(crate) withdrawn: Counted,
+    pub(crate) failed: Counted,
+    /// Not sent, because the account has opted out or was disabled meanwhile.
+    pub(crate) needless: Counted,
+}
+
+impl Progress {
+    /// The number of e-mails that are still stored, unless a count stopped early.
+    pub(crate) fn stored(&self) -> Option<u64> {
+        let all = [self.sent, self.waiting, self.withdrawn, self.failed, self.needless];
+        all.iter().map(|count| (!count.more).then_some(count.least)).sum()
+    }
+}
+
+/// Counts the deliveries `d` of a query: all of them, and those of the announcement `$1` with and without a reason for not sending.
+macro_rules! counted {
+    ($deliveries:literal) => {
+        concat!(
+            "select d.status, pg_catalog.count(*),
+                    pg_catalog.count(*) filter (where d.subject = $1 and d.payload ? 'announcement'),
+                    pg_catalog.count(*) filter (where d.subject = $1 and d.payload ? 'announcement' and d.last_error is not null)
+               from (",
+            $deliveries,
+            ") d group by d.status"
+        )
+    };
+}
+
+/// A row of [`counted`].
+type OfStatus = (String, i64, i64, i64);
+
+/// Counts an announcement's e-mails. The counts are exact for up to [`COUNTED`] e-mails. Of a larger announcement, it reads that
+/// many deliveries in each status, so the few that have gone out or still wait are exact too.
+pub(crate) async fn progress(
+    connection: &mut PgConnection,
+    id: Uuid,
+    sent_at: Option<DateTime<Utc>>,
+) -> Result<Progress, sqlx::Error> {
+    let (id, read) = (id.to_string(), COUNTED + 1);
+    // The act is recorded right after `sent_at`.
+    let total = sqlx::query_scalar(
+        "select (e.payload #>> '{changes,e-mails,to}')::bigint
+           from (select a.kind, a.payload from postrider.events a where a.is_act and a.recorded_at >= $2 order by a.recorded_at limit $3) e
+          where e.kind = 'announced' and e.payload ->> 'announcement' = $1
+          limit 1",
+    );
+    let total = total.bind(&id).bind(sent_at).bind(LOOKED_AT).persistent(false);
+    let total: Option<i64> = total.fetch_optional(&mut *connection).await?.flatten();
+    // The conditions and the order are those of deliveries_period_subject.
+    let all = sqlx::query_as(counted!(
+        "select d.status, d.subject, d.payload, d.last_error
+           from postrider.deliveries d
+          cross join lateral (
+                select postrider.index_key(d.id, case when d.channel = any ('{email,announcement}')
+                                                           and d.payload #> '{message,recipients,1}' is not null then ''
+                                                      else d.subject end)) as k (key)
+          where case when d.channel = any ('{email,announcement}')
+                     then d.subject <> d.owner or d.payload #> '{message,recipients,1}' is not null
+                     else d.channel <> 'webhook' and d.subject is not null end
+            and k.key = any (array(select postrider.index_key(p.id, $1) from postrider.periods() as p (id)))
+          order by k.key, d.id
+          limit $2"
+    ));
+    let mut rows: Vec<OfStatus> = all.bind(&id).bind(read).persistent(false).fetch_all(&mut *connection).await?;
+    if rows.iter().map(|(_, seen, ..)| seen).sum::<i64>() == read {
+        let of_each_status = sqlx::query_as(counted!(
+            "select n.*
+               from pg_catalog.unnest(array['pending', 'succeeded', 'failed', 'cancelled']) as s (status)
+              cross join lateral (
+                    select d.status, d.subject, d.payload, d.last_error
+                      from postrider.deliveries d
+                     where d.channel = 'announcement' and d.status = s.status and d.status_since >= coalesce($3, '-infinity'::timestamptz)
+                     order by d.status_since
+                     limit $2) n"
+        ));
+        rows = of_each_status.bind(&id).bind(read).bind(sent_at).persistent(false).fetch_all(connection).await?;
+    }
+    let mut progress = Progress { total: total.map(i64::unsigned_abs), ..Progress::default() };
+    for (status, seen, its, with_error) in rows {
+        let counted = |count: i64| Counted { least: count.min(COUNTED).unsigned_abs(), more: seen == read };
+        match status.as_str() {
+            "pending" => progress.waiting = counted(its),
+            "failed" => progress.failed = counted(its),
+            "cancelled" => progress.withdrawn = counted(its),
+            _ => (progress.sent, progress.needless) = (counted(its - with_error), counted(with_error)),
+        }
+    }
+    Ok(progress)
 }
 
 /// False without the identity schema, and for a role that may only use the queue.

@@ -11,8 +11,9 @@ use super::fields::query;
 use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
-use crate::identity::sent_announcements::{self, SentAnnouncement};
-use crate::queue;
+use crate::identity::sent_announcements::{self, Progress, SentAnnouncement};
+use crate::model::names::ANNOUNCEMENT;
+use crate::queue::{self, Counted};
 
 pub(super) async fn show(visit: Visit, Path(id): Path<String>) -> Response {
     let page = page(&visit, &id).await;
@@ -24,17 +25,21 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
     let mut connection = visit.connection().await?;
     let now = queue::now(&mut connection).await?;
     // A host with tables of its own has only the deliveries here.
-    Ok(shown(visit, id, sent_announcements::find(&mut connection, id).await?.as_ref(), now))
+    let sent = sent_announcements::find(&mut connection, id).await?;
+    shown(visit, &mut connection, (id, sent.as_ref()), now).await
 }
 
-/// The rows of the template `announcements`.
+/// The cards of the template `announcements`.
 pub(super) async fn going_out(
     visit: &Visit,
     connection: &mut PgConnection,
     now: DateTime<Utc>,
 ) -> Result<Value, Problem> {
-    let going_out = sent_announcements::going_out(connection).await?;
-    Ok(going_out.iter().map(|sent| shown(visit, sent.id, Some(sent), now)).collect())
+    let mut cards = Vec::new();
+    for sent in sent_announcements::going_out(connection).await? {
+        cards.push(shown(visit, connection, (sent.id, Some(&sent)), now).await?);
+    }
+    Ok(cards.into())
 }
 
 /// The subject of the announcement that the query's filter names.
@@ -43,16 +48,53 @@ pub(super) async fn filtered(visit: &Visit, connection: &mut PgConnection) -> Re
     Ok(sent_announcements::find(connection, id).await?.map(|sent| visit.shown(&sent.subject)))
 }
 
-fn shown(visit: &Visit, id: Uuid, sent: Option<&SentAnnouncement>, now: DateTime<Utc>) -> Value {
+async fn shown(
+    visit: &Visit,
+    connection: &mut PgConnection,
+    (id, sent): (Uuid, Option<&SentAnnouncement>),
+    now: DateTime<Utc>,
+) -> Result<Value, Problem> {
+    let progress = sent_announcements::progress(connection, id, sent.map(|sent| sent.sent_at)).await?;
+    let is_held = visit.held_channels.get().into_iter().flatten().any(|held| held.channel == ANNOUNCEMENT);
+    let waiting = progress.waiting.least;
+    let bar = progress.stored().filter(|_| waiting > 0).map(|stored| progress.total.unwrap_or_default().max(stored));
     let id = id.to_string();
     let list = query(&[], &[("announcement", &id)]);
-    json!({
+    Ok(json!({
         "id": id,
         "subject": sent.map_or_else(|| "Announcement".to_owned(), |sent| visit.shown(&sent.subject)),
         "text": sent.map(|sent| visit.shown(&sent.text)),
         "by": sent.map(|sent| visit.shown(&sent.created_by)),
         "sent": sent.map(|sent| time(sent.sent_at, now)),
+        "state": state(&progress, is_held),
+        "counts": counts(&progress),
+        "bar": bar.map(|all| json!({ "all": all, "ended": all - waiting })),
         "withdraw": format!("{list}&act=cancel-all"),
         "list": list,
-    })
+    }))
+}
+
+fn state(progress: &Progress, is_held: bool) -> &'static str {
+    match progress.waiting {
+        Counted { least: 1.., .. } if is_held => "An announcement waits, because its channel is held",
+        Counted { least: 1.., .. } => "An announcement is going out by e-mail now",
+        Counted { more: true, .. } => "Some of its e-mails may still wait behind other bulk mail",
+        _ if progress.withdrawn.least > 0 => "Its remaining e-mails were withdrawn",
+        _ => "None of its e-mails is waiting",
+    }
+}
+
+fn counts(progress: &Progress) -> Value {
+    let exactly = |least| Counted { least, more: false };
+    // Without this number, an old announcement would look unsent.
+    let deleted = progress.total.zip(progress.stored()).map_or(0, |(total, stored)| total.saturating_sub(stored));
+    let always = [("Have it", progress.sent), ("Wait for it", progress.waiting), ("Withdrawn", progress.withdrawn)];
+    let rare = [
+        ("Failed", progress.failed),
+        ("Opted out or disabled since", progress.needless),
+        ("Deleted by cleanup or erased", exactly(deleted)),
+    ];
+    let total = progress.total.map(|total| ("People to e-mail", exactly(total)));
+    let counts = total.into_iter().chain(always).chain(rare.into_iter().filter(|(_, count)| count.least > 0));
+    counts.map(|(name, count)| json!({ "name": name, "count": count.to_string() })).collect()
 }

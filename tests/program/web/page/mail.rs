@@ -75,7 +75,7 @@ async fn every_page_list_and_summary_says_that_mail_is_held() {
         "/confirm?act=cancel-all",
     ];
     for path in paths.into_iter().chain([delivery.as_str()]) {
-        shows(&page.get(path).await, &[told], &["Nothing is wrong", "No receiver is held", "Stop all mail"]);
+        shows(&page.get(path).await, &[told], &["Nothing is wrong", "Nothing is held", "Stop all mail"]);
     }
     for words in
         [&["list"][..], &["list", "--json"], &["show", &id], &["held"], &["summary"], &["owners", "--channel", "email"]]
@@ -102,12 +102,12 @@ async fn a_hold_or_release_that_changes_nothing_is_not_reported_as_done() {
         async |channel, owner| page.post("/holds", &[("act", "hold"), ("channel", channel), ("owner", owner)]).await;
     shows(
         &hold("webhook", "Acme").await.2,
-        &["Nothing was done: webhook has no receiver “Acme”; did you mean “acme"],
+        &["Nothing was done: webhook has no customer “Acme”; did you mean “acme"],
         &[],
     );
     assert_eq!(page.sql("select owner from postrider.delivery_holds").await, [""; 0]);
-    shows(&page.follow(&hold("webhook", "acme").await).await, &["Receiver held"], &[]);
-    shows(&page.follow(&hold("email", "eve@rcpt.example").await).await, &["Nothing was stopped"], &["Receiver held"]);
+    shows(&page.follow(&hold("webhook", "acme").await).await, &["The hold has begun", "customer, webhook"], &[]);
+    shows(&page.follow(&hold("email", "eve@rcpt.example").await).await, &["Nothing was stopped"], &["has begun"]);
     let mistyped = page.run(&["deliveries", "hold", "--channel", "webhook", "--owner", "Acme", "--by", "kim"]).await;
     assert!(
         mistyped.stderr.starts_with("nothing was stopped") && mistyped.stderr.contains("mean acme"),
@@ -119,7 +119,7 @@ async fn a_hold_or_release_that_changes_nothing_is_not_reported_as_done() {
     shows(&page.get(&path).await, &["announcements and bulk mail still go out"], &["Release its receiver"]);
     page.post(&format!("{path}/hold"), &[]).await;
     let released = page.follow(&page.post(&format!("{path}/release"), &[]).await).await;
-    shows(&released, &["while its whole channel is held"], &["Receiver released"]);
+    shows(&released, &["while the whole channel is held"], &["The hold has ended"]);
     let released = page.follow(&page.post("/channels/webhook", &[("act", "release")]).await).await;
     shows(&released, &["Nothing was changed: the channel was not held"], &[]);
 }
@@ -157,6 +157,43 @@ async fn a_withdrawal_cancels_one_announcement_and_no_other_mail() {
                  where d.status = 'succeeded' order by 1";
     assert_eq!(page.sql(sent).await, ["Offer", "Reset", "Stays", "Stays"]);
     assert_eq!(page.mailbox.received().len(), 4);
+}
+
+#[tokio::test]
+async fn an_announcement_shows_its_id_how_far_it_is_and_who_withdrew_it() {
+    let page = Page::start().await;
+    page.run(&["deliveries", "hold", "--channel", "announcement", "--all", "--by", "kim"]).await.ok();
+    let id = page.announce("Draft only", 5).await;
+    let path = format!("/announcements/{id}");
+    let count = |name: &str, count: &str| format!("{name}: <strong>{count}</strong>");
+    page.sql(&format!(
+        "{BULK_MAIL};
+         update postrider.deliveries set status = 'succeeded'
+          where id in (select id from postrider.deliveries where subject = '{id}' limit 2)"
+    ))
+    .await;
+    for path in ["", &path] {
+        let counts = [count("People to e-mail", "5"), count("Have it", "2"), count("Wait for it", "3")];
+        shows(&page.get(path).await, &[&id, "mia", "its channel is held", &counts[0], &counts[1], &counts[2]], &[]);
+    }
+    shows(&page.run(&["history", "--topic", "announcements"]).await.ok(), &[&id], &[]);
+
+    page.run(&["deliveries", "cancel", "--announcement", &id, "--yes", "--by", "nightshift"]).await.ok();
+    shows(&page.get(&path).await, &["were withdrawn", &count("Wait for it", "0"), &count("Withdrawn", "3")], &[]);
+    for flags in [["--about", &id], ["--topic", "announcements"]] {
+        let history = page.run(&[&["history"], &flags[..]].concat()).await.ok();
+        shows(&history, &["nightshift", "withdrew “Draft only”: cancelled 3 deliveries", "announced"], &[]);
+    }
+    page.sql("delete from postrider.deliveries where status = 'succeeded'").await;
+    shows(&page.get(&path).await, &[&count("Deleted by cleanup or erased", "2")], &[]);
+
+    // The counts of a large announcement stop early, but only those that must.
+    page.sql(&format!(
+        "select count(postrider.enqueue('announcement', n::text, 'account', '{{\"announcement\": \"{id}\"}}', subject => '{id}'))
+           from generate_series(1, 10001) n"
+    ))
+    .await;
+    shows(&page.get(&path).await, &[&count("Wait for it", "10,000+"), &count("Withdrawn", "3")], &["Deleted by"]);
 }
 
 #[tokio::test]
