@@ -154,7 +154,7 @@ CREATE TABLE postrider.deliveries (
     -- While this delivery waits, no other is recorded with this key.
     dedup_key         text,
     -- Tells the pending deliveries of a dedup_key apart: the claim token or id of an earlier one, a random value, or
-    -- all zeros.
+    -- all zeros. After an operator's retry, a digest of the former key.
     dedup_after       uuid,
     -- W3C Trace Context: the trace, and the span that recorded it.
     traceparent       text,
@@ -479,6 +479,8 @@ CREATE TABLE postrider.operator_plans (
     under_way  integer NOT NULL DEFAULT 0,
     -- The last change. An hour later the plan has expired, and the next new plan deletes it.
     touched_at timestamptz NOT NULL DEFAULT statement_timestamp(),
+    -- The id and the fields of its entry in the history, as JSON. Null if an earlier release made it.
+    act        text,
     PRIMARY KEY (id)
 );
 

@@ -8,25 +8,68 @@ use sqlx::PgConnection;
 
 use super::Criteria;
 use crate::model::names;
-use crate::queue::{BulkAction, DeliverySearch, Plan, Planner, Remark, Rule, Term};
+use crate::queue::{BulkAction, DeliverySearch, Plan, Planner, Remark, Rule, Term, was_cancelled_by_postrider};
 
 const ERASED: Rule = Rule {
     name: "erased",
     title: "Erased",
     why: "Their sealed content is gone, so your service must record them again.",
     condition: "d.erased_at is not null",
+    check: None,
 };
 const OUT_OF_ORDER: Rule = Rule {
     name: "out_of_order",
     title: "Cancelled with an ordering key",
     why: "They have lost their place in the order.",
     condition: "d.status = 'cancelled' and d.ordering_key is not null",
+    check: None,
+};
+/// `replace` cancels only mail that still waits. Mail that had failed or was cancelled by then shows no trace of its successor,
+/// so the check looks for later mail with the same key. A key includes the address, so `deliveries_period_address` finds it.
+const REPLACED: Rule = Rule {
+    name: "replaced",
+    title: "Replaced",
+    why: "A newer message has replaced each of them. A retry would send an old code or old data last.",
+    condition: "(d.status = 'cancelled' and d.last_error = 'superseded')
+                or (d.channel in ('email', 'announcement') and d.dedup_after is not null)",
+    check: Some(
+        "with asked as materialized (
+             select d.id, (d.status = 'cancelled' and d.last_error = 'superseded') is true as is_superseded,
+                    pg_catalog.lower(d.payload #>> '{message,address}') as address
+               from postrider.deliveries d
+              where d.id = any ($1)),
+         periods as materialized (select p.id from postrider.periods(lowest => (select a.id from asked a order by a.id limit 1)) as p (id))
+         select a.id from asked a where a.is_superseded
+          union all
+         select m.id
+           from (select d.id, pg_catalog.row_number() over (
+                           partition by d.channel, coalesce(postrider.name_digest(name => d.dedup_key), d.dedup_after)
+                               order by d.id desc) as nth
+                   from postrider.deliveries d
+                  where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true and d.dedup_after is not null
+                    and postrider.index_key(id => d.id, key => pg_catalog.lower(
+                            coalesce(d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
+                        = any (array(select postrider.index_key(id => p.id, key => a.address)
+                                       from periods p, (select distinct a.address from asked a where not a.is_superseded) a))) m
+          where m.nth > 1 and m.id = any ($1)",
+    ),
+};
+const ENDED: Rule = Rule {
+    name: "ended",
+    title: "Cancelled by Postrider",
+    why: "Their receiver was removed or disabled, or they were abandoned or no longer needed.",
+    condition: concat!(
+        "d.status = 'cancelled' and d.last_error is distinct from 'superseded' and ",
+        was_cancelled_by_postrider!()
+    ),
+    check: None,
 };
 const EXPIRED: Rule = Rule {
     name: "expired",
     title: "Expired",
     why: "Their own max_age has passed, so a code or a link in them is probably out of date.",
     condition: "d.expires_at <= pg_catalog.statement_timestamp()",
+    check: None,
 };
 /// The other permanent replies, and those with a cause in the history, are about the relay, which an operator can fix.
 const BOUNCED: Rule = Rule {
@@ -36,18 +79,21 @@ const BOUNCED: Rule = Rule {
     condition:
         "d.channel in ('email', 'announcement') and (d.last_error = 'invalid_address' or (d.last_error like '55_'
                 and coalesce(d.history[pg_catalog.cardinality(d.history)], '') not like '% smtp\\_%'))",
+    check: None,
 };
 const SEALED: Rule = Rule {
     name: "sealed",
     title: "Sealed mail",
     why: "The cancel erases its content, so it cannot be retried afterwards.",
     condition: "d.channel in ('email', 'announcement') and d.payload -> 'message' ? 'sealed'",
+    check: None,
 };
 const ORDERED: Rule = Rule {
     name: "ordered",
     title: "With an ordering key",
     why: "They cannot be retried afterwards. The deliveries behind them go on.",
     condition: "d.ordering_key is not null",
+    check: None,
 };
 /// That release did not note whether the caller had marked such a mail as bulk.
 const MAY_NOT_BE_BULK: Rule = Rule {
@@ -58,6 +104,7 @@ const MAY_NOT_BE_BULK: Rule = Rule {
     condition:
         "case when (select pg_catalog.octet_length(b.content) > 1048577 from postrider.bodies b where b.id = d.event_id)
                 then not d.payload -> 'message' ? 'bulk' else false end",
+    check: None,
 };
 /// A search cannot find these, so they are counted afterwards.
 const UNFIT: Rule = Rule {
@@ -65,11 +112,16 @@ const UNFIT: Rule = Rule {
     title: "In another status",
     why: "Their status does not allow this, or they were deleted.",
     condition: "false",
+    check: None,
 };
 
 /// Deliveries that a retry can send, but usually should not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doubtful {
+    /// Deliveries that a newer one has superseded, and mail whose dedup key a later mail has.
+    Replaced,
+    /// Deliveries that Postrider itself has cancelled for another reason.
+    Ended,
     /// Deliveries past their own maximum age.
     Expired,
     /// Mail that was refused for good.
@@ -77,11 +129,13 @@ pub enum Doubtful {
 }
 
 impl Doubtful {
-    /// Both kinds.
-    pub const ALL: [Self; 2] = [Self::Expired, Self::Bounced];
+    /// All kinds.
+    pub const ALL: [Self; 4] = [Self::Replaced, Self::Ended, Self::Expired, Self::Bounced];
 
     const fn rule(self) -> Rule {
         match self {
+            Self::Replaced => REPLACED,
+            Self::Ended => ENDED,
             Self::Expired => EXPIRED,
             Self::Bounced => BOUNCED,
         }
@@ -93,8 +147,29 @@ impl FromStr for Doubtful {
 
     /// Reads the name of its rule.
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|kind| kind.rule().name == name).ok_or("expected expired or bounced")
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.rule().name == name)
+            .ok_or("expected replaced, ended, expired or bounced")
     }
+}
+
+/// The warning for an operator who is about to retry one delivery, if it was replaced or Postrider itself has cancelled it.
+///
+/// # Errors
+/// The database failed.
+pub async fn retry_warning(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<&'static str>, sqlx::Error> {
+    let planning = Planning { action: BulkAction::Retry, include: &Doubtful::ALL, within: Duration::MAX };
+    let warnings = planning.of_ids(connection, &[id]).await?.warnings;
+    Ok(warnings.iter().find_map(|remark| match remark.rule {
+        rule if rule == REPLACED => {
+            Some("A newer message has replaced this one. A retry would send an old code or old data last.")
+        }
+        rule if rule == ENDED => Some(
+            "Postrider itself has cancelled this delivery. A retry may send it to a receiver that should no longer get it.",
+        ),
+        _ => None,
+    }))
 }
 
 /// An operator's request for a plan.
@@ -122,7 +197,7 @@ impl Planning<'_> {
             planner.leaves_out.push(MAY_NOT_BE_BULK);
         }
         let search = criteria.search(connection).await?;
-        planner.plan(connection, &search).await
+        Ok(planner.plan(connection, &search).await?.recording(criteria.recorded(connection).await?))
     }
 
     /// Plans the act for the deliveries with these ids.

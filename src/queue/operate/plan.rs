@@ -3,16 +3,19 @@
 //! A plan lists the ids of its deliveries. Filters could not bound it: a delivery can come to match them later, or commit
 //! late with an older id and time.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Status};
+use serde_json::{Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::connection::session::now;
 use crate::queue::inspect::search::DeliverySearch;
+use crate::queue::operate::act::Act;
 use crate::queue::operate::bulk::Operated;
 use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::single::Operator;
@@ -21,6 +24,8 @@ use crate::queue::operate::single::Operator;
 const FIRST_STEP: u32 = 1_000;
 /// One statement must stay far below the time limit of a page.
 const LONGEST_STEP: u32 = 64_000;
+/// The deliveries that one [`Rule::check`] gets. Each may cost hundreds of reads.
+const CHECKED: usize = 500;
 
 /// A reason to leave deliveries out of a plan, or to warn of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +38,9 @@ pub struct Rule {
     pub why: &'static str,
     /// SQL about a delivery `d`.
     pub(crate) condition: &'static str,
+    /// For a rule that must read other deliveries, which is too slow for all matches of a step. This statement gets the ids
+    /// `$1` that meet the condition, and returns those that the rule applies to.
+    pub(crate) check: Option<&'static str>,
 }
 
 /// The number of deliveries that a rule applies to.
@@ -85,6 +93,7 @@ pub struct Plan {
     pub warnings: Vec<Remark>,
     /// The matches that are not in the plan. Each counts for the first reason that it has.
     pub left_out: Vec<Remark>,
+    act: Act,
 }
 
 /// The changes that a plan has made so far.
@@ -140,7 +149,17 @@ impl Plan {
     ) -> Result<PlanResult, sqlx::Error> {
         let rest = self.ids.get(so_far.seen..).unwrap_or_default();
         let batch = &rest[..rest.len().min(BulkAction::BATCH)];
-        Ok(so_far.after(batch, &self.action.perform(connection, batch, self.at, by).await?))
+        Ok(so_far.after(batch, &self.action.perform(connection, batch, self.at, &by.doing(self.act())).await?))
+    }
+
+    /// Adds fields to the plan's entry in the history.
+    pub(crate) fn recording(self, fields: Value) -> Self {
+        Self { act: self.act.with(fields), ..self }
+    }
+
+    pub(super) fn act(&self) -> Act {
+        let left_out: Value = self.left_out.iter().map(|remark| (remark.rule.name, remark.count)).collect();
+        self.act.clone().with(json!({ "planned": self.ids.len(), "left_out": left_out }))
     }
 
     /// Adds a match unless it is left out. `marks` has a bit for each remark, first for those of `left_out`.
@@ -192,21 +211,22 @@ impl Planner {
             parts: Vec::new(),
             warnings: remarks(&self.warns_of),
             left_out: remarks(&self.leaves_out),
+            act: Act::new(),
         };
-        let rules = self.leaves_out.iter().chain(&self.warns_of).enumerate();
         let marks: String =
-            rules.map(|(bit, rule)| format!(" + case when {} then {} else 0 end", rule.condition, 1 << bit)).collect();
+            self.rules().map(|(rule, bit)| format!(" + case when {} then {bit} else 0 end", rule.condition)).collect();
         let marks = format!("0{marks}");
         let statements = search.statements(connection).await?;
         for (channel, status) in statements.pairs(&self.statuses) {
             let (mut after, mut step) = (None, FIRST_STEP);
             while !plan.more {
-                let (ids, marked, last) =
+                let (ids, mut marked, last) =
                     statements.marked(connection, (channel, status), (after, plan.at), &marks, step).await?;
                 after = last.zip(ids.last().copied());
-                let is_last = ids.len() < step as usize;
-                ids.into_iter().zip(marked).for_each(|(id, marks)| plan.add(channel, status, id, marks));
-                if is_last {
+                let checked = self.check(connection, &ids, &mut marked, began).await?;
+                ids[..checked].iter().zip(marked).for_each(|(id, marks)| plan.add(channel, status, *id, marks));
+                plan.more |= checked < ids.len();
+                if ids.len() < step as usize {
                     break;
                 }
                 plan.more |= began.elapsed() >= self.within;
@@ -216,5 +236,39 @@ impl Planner {
         plan.warnings.retain(|remark| remark.count > 0);
         plan.left_out.retain(|remark| remark.count > 0);
         Ok(plan)
+    }
+
+    /// Each rule with its bit in the marks.
+    fn rules(&self) -> impl Iterator<Item = (&Rule, i32)> {
+        self.leaves_out.iter().chain(&self.warns_of).enumerate().map(|(nth, rule)| (rule, 1 << nth))
+    }
+
+    /// Clears the marks that a [`Rule::check`] does not confirm. Returns how many of `ids` it has checked before the time was up.
+    async fn check(
+        &self,
+        connection: &mut PgConnection,
+        ids: &[Uuid],
+        marks: &mut [i32],
+        began: Instant,
+    ) -> Result<usize, sqlx::Error> {
+        let checks: Vec<_> = self.rules().filter_map(|(rule, bit)| Some((rule.check?, bit))).collect();
+        let mut checked = ids.len();
+        for (statement, bit) in checks {
+            let places: Vec<usize> = (0..checked).filter(|place| marks[*place] & bit != 0).collect();
+            for (nth, places) in places.chunks(CHECKED).enumerate() {
+                if nth > 0 && began.elapsed() >= self.within {
+                    checked = places[0];
+                    break;
+                }
+                let asked: Vec<Uuid> = places.iter().map(|place| ids[*place]).collect();
+                let confirmed = sqlx::query_scalar(statement).bind(asked).persistent(false);
+                let confirmed: HashSet<Uuid> = confirmed.fetch_all(&mut *connection).await?.into_iter().collect();
+                places
+                    .iter()
+                    .filter(|place| !confirmed.contains(&ids[**place]))
+                    .for_each(|place| marks[*place] &= !bit);
+            }
+        }
+        Ok(checked)
     }
 }

@@ -10,6 +10,9 @@ use crate::queue::operate::single::Operator;
 /// Makes those of `ids` pending and due that are failed, or cancelled and unordered, and returns them. Skips deliveries
 /// that were erased or that another session has locked, and those whose status has changed since `selected_at`.
 /// Each goes to the current destination of its receiver.
+///
+/// A retried delivery loses its dedup key, so that it holds back no new one. `dedup_after` keeps a digest of the key, so that
+/// a later plan can still find the mail's predecessors and successors.
 pub(super) async fn retry_listed(
     connection: &mut PgConnection,
     ids: &[Uuid],
@@ -29,7 +32,7 @@ pub(super) async fn retry_listed(
          update postrider.deliveries d
             set status = 'pending', status_since = pg_catalog.statement_timestamp(), due_at = pg_catalog.statement_timestamp(),
                 ready_at = pg_catalog.statement_timestamp(), claimable = true, claim_token = null, attempts_at_retry = d.attempt,
-                dedup_key = null, dedup_after = null, expires_at = null
+                dedup_key = null, dedup_after = coalesce(postrider.name_digest(name => d.dedup_key), d.dedup_after), expires_at = null
            from chosen c
           where d.id = c.id
       returning d.id",

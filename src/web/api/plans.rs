@@ -64,6 +64,14 @@ enum DoubtfulDeliveries {
     Bounced,
 }
 
+/// `replaced`: a newer message has replaced them. `ended`: Postrider itself has cancelled them for another reason.
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum ObsoleteDeliveries {
+    Replaced,
+    Ended,
+}
+
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewPlan {
@@ -72,6 +80,8 @@ struct NewPlan {
     ids: Option<Vec<Uuid>>,
     /// A retry leaves out these kinds unless they are named here.
     include: Option<Vec<DoubtfulDeliveries>>,
+    /// A retry includes these kinds, with a warning, unless they are named here.
+    leave_out: Option<Vec<ObsoleteDeliveries>>,
 }
 
 /// The deliveries that an act would change.
@@ -100,7 +110,7 @@ struct PlanPart {
 
 #[derive(Serialize, ToSchema)]
 struct PlanRemark {
-    /// `expired`, `bounced`, `erased`, `out_of_order`, `status`, `large_mail`, `sealed` or `ordered`.
+    /// `replaced`, `ended`, `expired`, `bounced`, `erased`, `out_of_order`, `status`, `large_mail`, `sealed` or `ordered`.
     reason: &'static str,
     deliveries: usize,
     /// The reason in words.
@@ -171,7 +181,14 @@ async fn add(
         DoubtfulDeliveries::Expired => Doubtful::Expired,
         DoubtfulDeliveries::Bounced => Doubtful::Bounced,
     };
-    let include: Vec<Doubtful> = new.include.into_iter().flatten().map(doubtful).collect();
+    let obsolete = |kind| match kind {
+        ObsoleteDeliveries::Replaced => Doubtful::Replaced,
+        ObsoleteDeliveries::Ended => Doubtful::Ended,
+    };
+    let left_out: Vec<Doubtful> = new.leave_out.into_iter().flatten().map(obsolete).collect();
+    // Clients of earlier releases retry these two kinds without naming them.
+    let include = [Doubtful::Replaced, Doubtful::Ended].into_iter().filter(|kind| !left_out.contains(kind));
+    let include: Vec<Doubtful> = include.chain(new.include.into_iter().flatten().map(doubtful)).collect();
     let planning = Planning { action, include: &include, within: WORKING };
     let mut connection = call.connect().await?;
     let plan = match new.ids {

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
+use std::time::Duration;
 
+use postrider::channels::search::{Criteria, Planning};
+use postrider::queue::BulkAction;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -30,6 +33,8 @@ enum Way {
 }
 
 const WAYS: [Way; 3] = [Way::Page, Way::Api, Way::Prompt];
+/// The kinds that the API includes unless it is told to leave them out.
+const OBSOLETE: [&str; 2] = ["replaced", "ended"];
 
 /// A plan that waits for its confirmation.
 struct Asked {
@@ -56,6 +61,26 @@ async fn read_until(terminal: &mut Child, end: &str) -> String {
         shown.extend(&more[..read]);
     }
     String::from_utf8_lossy(&shown).into_owned()
+}
+
+impl Site {
+    /// Runs a command on a terminal, up to its question.
+    pub(super) async fn prompt(&self, words: &str) -> (String, Child) {
+        let (program, url) = (env!("CARGO_BIN_EXE_postrider"), self.database.url());
+        let line = format!("{program} {words} --by ada --database-url '{url}'");
+        let mut script = Command::new("script");
+        script.args(["--quiet", "--return", "--command", &line, "/dev/null"]).env_remove("DATABASE_URL");
+        let mut terminal = script.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+        (read_until(&mut terminal, "[y/N]").await, terminal)
+    }
+}
+
+/// Answers the question. Returns whether the command succeeded, and the rest of its output.
+pub(super) async fn answer(mut terminal: Child, word: &str) -> (bool, String) {
+    let mut keys = terminal.stdin.take().unwrap();
+    keys.write_all(format!("{word}\n").as_bytes()).await.unwrap();
+    let output = timeout(PATIENCE, terminal.wait_with_output()).await.unwrap().unwrap();
+    (output.status.success(), String::from_utf8(output.stdout).unwrap())
 }
 
 impl Desk {
@@ -95,12 +120,7 @@ impl Desk {
 
     /// Runs `postrider deliveries` on a terminal, up to its question.
     async fn prompt(&self, words: &str) -> (String, Child) {
-        let (program, url) = (env!("CARGO_BIN_EXE_postrider"), self.site.database.url());
-        let line = format!("{program} deliveries {words} --by ada --database-url '{url}'");
-        let mut script = Command::new("script");
-        script.args(["--quiet", "--return", "--command", &line, "/dev/null"]).env_remove("DATABASE_URL");
-        let mut terminal = script.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-        (read_until(&mut terminal, "[y/N]").await, terminal)
+        self.site.prompt(&format!("deliveries {words}")).await
     }
 
     async fn ask(&self, way: Way, action: &str, (name, value): (&str, &str), include: &[&str]) -> Asked {
@@ -112,7 +132,10 @@ impl Desk {
                 (number_after(&page, "name=\"count\" value=\""), page.clone(), plan_in(&page).to_owned(), None)
             }
             Way::Api => {
-                let body = json!({ "action": action, "include": include });
+                let (obsolete, doubtful): (Vec<&str>, Vec<&str>) =
+                    include.iter().partition(|kind| OBSOLETE.contains(kind));
+                let leave_out = Vec::from_iter(OBSOLETE.into_iter().filter(|kind| !obsolete.contains(kind)));
+                let body = json!({ "action": action, "include": doubtful, "leave_out": leave_out });
                 let plan = self.api(0).send(&format!("POST /plans?{name}={value}"), body).await.is(201);
                 let count = plan["deliveries"].as_u64().unwrap() as usize;
                 (count, plan.to_string(), plan["id"].as_str().unwrap().to_owned(), None)
@@ -151,12 +174,8 @@ impl Desk {
                 result["changed"].as_u64().unwrap() as usize
             }
             Way::Prompt => {
-                let mut terminal = terminal.unwrap();
-                let mut keys = terminal.stdin.take().unwrap();
-                keys.write_all(b"y\n").await.unwrap();
-                let output = timeout(PATIENCE, terminal.wait_with_output()).await.unwrap().unwrap();
-                let shown = String::from_utf8(output.stdout).unwrap();
-                assert!(output.status.success(), "{shown}");
+                let (has_succeeded, shown) = answer(terminal.unwrap(), "y").await;
+                assert!(has_succeeded, "{shown}");
                 number_after(shown.lines().last().unwrap(), "ed ")
             }
         }
@@ -283,6 +302,134 @@ async fn a_retry_leaves_out_expired_bounced_and_erased_mail_unless_asked_but_a_s
     assert_eq!((script.ok().as_str(), desk.owners("failed").await.as_str()), ("retried 4 deliveries\n", "erased"));
     let erased = desk.site.sql("select id from postrider.deliveries where owner = 'erased'").await;
     assert!(!desk.replicas[0].get(&format!("/admin/deliveries/{erased}")).await.2.contains("Retry now"));
+}
+
+impl Desk {
+    /// Records a sign-in code, with `name` as its reference, and lets it end in `status`. Returns its id.
+    async fn code(&self, to: &str, name: &str, status: &str) -> String {
+        let arguments = format!("dedup_key => 'code', replace => true, reference => '{name}'");
+        let id = format!("select (postrider.send_mail('{{{to}@rcpt.example}}', 'Code', '1', {arguments}))[1]::text");
+        let id = self.site.sql(&id).await;
+        self.site.sql(&format!("update postrider.deliveries set status = '{status}' where id = '{id}'")).await;
+        id
+    }
+
+    async fn waiting(&self) -> String {
+        let names =
+            "select string_agg(coalesce(metadata ->> 'reference', owner), ' ' order by id) from postrider.deliveries";
+        self.site.sql(&format!("{names} where status = 'pending'")).await
+    }
+
+    /// Leaves four cancelled deliveries, of which an operator has cancelled `new` and `by-hand`.
+    async fn cancel_in_every_way(&self) {
+        self.site.sql("delete from postrider.deliveries").await;
+        self.code("ada", "old", "pending").await;
+        self.code("ada", "new", "pending").await;
+        self.site
+            .sql(
+                "select postrider.enqueue('email', 'by-hand', 'd', '{}');
+                 select postrider.enqueue('email', 'removed', 'd', '{}');
+                 select postrider.cancel_deliveries(array_agg(id), 'receiver_removed') from postrider.deliveries where owner = 'removed'",
+            )
+            .await;
+        self.site.run(&["deliveries", "cancel", "--status", "pending", "--yes"]).await.ok();
+    }
+}
+
+#[tokio::test]
+async fn undoing_a_cancel_leaves_out_what_postrider_ended_but_a_script_retries_as_before() {
+    let desk = Desk::new().await;
+    let cases = [(&[][..], "new by-hand"), (&["replaced"], "old new by-hand"), (&["ended"], "new by-hand removed")];
+    for (way, (include, retried)) in WAYS.into_iter().flat_map(|way| cases.map(|case| (way, case))) {
+        desk.cancel_in_every_way().await;
+        let asked = desk.ask(way, "retry", ("status", "cancelled"), include).await;
+        let told = match way {
+            Way::Api => {
+                [r#""deliveries":1,"meaning":"A newer message"#, r#""deliveries":1,"meaning":"Their receiver was"#]
+            }
+            _ => ["Replaced: 1.", "Cancelled by Postrider: 1."],
+        };
+        assert!(told.iter().all(|words| asked.text.contains(words)), "{way:?}: {}", asked.text);
+        desk.confirm(asked).await;
+        assert_eq!(desk.waiting().await, retried, "{way:?}");
+    }
+
+    desk.cancel_in_every_way().await;
+    let plan =
+        desk.api(0).send("POST /plans?status=cancelled", json!({ "action": "retry", "include": ["bounced"] })).await;
+    assert_eq!(plan.is(201)["deliveries"], 4);
+    let retry = async |flags: &[&str]| {
+        desk.site.run(&[&["deliveries", "retry", "--status", "cancelled"], flags].concat()).await
+    };
+    assert_eq!(retry(&["--dry-run", "--leave-out", "replaced,ended"]).await.ok(), "would retry 2 deliveries\n");
+    assert_eq!(retry(&["--dry-run", "--include", "expired"]).await.ok(), "would retry 4 deliveries\n");
+    let script = retry(&["--yes"]).await;
+    assert!(script.stderr.contains("warning: Replaced: 1."), "{script:?}");
+    assert_eq!(desk.waiting().await, "old new by-hand removed");
+}
+
+#[tokio::test]
+async fn a_retry_leaves_out_a_failed_code_that_has_a_successor_also_after_that_one_was_retried() {
+    let desk = Desk::new().await;
+    for (to, name, status) in [
+        ("ada", "ada-old", "failed"),
+        ("bob", "bob-old", "failed"),
+        ("cyd", "cyd-old", "succeeded"),
+        ("ada", "ada-new", "succeeded"),
+        ("bob", "bob-new", "failed"),
+        ("cyd", "cyd-new", "failed"),
+    ] {
+        desk.code(to, name, status).await;
+    }
+    // Mail with another key, or with none, replaces nothing.
+    desk.site
+        .sql(
+            "select postrider.send_mail('{cyd@rcpt.example}', 'Hi', '1', dedup_key => key) from unnest('{other,null}'::text[]) key;
+             update postrider.deliveries set status = 'succeeded' where status = 'pending'",
+        )
+        .await;
+    for _ in 0..2 {
+        let asked = desk.ask(Way::Page, "retry", ("status", "failed"), &[]).await;
+        assert!(asked.text.contains("Replaced: 2."), "{}", asked.text);
+        desk.confirm(asked).await;
+        assert_eq!(desk.waiting().await, "bob-new cyd-new");
+        desk.site.sql("update postrider.deliveries set status = 'failed' where status = 'pending'").await;
+    }
+}
+
+#[tokio::test]
+async fn a_plan_that_runs_out_of_time_has_no_code_that_it_has_not_checked() {
+    let site = Site::new().await;
+    for status in ["failed", "succeeded"] {
+        site.sql(&format!(
+            "select postrider.send_mail(array[n || '@rcpt.example'], 'Code', '1', dedup_key => 'code') from generate_series(1, 700) n;
+             update postrider.deliveries set status = '{status}' where status = 'pending'"
+        ))
+        .await;
+    }
+    let connection = &mut site.database.connect().await;
+    for (within, replaced, more) in [(PATIENCE, 700, false), (Duration::ZERO, 500, true)] {
+        let planning = Planning { action: BulkAction::Retry, include: &[], within };
+        let plan = planning.of_matches(connection, &Criteria::default()).await.unwrap();
+        assert_eq!((plan.ids.len(), plan.left_out[0].count, plan.more), (0, replaced, more));
+    }
+}
+
+#[tokio::test]
+async fn a_retry_of_one_replaced_code_asks_first_but_a_script_is_only_warned() {
+    let desk = Desk::new().await;
+    let (old, new) = (desk.code("ada", "old", "failed").await, desk.code("ada", "new", "failed").await);
+    let page = async |id: &str| desk.replicas[0].get(&format!("/admin/deliveries/{id}")).await.2;
+    let (of_old, of_new, warning) = (page(&old).await, page(&new).await, "A newer message has replaced this one");
+    assert!(of_old.contains(warning) && !of_old.contains("Retry now"), "{of_old}");
+    assert!(!of_new.contains(warning) && of_new.contains("Retry now"), "{of_new}");
+
+    let (question, terminal) = desk.prompt(&format!("retry {old}")).await;
+    assert!(question.contains(warning) && !answer(terminal, "n").await.0, "{question}");
+    assert_eq!(desk.waiting().await, "");
+    let script = desk.site.run(&["deliveries", "retry", &old]).await;
+    assert!(script.stderr.contains(warning), "{script:?}");
+    assert_eq!(desk.waiting().await, "old");
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ use crate::tell::tell;
 use crate::unless_interrupted;
 
 /// The limit for the whole command, including the time for the confirmation.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(3600);
+pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Args)]
 pub(crate) struct BulkArguments {
@@ -43,12 +43,12 @@ pub(crate) struct BulkArguments {
 /// The choice about deliveries that a retry can send, but usually should not.
 #[derive(Debug, Default, Args)]
 pub(crate) struct DoubtfulArguments {
-    /// Also retry these kinds, which the question on a terminal leaves out: expired (past their own max_age), bounced
-    /// (mail that was refused for good).
+    /// Also retry these kinds, which the question on a terminal leaves out: replaced (by a newer message), ended
+    /// (cancelled by Postrider), expired (past their own max_age), bounced (mail that was refused for good).
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     include: Vec<Doubtful>,
     /// Leave out these kinds, which --yes and --dry-run include.
-    #[arg(long, value_name = "KINDS", value_delimiter = ',', conflicts_with = "include")]
+    #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     leave_out: Vec<Doubtful>,
 }
 
@@ -59,18 +59,30 @@ impl DoubtfulArguments {
 
     /// Scripts of earlier releases retry all kinds, so only a person who is asked gets the cautious default.
     fn included(&self, is_asked: bool) -> Vec<Doubtful> {
-        if !self.include.is_empty() || (is_asked && !self.is_given()) {
-            return self.include.clone();
-        }
-        Doubtful::ALL.into_iter().filter(|kind| !self.leave_out.contains(kind)).collect()
+        let named = |kind| match (self.leave_out.contains(&kind), self.include.contains(&kind)) {
+            (false, false) => None,
+            (is_left_out, _) => Some(!is_left_out),
+        };
+        // In released commands, a flag that names one of these two kinds does the opposite with the other.
+        let implied = |kind| match kind {
+            Doubtful::Expired => named(Doubtful::Bounced).map(|is_included| !is_included),
+            Doubtful::Bounced => named(Doubtful::Expired).map(|is_included| !is_included),
+            Doubtful::Replaced | Doubtful::Ended => None,
+        };
+        Doubtful::ALL.into_iter().filter(|kind| named(*kind).or(implied(*kind)).unwrap_or(!is_asked)).collect()
     }
 }
 
 impl BulkArguments {
-    /// The id, if the command changes exactly one named delivery. That needs no count and no confirmation.
+    /// The id, if the command changes exactly one named delivery. That needs no plan.
     pub(super) fn only_id(&self) -> Option<DeliveryId> {
         let is_all = !self.dry_run && !self.filter.is_given();
         self.ids.first().copied().filter(|_| is_all && self.ids.len() == 1)
+    }
+
+    /// Whether a person can be asked before the act.
+    pub(super) fn is_asked(&self) -> bool {
+        !self.yes && !self.dry_run && is_terminal()
     }
 }
 
@@ -92,7 +104,7 @@ pub(super) async fn run(
     if let Some((status, why)) = filter.status.zip(act.check(filter.status).err()) {
         return Err(Failure::new(Exit::Usage, format!("--status {status}: {why}")));
     }
-    let is_asked = !arguments.yes && !arguments.dry_run && is_terminal();
+    let is_asked = arguments.is_asked();
     let include = doubtful.included(is_asked);
     let planning = Planning { action: act, include: &include, within: COMMAND_TIMEOUT };
     change_for(COMMAND_TIMEOUT, global, "run the command again to continue", async |connection| {
@@ -183,7 +195,7 @@ async fn check_ids(connection: &mut PgConnection, act: BulkAction, ids: &[Delive
     Ok(())
 }
 
-fn is_terminal() -> bool {
+pub(crate) fn is_terminal() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 

@@ -1,15 +1,26 @@
 //! `postrider deliveries retry` and `cancel` of a single delivery.
 
 use postrider::channels::{Withheld, about, old_url_note};
+use postrider::internal::retry_warning;
 use postrider::queue::{self, OperateError, Operator};
 use postrider_actors::DeliveryId;
 
+use super::bulk::confirm;
 use super::failed;
 use crate::connection::Session;
 use crate::failure::{Exit, Failure, exit_of};
 use crate::tell::tell;
 
-pub(super) async fn retry(connection: &mut Session<'_>, id: DeliveryId, by: &Operator) -> Result<String, Failure> {
+pub(super) async fn retry(
+    connection: &mut Session<'_>,
+    id: DeliveryId,
+    is_asked: bool,
+    by: &Operator,
+) -> Result<String, Failure> {
+    if let Some(warning) = retry_warning(connection, id).await.map_err(failed("reading the delivery"))? {
+        tell(format!("warning: {warning}"));
+        confirm("Retry it anyway?", !is_asked).await?;
+    }
     connection
         .transact(async |connection| queue::retry(connection, id, by).await)
         .await
