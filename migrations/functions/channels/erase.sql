@@ -21,6 +21,7 @@ declare
     ids       uuid[];
     -- Other people's sealed mail that names the person.
     shared    uuid[];
+    has_account boolean := false;
 begin
     if pg_collation_for(account) <> '"default"' then
         select r.erased, r.remaining into erased, remaining from postrider.erase(account collate "default", address, channels) r;
@@ -57,7 +58,7 @@ begin
            and e.account_id = any (postrider.account_id(named) || array(
                    select o.account_id from postrider_identity.email_addresses o
                     where lower(o.address) = lower(mailbox) and o.verified_at is not null and o.removed_at is null));
-        select names || p.ids, mailboxes || p.addresses into names, mailboxes
+        select names || p.ids, mailboxes || p.addresses, cardinality(p.ids) > 0 into names, mailboxes, has_account
           from postrider_identity.erase_accounts(postrider.account_id(named), mailbox) as p (ids, addresses);
     end if;
     if nullif(btrim(address), '') is null and cardinality(mailboxes) = 0 then
@@ -120,6 +121,11 @@ begin
        -- The subject of a webhook is a customer, not a person.
        and (d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)) is true
        and (m.is_theirs or d.id in (select unnest(shared)));
+    if remaining = 0 and not has_account then
+        -- This is no error, because a host repeats the call, and many of its users have had no mail lately.
+        raise notice 'postrider: erase found no account and no delivery of this person'
+            using hint = 'Pass your own id of the account, not its user name.';
+    end if;
     -- Messages that end the person's access elsewhere must still be sent. A failure must not block them.
     ids := array(
         select d.id

@@ -1,21 +1,29 @@
-//! `postrider erase`: erases a person, as the SQL function does.
+//! `postrider erase`: finds a person, says who she is, and erases her as the SQL function does.
 
 use clap::{ArgGroup, Args};
-use postrider::channels::erase::{Erasure, Person};
+use postrider::channels::erase::{Account, Erasure, Key, Person};
 use postrider::receivers::refusal;
+use serde::Serialize;
 
-use super::deliveries::bulk::confirm;
+use super::deliveries::bulk::{COMMAND_TIMEOUT, confirm, is_terminal};
 use crate::arguments::Global;
-use crate::connection::{ANSWER_TIMEOUT, change_for, failed};
+use crate::connection::{ANSWER_TIMEOUT, Session, change_for, failed};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
 use crate::operator::By;
+use crate::shell::{quoted, visible};
 use crate::tell::tell;
+
+const QUESTION: &str =
+    "Erase this person with her mail, and remove her account here and at the SCIM destinations? This cannot be undone.";
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("person").required(true).multiple(true)))]
 pub(crate) struct EraseArguments {
-    /// Your id of the person's account. Pass it if she has one, because a later call cannot find it by her address.
+    /// The person's handle, account id, address or owner id, as a list shows it. In a script, pass the flags instead.
+    #[arg(group = "person", conflicts_with_all = ["account", "address"])]
+    name: Option<String>,
+    /// Your id of the person's account, never her handle. Pass it if she has one, because a later call cannot find it by her address.
     #[arg(long, value_name = "ID", group = "person")]
     account: Option<String>,
     /// Her address, as ada@example.com.
@@ -24,52 +32,178 @@ pub(crate) struct EraseArguments {
     /// Also erase in this channel of your own, whose subjects are accounts. Repeat it for several.
     #[arg(long = "channel", value_name = "NAME")]
     channels: Vec<String>,
-    /// Print how many deliveries it would erase, and change nothing.
+    /// Print who she is and how many deliveries it would erase, and change nothing.
     #[arg(long)]
     dry_run: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
-    /// Print a JSON object with the numbers `erased` and `remaining`.
+    /// Print a JSON object with `erased`, `remaining`, `found` and `account`.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     by: By,
 }
 
+/// The output of `--json`. docs/cli.md documents its fields.
+#[derive(Default, Serialize)]
+struct Outcome {
+    #[serde(flatten)]
+    erasure: Erasure,
+    account: Option<Account>,
+}
+
 pub(crate) async fn run(global: &Global, arguments: &EraseArguments) -> Result<String, Failure> {
-    let EraseArguments { account, address, channels, dry_run, yes, json, by } = arguments;
-    let (by, mut person) = (by.or_user()?, Person::default());
-    (person.account, person.address, person.channels) = (account.clone(), address.clone(), channels.clone());
-    if !dry_run {
-        let names: Vec<&str> = account.iter().chain(address).map(String::as_str).collect();
-        let what = "with her mail, and remove her account here and at the SCIM destinations? This cannot be undone.";
-        confirm(&format!("Erase {} {what}", names.join(" and ")), *yes).await?;
+    let EraseArguments { dry_run, yes, json, .. } = *arguments;
+    let by = arguments.by.or_user()?;
+    let is_asked = !dry_run && !yes;
+    if is_asked && !is_terminal() {
+        confirm(QUESTION, false).await?;
     }
-    let erasure = change_for(ANSWER_TIMEOUT, global, "run the command again", async |session| {
+    let patience = if is_asked { COMMAND_TIMEOUT } else { ANSWER_TIMEOUT };
+    let outcome = change_for(patience, global, "run the command again", async |session| {
+        let person = person(session, arguments).await?;
+        let account = readable(person.her_account(session).await)?;
+        let confusable = match (&arguments.account, &account) {
+            (Some(id), None) => readable(Account::find(session, Key::Handle(id)).await)?,
+            _ => None,
+        };
+        if is_asked {
+            if account.is_none() && !is_stored(session, &person).await? {
+                tell_of_nobody(&person, confusable.as_ref())?;
+                return Ok(Outcome::default());
+            }
+            tell_found(&person, account.as_ref(), confusable.as_ref());
+            confirm(QUESTION, false).await?;
+            if readable(person.her_account(session).await)? != account {
+                return Err(Failure::new(
+                    Exit::Failed,
+                    "nothing was erased, because the account has changed meanwhile",
+                )
+                .advise("run the command again"));
+            }
+        }
         let erasing = session.transact(async |connection| match dry_run {
             true => person.preview(connection).await,
             false => person.erase(connection, &by).await,
         });
-        erasing.await.map_err(refused)
+        let erasure = erasing.await.map_err(refused)?;
+        if !erasure.found {
+            tell_of_nobody(&person, confusable.as_ref())?;
+        } else if !is_asked {
+            tell_found(&person, account.as_ref(), confusable.as_ref());
+        }
+        if erasure.remaining > 0 && !dry_run {
+            // Her account is gone now, so neither its handle nor its address finds the rest.
+            let id = person.account.clone().or(account.as_ref().map(|account| account.id.clone()));
+            let mut again = person;
+            again.account = id;
+            let again = command(&again);
+            tell(format!(
+                "some messages must still be sent, or some rows are in use; run {again} until nothing remains"
+            ));
+        }
+        Ok(Outcome { erasure, account })
     });
-    let erasure = erasure.await?;
-    let Erasure { erased, remaining, .. } = erasure;
-    if remaining > 0 && !dry_run {
-        tell("some messages must still be sent, or some rows are in use; repeat the command until nothing remains");
-    }
+    let outcome = outcome.await?;
+    let Erasure { erased, remaining, .. } = outcome.erasure;
     let deliveries = if erased == 1 { "delivery" } else { "deliveries" };
     match (json, dry_run) {
-        (true, _) => to_json(&erasure),
+        (true, _) => to_json(&outcome),
         (_, true) => Ok(format!("would erase {erased} {deliveries}; {remaining} would remain\n")),
         _ => Ok(format!("erased {erased} {deliveries}; {remaining} remaining\n")),
     }
 }
 
+/// The flags are never looked up as handles, because a script that repeats an id would then erase another person.
+async fn person(session: &mut Session<'_>, arguments: &EraseArguments) -> Result<Person, Failure> {
+    let EraseArguments { name, account, address, channels, .. } = arguments;
+    let Some(name) = name else {
+        let mut person = Person::default();
+        (person.account, person.address, person.channels) = (account.clone(), address.clone(), channels.clone());
+        return Ok(person);
+    };
+    let people = session.transact(async |connection| Person::named(connection, name, channels).await).await;
+    let people = match <[Person; 1]>::try_from(people.map_err(refused)?) {
+        Ok([person]) => return Ok(person),
+        Err(people) => people,
+    };
+    let mut failure =
+        Failure::new(Exit::Usage, format!("nothing was erased, because {} names several people", visible(name)));
+    for person in &people {
+        let account = readable(person.her_account(session).await)?;
+        failure = failure.advise(format!("run {} for {}", command(person), described(person, account.as_ref())));
+    }
+    Err(failure)
+}
+
+async fn is_stored(session: &mut Session<'_>, person: &Person) -> Result<bool, Failure> {
+    session.transact(async |connection| person.is_stored(connection).await).await.map_err(refused)
+}
+
+/// A role may have the privilege to erase, but not to read accounts.
+fn readable(account: Result<Option<Account>, sqlx::Error>) -> Result<Option<Account>, Failure> {
+    match account {
+        Err(error) if has_code(&error, "42501") => Ok(None),
+        account => account.map_err(failed("reading the account")),
+    }
+}
+
+/// `confusable` has the given id as its handle.
+fn tell_found(person: &Person, account: Option<&Account>, confusable: Option<&Account>) {
+    tell(format!("found {}", described(person, account)));
+    confusable.iter().for_each(|other| tell(of_handle(other, person)));
+}
+
+/// A second erasure finds nobody, and must succeed. But a handle together with its own address is a mistake.
+fn tell_of_nobody(person: &Person, confusable: Option<&Account>) -> Result<(), Failure> {
+    let nobody = format!("found nobody by {}, so nothing was erased or recorded", names(person));
+    let mailbox = |address: &Option<String>| address.as_ref().map(|address| address.trim().to_lowercase());
+    if let Some(other) =
+        confusable.filter(|other| other.address.is_some() && mailbox(&other.address) == mailbox(&person.address))
+    {
+        return Err(Failure::new(Exit::Usage, nobody).advise(of_handle(other, person)));
+    }
+    tell(nobody);
+    confusable.iter().for_each(|other| tell(of_handle(other, person)));
+    Ok(())
+}
+
+fn of_handle(other: &Account, person: &Person) -> String {
+    let (handle, id, command) = (visible(&other.handle), visible(&other.id), command(&other.person(&person.channels)));
+    format!(
+        "--account takes an id, so the account {id} with the handle {handle} stays; if you mean that one, run {command}"
+    )
+}
+
+fn described(person: &Person, account: Option<&Account>) -> String {
+    let Some(Account { id, handle, address, .. }) = account else {
+        return format!("a person without an account here, known as {}", names(person));
+    };
+    let address = address.as_ref().map_or_else(|| "no address".to_owned(), |address| format!("address {address}"));
+    visible(&format!("the account {id}: handle {handle}, {address}"))
+}
+
+fn names(person: &Person) -> String {
+    let names: Vec<&str> = person.account.iter().chain(&person.address).map(String::as_str).collect();
+    visible(&names.join(" or "))
+}
+
+/// The command that erases this person and no other, between backticks.
+fn command(Person { account, address, channels, .. }: &Person) -> String {
+    let flags = [("account", account.as_slice()), ("address", address.as_slice()), ("channel", channels.as_slice())];
+    let flags =
+        flags.iter().flat_map(|(flag, values)| values.iter().map(move |value| format!(" --{flag} {}", quoted(value))));
+    format!("`postrider erase{}`", flags.collect::<String>())
+}
+
+fn has_code(error: &sqlx::Error, wanted: &str) -> bool {
+    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == wanted)
+}
+
 fn refused(error: sqlx::Error) -> Failure {
-    let is_locked = error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "55P03");
     match refusal(&error) {
-        _ if is_locked => {
+        _ if has_code(&error, "55P03") => {
             Failure::new(Exit::Failed, "nothing was erased, because another session uses one of her rows")
                 .advise("run the command again")
         }
