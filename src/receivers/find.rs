@@ -25,6 +25,7 @@ pub async fn get(
 }
 
 /// The receivers with this name. There are none if `name` is also a receiver's id, because an id always means itself.
+/// An endpoint has its customer's name, and the one that lists show, such as `acme (billing)`.
 ///
 /// # Errors
 /// The database failed.
@@ -37,7 +38,11 @@ pub async fn named(
     if access(receivers, connection).await? != Some(true) {
         return Ok(Vec::new());
     }
-    let found = find(receivers, connection, &[name], Some(name)).await?;
+    let mut found = find(receivers, connection, &[name], Some(name)).await?;
+    if let Some((customer, _)) = name.split_once(" (").filter(|_| found.is_empty()) {
+        found = find(receivers, connection, &[], Some(customer)).await?;
+        found.retain(|receiver| receiver.name == name);
+    }
     Ok(if found.iter().any(|receiver| receiver.id == name) { Vec::new() } else { found })
 }
 

@@ -128,7 +128,6 @@ async fn headers_and_secrets_that_cannot_work_are_refused_without_showing_them_a
     }
     let token = file(&site, "token", "t0ken");
     site.webhooks(&["set", &id, "--bearer-file", &token]).await.failed(2, &["--webhook-key"]);
-    site.webhooks(&["remove", "acme"]).await.failed(2, &["is a UUID", "postrider webhooks list"]);
     let listed = site.webhooks(&["list", "--json"]).await.json();
     assert_eq!([&listed[0]["description"], &listed[0]["header_names"]], [&json!(""), &json!([])]);
 }

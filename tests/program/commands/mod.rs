@@ -15,6 +15,7 @@ mod mail;
 mod mail_holds;
 mod many;
 pub mod migrate;
+mod names;
 mod night;
 mod receivers;
 mod scim;

@@ -220,6 +220,7 @@ macro_rules! for_each_kind {
 for_each_kind!(
     an_added_receiver_is_listed_and_bad_input_changes_nothing,
     a_change_keeps_what_it_does_not_name,
+    each_verb_takes_the_name_that_the_list_shows,
     a_new_url_applies_to_waiting_deliveries_only_on_request,
     a_retry_goes_to_the_corrected_url,
     a_test_message_tells_whether_the_receiver_works,
@@ -280,6 +281,33 @@ async fn a_change_keeps_what_it_does_not_name(site: Site) {
     expected.as_object_mut().unwrap().extend(changed.as_object().unwrap().clone());
     assert_eq!([site.listed(&id).await, site.listed(&other).await], [expected, untouched]);
     assert_eq!(site.acts().await[2..], ["receiver_changed"; 3]);
+}
+
+async fn each_verb_takes_the_name_that_the_list_shows(site: Site) {
+    let (id, other) = (site.add("acme").await, site.add("globex").await);
+    let untouched = site.listed(&other).await;
+    if site.kind.command == "clients" {
+        site.verb(&["remove", "acme"]).await.failed(3, &["there is no client"]);
+        return;
+    }
+    site.verb(&["hold", "Acme"]).await.failed(3, &["there is no", "did you mean", "acme"]);
+    site.set("acme", &["--url", &site.url("new")]).await.ok();
+    let held = site.verb(&["hold", "acme"]).await;
+    assert!(held.stderr.contains("acme") && !held.stderr.contains(&id), "{held:?}");
+    let listed = site.listed(&id).await;
+    assert_eq!([&listed[site.kind.url], &listed["hold_kind"]], [&site.url("new"), "operator"]);
+    let key = secret(&site.scratch, "webhook.key");
+    let own: &[&[&str]] = match site.kind.command {
+        "webhooks" => {
+            &[&["secret", "--webhook-key", &key], &["rotate", "--webhook-key", &key], &["replay", "--since=1h"]]
+        }
+        "streams" => &[&["pause"], &["resume"], &["verify"], &["disable"]],
+        _ => &[&["sync"]],
+    };
+    for verb in [own, &[&["release"], &["remove"]]].concat() {
+        site.verb(&[verb, &["acme"]].concat()).await.ok();
+    }
+    assert_eq!([site.listed(&id).await, site.listed(&other).await], [Value::Null, untouched]);
 }
 
 async fn a_new_url_applies_to_waiting_deliveries_only_on_request(site: Site) {
@@ -432,7 +460,8 @@ async fn a_customers_name_stands_for_all_its_endpoints() {
         owners.sort();
         owners
     };
-    deliveries(&["hold"]).await.ok();
+    let held = deliveries(&["hold"]).await;
+    assert!(held.stderr.contains("acme means all of these 2") && held.stderr.contains("pass its id"), "{held:?}");
     let expected = ids.each_ref().map(|id| json!(id).to_string());
     assert_eq!(owners(site.run(&["deliveries", "held", "--json"]).await.json()), expected);
     assert_eq!(owners(deliveries(&["list", "--json"]).await.json()), expected);

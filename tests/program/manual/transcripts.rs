@@ -2,6 +2,7 @@
 //!
 //! * Blocks of `sh` and `sql` must succeed.
 //! * In a block of `console`, a command begins with `$`. `…` stands for any lines, or within a line for any words.
+//!   `deliveries list` runs on a terminal of 80 columns, because it prints another table into a pipe.
 //! * A block of `log` has the ends of lines that `serve` or `dev` writes.
 //! * A block of `json` is the last message that the receiver got, or the inbox of `dev`.
 //! * A comment, such as `<!-- the receiver answers 503 -->`, changes the receiver or the [`Scene`]. One that begins with `$`
@@ -101,6 +102,9 @@ impl Reader {
         let mut line = self.ids.iter().fold(line.to_owned(), |line, (shown, real)| line.replace(shown, real));
         if [" add ", " serve ", " set "].iter().any(|verb| line.contains(verb)) {
             line = format!("{line} {LOOPBACK}");
+        }
+        if line.starts_with("postrider deliveries list") && !line.contains("--json") {
+            line = format!("script --quiet --return --command \"stty cols 80 rows 24; {line}\" /dev/null");
         }
         let program = command(&[]);
         let folder = Path::new(program.as_std().get_program()).parent().unwrap().display();

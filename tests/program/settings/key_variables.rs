@@ -81,7 +81,7 @@ async fn every_key_can_be_in_a_variable_and_none_is_shown() {
 
     let added = run_command(with_variables(&["webhooks", "add", "--customer=a", "--url=https://a.example/"])).await;
     let id = added.stdout.trim();
-    assert!(added.stderr.contains(&format!("`postrider webhooks secret {id}`")), "{added:?}");
+    assert!(added.stderr.contains("`postrider webhooks secret a`"), "{added:?}");
     let by_variable = run_command(with_variables(&["webhooks", "secret", id])).await.ok();
     let by_file = with_variables(&["webhooks", "secret", id, "--webhook-key", &scratch.arg("webhook.key")]);
     assert_eq!(run_command(by_file).await.ok(), by_variable);

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
+use postrider::channels::holds::similar_names;
 use postrider::channels::search::{Criteria, Planning};
 use postrider::queue::{BulkAction, Filter, Period};
-use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverKind};
+use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverKind, Receivers};
 use sqlx::PgConnection;
 
 use super::deliveries::bulk::counted;
+use super::deliveries::names::{called, choices};
 use super::deliveries::table::{Column, Table};
 use super::test::first_attempt;
 use crate::arguments::Global;
@@ -22,7 +24,7 @@ use crate::dev_mark;
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
 use crate::operator::By;
-use crate::shell::quoted;
+use crate::shell::{quoted, visible};
 use crate::tell::tell;
 
 pub(super) const HINT: &str = "a long transaction may lock a row that this needs; `postrider doctor` names it";
@@ -31,10 +33,10 @@ pub(super) const BULK_TIMEOUT: Duration = Duration::from_secs(3600);
 
 const COLUMNS: [Column; 5] = [
     Column { heading: "ID", least: 36 },
-    Column { heading: "NAME", least: 8 },
-    Column { heading: "STATE", least: 12 },
-    Column { heading: "SETTINGS", least: 8 },
-    Column { heading: "URL", least: 12 },
+    Column { heading: "NAME", least: 24 },
+    Column { heading: "STATE", least: 45 },
+    Column { heading: "SETTINGS", least: 24 },
+    Column { heading: "URL", least: 40 },
 ];
 
 /// The flags of `add` and `set` for one kind of receiver, and the words of its command.
@@ -50,7 +52,7 @@ pub(crate) trait Flags: Args + Debug {
     const URL_ALIASES: &'static [&'static str] = &[];
     const HOLD_ALIASES: &'static [&'static str] = &[];
     const RELEASE_ALIASES: &'static [&'static str] = &[];
-    /// Whether Postrider chooses the ids, so that any other text is malformed.
+    /// Whether Postrider chooses the ids. Commands then take a receiver's name too.
     const HAS_UUID: bool = true;
     /// The text in a list for a receiver without a URL.
     const NO_URL: &'static str = "";
@@ -70,9 +72,9 @@ pub(crate) trait Flags: Args + Debug {
     /// The state of a receiver that is not held, and a summary of its settings.
     fn cells(details: &<Self::Kind as ReceiverKind>::Details) -> (String, String);
 
-    /// The next step after `add`.
-    fn after_add(&self, id: &str) -> String {
-        format!("`postrider {} test {}` tries it", Self::COMMAND, quoted(id))
+    /// The next step after `add`. `name` is quoted for a shell.
+    fn after_add(&self, name: &str) -> String {
+        format!("`postrider {} test {name}` tries it", Self::COMMAND)
     }
 }
 
@@ -99,7 +101,7 @@ pub(crate) enum Verb<F: Flags> {
     },
     /// Change a receiver. Settings that are not named stay.
     Set {
-        /// The receiver's id.
+        /// The receiver's id. For an endpoint, also its customer; for a stream or a destination, also its name.
         id: String,
         #[command(flatten)]
         given: Box<Given<F>>,
@@ -109,7 +111,7 @@ pub(crate) enum Verb<F: Flags> {
     },
     /// Send a test message, and print the result.
     Test {
-        /// The receiver's id.
+        /// The receiver's id. For an endpoint, also its customer; for a stream or a destination, also its name.
         id: String,
     },
     /// Stop sending to a receiver. Deliveries wait until `release` and do not expire meanwhile.
@@ -143,7 +145,7 @@ pub(crate) struct Given<F: Flags> {
 
 #[derive(Debug, Args)]
 pub(crate) struct Act {
-    /// The receiver's id.
+    /// The receiver's id. For an endpoint, also its customer; for a stream or a destination, also its name.
     id: String,
     #[command(flatten)]
     by: By,
@@ -183,7 +185,12 @@ pub(super) async fn perform<F: Flags>(connection: &mut Session<'_>, verb: &Verb<
             if let Some((_, why)) = duplicate {
                 tell(format!("warning: {why}"));
             }
-            tell(format!("the {noun} gets events from now on; {}", given.flags.after_add(&id)));
+            let added = receivers::get(kind, connection, &id).await.ok().flatten();
+            let name = match added {
+                Some(added) => argument::<F>(connection, &added).await,
+                None => quoted(&id),
+            };
+            tell(format!("the {noun} gets events from now on; {}", given.flags.after_add(&name)));
             networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
             return Ok(format!("{id}\n"));
         }
@@ -204,24 +211,22 @@ pub(super) async fn perform<F: Flags>(connection: &mut Session<'_>, verb: &Verb<
                 .await
                 .map_err(failed("holding"))?;
             let is = if held { "is now" } else { "was already" };
-            tell(format!("{noun} {id} {is} held; `postrider {command} release {}` sends again", quoted(id)));
+            let name = argument::<F>(connection, &receiver).await;
+            tell(format!("{noun} {name} {is} held; `postrider {command} release {name}` sends again"));
         }
         Verb::Release(Act { id, by }) => {
             let (receiver, by) = (known::<F>(connection, id).await?, by.or_user()?);
             let released = connection
                 .transact(async |connection| receivers::release(kind, connection, &receiver, &by).await)
                 .await;
-            let retry = format!(
-                "`postrider deliveries retry --channel {} --owner {} --status failed`",
-                receiver.channel,
-                quoted(id)
-            );
+            let (name, channel) = (argument::<F>(connection, &receiver).await, &receiver.channel);
+            let retry = format!("`postrider deliveries retry --channel {channel} --owner {name} --status failed`");
             tell(match released.map_err(failed("releasing"))? {
-                true => format!("released {noun} {id}; {retry} also sends the failed deliveries"),
-                false => format!("{noun} {id} is not held"),
+                true => format!("released {noun} {name}; {retry} also sends the failed deliveries"),
+                false => format!("{noun} {name} is not held"),
             });
             tell_of_held_channels(connection, Some(receiver.channel.as_str())).await?;
-            tell_of_old_url::<F>(connection, id).await?;
+            tell_of_old_url::<F>(connection, &receiver.id).await?;
         }
         Verb::Remove { act, dry_run: true } => return plan_removal::<F>(connection, &act.id).await,
         Verb::Remove { act: Act { id, by }, dry_run: false } => {
@@ -234,21 +239,28 @@ pub(super) async fn perform<F: Flags>(connection: &mut Session<'_>, verb: &Verb<
                 .await;
             let so_far = || format!("deliveries cancelled so far: {cancelled}; run the command again to continue");
             let last = last.map_err(|error| failed("removing")(error).advise(so_far()))?;
-            tell(format!("removed {noun} {id}; deliveries cancelled: {}", cancelled + last));
+            tell(format!("removed {noun} {}; deliveries cancelled: {}", described::<F>(&receiver), cancelled + last));
         }
     }
     Ok(String::new())
 }
 
 async fn plan_removal<F: Flags>(connection: &mut PgConnection, id: &str) -> Result<String, Failure> {
-    let Receiver { id, channel, .. } = known::<F>(connection, id).await?;
-    let filter = Filter { channel: Some(channel), owner: Some(id.clone()), ..Filter::default() };
+    let receiver = known::<F>(connection, id).await?;
+    let filter =
+        Filter { channel: Some(receiver.channel.clone()), owner: Some(receiver.id.clone()), ..Filter::default() };
     let planning = Planning { action: BulkAction::Cancel, include: &[], within: BULK_TIMEOUT };
     let plan = planning.of_matches(connection, &Criteria::new(filter, Period::default())).await;
     let plan = plan.map_err(failed("counting its deliveries"))?;
     plan.parts.iter().for_each(tell);
     tell(format!("a removal cannot be undone. {}", F::Kind::REMOVAL));
-    Ok(format!("would remove {} {id} and cancel {}\n", F::Kind::NOUN, counted(plan.ids.len(), plan.more)))
+    let count = counted(plan.ids.len(), plan.more);
+    Ok(format!("would remove {} {} and cancel {count}\n", F::Kind::NOUN, described::<F>(&receiver)))
+}
+
+/// A removal names the id too, because only the id finds the receiver's deliveries afterwards.
+fn described<F: Flags>(Receiver { id, name, .. }: &Receiver) -> String {
+    visible(&if F::HAS_UUID { format!("{id} of {name}") } else { id.clone() })
 }
 
 async fn set<F: Flags>(
@@ -272,12 +284,12 @@ async fn set<F: Flags>(
             receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await
         })
         .await?;
-    tell(format!("changed {} {id}", F::Kind::NOUN));
+    tell(format!("changed {} {}", F::Kind::NOUN, argument::<F>(connection, &receiver).await));
     networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
     if redirect {
         tell(format!("deliveries redirected: {redirected}"));
     } else if given.url.is_some() {
-        tell_of_old_url::<F>(connection, id).await?;
+        tell_of_old_url::<F>(connection, &receiver.id).await?;
     }
     Ok(())
 }
@@ -287,7 +299,8 @@ pub(super) async fn tell_of_old_url<F: Flags>(connection: &mut PgConnection, id:
     let receiver = known::<F>(connection, id).await?;
     let left = receivers::at_old_url(connection, &receiver).await.map_err(failed("counting its deliveries"))?;
     if left > 0 {
-        let redirect = format!("`postrider {} set {} --redirect-waiting`", F::COMMAND, quoted(id));
+        let redirect =
+            format!("`postrider {} set {} --redirect-waiting`", F::COMMAND, argument::<F>(connection, &receiver).await);
         tell(format!("deliveries that keep the old URL: {left}; {redirect} sends them to the new one"));
     }
     Ok(())
@@ -313,14 +326,37 @@ fn table<F: Flags>(listed: Vec<Listed<<F::Kind as ReceiverKind>::Details>>) -> S
     table.fitted()
 }
 
-/// The receiver with this id, or the failure that says where to find ids.
-pub(super) async fn known<F: Flags>(connection: &mut PgConnection, id: &str) -> Result<Receiver, Failure> {
-    if F::HAS_UUID && id.parse::<uuid::Uuid>().is_err() {
-        let what = format!("{id:?} is not an id: the id of each {} is a UUID", F::Kind::NOUN);
-        return Err(Failure::new(Exit::Usage, what).advise(format!("see `postrider {} list`", F::COMMAND)));
+/// The one receiver with this id or name. If several share the name, the failure lists them.
+pub(super) async fn known<F: Flags>(connection: &mut PgConnection, text: &str) -> Result<Receiver, Failure> {
+    let kind = &F::Kind::default();
+    let found = receivers::get(kind, connection, text).await.map_err(failed("reading the receiver"))?;
+    // A client's id is a name already. A script that removes it twice must not hit another client.
+    if found.is_some() || !F::HAS_UUID {
+        return found.ok_or_else(|| unknown::<F>(text));
     }
-    let found = receivers::get(&F::Kind::default(), connection, id).await.map_err(failed("reading the receiver"))?;
-    found.ok_or_else(|| unknown::<F>(id))
+    let mut named = receivers::named(kind, connection, text).await.map_err(failed("reading the receiver"))?;
+    if named.len() > 1 {
+        let what = format!("{} means {} {}s:\n{}", quoted(text), named.len(), F::Kind::NOUN, choices(&named));
+        return Err(Failure::new(Exit::Usage, what).advise("pass the id of one of them"));
+    }
+    if let Some(only) = named.pop() {
+        return Ok(only);
+    }
+    let mut failure = unknown::<F>(text);
+    for channel in Receivers::channels(kind).iter().filter_map(|channel| channel.parse().ok()) {
+        let similar = similar_names(connection, &channel, text).await.unwrap_or_default();
+        failure =
+            similar.iter().fold(failure, |failure, name| failure.advise(format!("did you mean {}?", quoted(name))));
+    }
+    Err(failure)
+}
+
+/// The argument that means exactly this receiver, quoted for a shell.
+pub(super) async fn argument<F: Flags>(connection: &mut PgConnection, receiver: &Receiver) -> String {
+    match F::HAS_UUID {
+        true => quoted(&called(connection, receiver.channel.as_str(), &receiver.id).await),
+        false => quoted(&receiver.id),
+    }
 }
 
 pub(super) fn unknown<F: Flags>(id: &str) -> Failure {

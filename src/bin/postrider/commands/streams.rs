@@ -8,7 +8,6 @@ use postrider::keys::secrets::SecretRef;
 use postrider::keys::signing::SigningAlgorithm;
 use postrider::queue::Operator;
 use sqlx::{Connection, PgConnection};
-use uuid::Uuid;
 
 use super::receivers::{self, Flags, HINT, Verb, unknown};
 use crate::arguments::Global;
@@ -29,8 +28,8 @@ pub(crate) enum StreamsCommand {
     Disable(StatusChange),
     /// Send a verification event that the receiver asked for.
     Verify {
-        /// The stream's id.
-        id: Uuid,
+        /// The stream's id or name.
+        id: String,
         /// A text from the receiver, which the event returns.
         #[arg(long, value_name = "TEXT")]
         state: Option<String>,
@@ -39,8 +38,8 @@ pub(crate) enum StreamsCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusChange {
-    /// The stream's id.
-    id: Uuid,
+    /// The stream's id or name.
+    id: String,
     /// The reason, which is sent to the receiver.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
@@ -112,26 +111,29 @@ pub(crate) async fn run(global: &Global, command: &StreamsCommand) -> Result<Str
     let (id, status, text) = match command {
         StreamsCommand::Shared(verb) => return receivers::run(global, verb).await,
         StreamsCommand::Pause(change) => {
-            (change.id, Some((StreamStatus::Paused, change.by.or_user()?)), &change.reason)
+            (&change.id, Some((StreamStatus::Paused, change.by.or_user()?)), &change.reason)
         }
         StreamsCommand::Resume(change) => {
-            (change.id, Some((StreamStatus::Enabled, change.by.or_user()?)), &change.reason)
+            (&change.id, Some((StreamStatus::Enabled, change.by.or_user()?)), &change.reason)
         }
         StreamsCommand::Disable(change) => {
-            (change.id, Some((StreamStatus::Disabled, change.by.or_user()?)), &change.reason)
+            (&change.id, Some((StreamStatus::Disabled, change.by.or_user()?)), &change.reason)
         }
-        StreamsCommand::Verify { id, state } => (*id, None, state),
+        StreamsCommand::Verify { id, state } => (id, None, state),
     };
-    ask(global, HINT, async |connection| tell_receiver(connection, StreamId(id), status, text.as_deref()).await).await
+    ask(global, HINT, async |connection| tell_receiver(connection, id, status, text.as_deref()).await).await
 }
 
 /// Records a new status with its reason, or else a verification event with its state.
 async fn tell_receiver(
     connection: &mut PgConnection,
-    stream: StreamId,
+    id: &str,
     status: Option<(StreamStatus, Operator)>,
     text: Option<&str>,
 ) -> Result<String, Failure> {
+    let receiver = receivers::known::<StreamFlags>(connection, id).await?;
+    let stream = receiver.id.parse().map(StreamId).map_err(|_| unknown::<StreamFlags>(id))?;
+    let name = receivers::argument::<StreamFlags>(connection, &receiver).await;
     let recorder = Streams::recorder()?;
     let mut transaction = connection.begin().await.map_err(failed("beginning"))?;
     let said = match status {
@@ -139,9 +141,9 @@ async fn tell_receiver(
             match identity::set_stream_status(&mut transaction, &recorder, stream, status, text).await {
                 Ok(changed) if changed.value => {
                     let noted = note_stream_status(&mut transaction, stream.0, status, &by).await;
-                    noted.map(|()| format!("stream {stream} is now {status}")).map_err(ActError::Database)
+                    noted.map(|()| format!("stream {name} is now {status}")).map_err(ActError::Database)
                 }
-                unchanged => unchanged.map(|_| format!("stream {stream} was already {status}")),
+                unchanged => unchanged.map(|_| format!("stream {name} was already {status}")),
             }
         }
         None => identity::request_stream_verification(&mut transaction, &recorder, stream, text)
@@ -149,7 +151,7 @@ async fn tell_receiver(
             .map(|_| "recorded a verification event; it is sent after the events that already wait".to_owned()),
     };
     let said = said.map_err(|error| match error {
-        ActError::NoSuch(_) => unknown::<StreamFlags>(&stream.to_string()),
+        ActError::NoSuch(_) => unknown::<StreamFlags>(id),
         ActError::Database(error) => failed("changing the stream")(error),
         error => Failure::of(Exit::Failed, &error),
     })?;

@@ -40,7 +40,7 @@ pub(crate) enum TestCommand {
     },
     /// Send a message of the type postrider.test to an endpoint.
     Webhook {
-        /// The endpoint's id, as `postrider webhooks list` shows it.
+        /// The endpoint's id, or its customer.
         id: String,
     },
 }

@@ -17,11 +17,11 @@ use crate::operator::By;
 use crate::tell::tell;
 
 const COLUMNS: [Column; 5] = [
-    Column { heading: "NAME", least: 8 },
-    Column { heading: "CUSTOMER", least: 8 },
-    Column { heading: "ACCESS", least: 10 },
+    Column { heading: "NAME", least: 32 },
+    Column { heading: "CUSTOMER", least: 36 },
+    Column { heading: "ACCESS", least: 33 },
     Column { heading: "EXPIRES", least: 20 },
-    Column { heading: "ADDED", least: 20 },
+    Column { heading: "ADDED", least: 32 },
 ];
 
 #[derive(Debug, Subcommand)]

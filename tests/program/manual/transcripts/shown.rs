@@ -36,7 +36,7 @@ fn sequence(shown: &[&str], printed: &[&str], ids: Ids, same: &dyn Fn(&str, &str
 }
 
 /// The numbers after these words count attempts or migrations.
-const COUNTED: [&str; 6] = ["Attempt", "pending", "needs", "of", "queue", "identity"];
+const COUNTED: [&str; 5] = ["Attempt", "needs", "of", "queue", "identity"];
 
 /// The words of a line. Times, keys and counts differ from run to run or grow with the schema, so they all become `~`.
 fn words(line: &str) -> Vec<&str> {
@@ -45,7 +45,9 @@ fn words(line: &str) -> Vec<&str> {
     for word in all.filter(|word| !word.is_empty()) {
         let is_number = word.starts_with(|c: char| c.is_ascii_digit()) && word.parse::<Uuid>().is_err();
         let is_time = is_number && (word.len() >= 8 || word.ends_with(['s', 'm', 'h', 'd']));
-        let is_count = is_number && words.last().is_some_and(|last| COUNTED.contains(last));
+        // In a list, the attempts follow a time such as `for 9m`.
+        let is_count =
+            is_number && (words.last().is_some_and(|last| COUNTED.contains(last)) || words.ends_with(&["for", "~"]));
         let is_key = word.len() >= 43 && !word.contains(':');
         let is_replica = word.len() == 8 && word.chars().all(|c| c.is_ascii_hexdigit());
         if !(is_time || is_count || is_key || is_replica) {

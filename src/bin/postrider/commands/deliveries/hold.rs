@@ -3,13 +3,14 @@
 
 use clap::Args;
 use postrider::channels::holds::{self, Notice};
-use postrider::channels::{Announcement, Email, owners_meant, release_owner};
+use postrider::channels::{Announcement, Email, owners_meant, receivers_named, release_owner};
 use postrider::model::delivery::MAX_KEY_BYTES;
 use postrider::queue::{self, Operator, messages};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
 use super::list::database_now;
+use super::names::{Names, called, choices};
 use super::table::{Column, Table};
 use super::{failed, known};
 use crate::failure::{Exit, Failure};
@@ -43,12 +44,13 @@ fn owner(text: &str) -> Result<String, String> {
     }
 }
 
-const COLUMNS: [Column; 5] = [
-    Column { heading: "CHANNEL", least: 8 },
-    Column { heading: "OWNER", least: 12 },
-    Column { heading: "WHY", least: 20 },
+const COLUMNS: [Column; 6] = [
+    Column { heading: "CHANNEL", least: 18 },
+    Column { heading: "OWNER", least: 36 },
+    Column { heading: "WHY", least: 40 },
     Column { heading: "FAILURES", least: 8 },
     Column { heading: "NEXT TRY", least: 8 },
+    Column { heading: "NAME", least: 24 },
 ];
 
 pub(super) async fn hold(connection: &mut PgConnection, whose: &Whose, by: &Operator) -> Result<String, Failure> {
@@ -60,10 +62,21 @@ pub(super) async fn hold(connection: &mut PgConnection, whose: &Whose, by: &Oper
         hold_person(connection, channel, owner, &owners, by).await?;
         return Ok(String::new());
     }
+    tell_of_several(connection, channel, owner).await?;
     for owner in &owners {
         hold_owner(connection, channel, owner, by).await?;
     }
     Ok(String::new())
+}
+
+/// Lists the receivers that share `name`. The act applies to all of them, because scripts of earlier releases rely on that.
+async fn tell_of_several(connection: &mut PgConnection, channel: &ChannelName, name: &str) -> Result<(), Failure> {
+    let named = receivers_named(connection, Some(channel), name).await.map_err(failed("looking for the owner"))?;
+    if named.len() > 1 {
+        let (count, name) = (named.len(), quoted(name));
+        tell(format!("{name} means all of these {count}; to choose one, pass its id as --owner:\n{}", choices(&named)));
+    }
+    Ok(())
 }
 
 /// Holds the `owners` of the mail of the person `name`, and says which of her mail still goes out.
@@ -107,7 +120,8 @@ async fn hold_owner(
     by: &Operator,
 ) -> Result<(), Failure> {
     let is_new = queue::hold(connection, channel, owner, by).await.map_err(failed("holding the owner"))?;
-    let release = format!("`postrider deliveries release --channel {channel} --owner {}`", quoted(owner));
+    let name = quoted(&called(connection, channel.as_str(), owner).await);
+    let release = format!("`postrider deliveries release --channel {channel} --owner {name}`");
     // Scripts hold an owner before its first delivery, so this is no error.
     if !is_known(connection, channel, &[owner.to_owned()]).await? {
         tell(format!("nothing was stopped: {owner} has no deliveries in {channel}, and no receiver has this name"));
@@ -119,10 +133,10 @@ async fn hold_owner(
         });
         tell(format!("later deliveries to an owner with exactly this name are held; {release} ends that"));
     } else if is_new {
-        tell(format!("held {owner} in {channel}, by {}; deliveries that are being sent may still arrive", by.name()));
+        tell(format!("held {name} in {channel}, by {}; deliveries that are being sent may still arrive", by.name()));
         tell(format!("to start again: {release}"));
     } else {
-        tell(format!("{owner} is already held in {channel}; see `postrider deliveries held`"));
+        tell(format!("{name} is already held in {channel}; see `postrider deliveries held`"));
     }
     Ok(())
 }
@@ -188,12 +202,14 @@ pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &O
             .advise("see `postrider deliveries summary`"));
     };
     let mut owners = owners_meant(connection, channel, owner).await.map_err(failed("looking for the owner"))?;
+    tell_of_several(connection, channel, owner).await?;
     // The name itself is held if it was held before a receiver had it.
     owners.push(owner.clone());
     let mut is_released = false;
     for owner in &owners {
         if release_owner(connection, channel, owner, by).await.map_err(failed("releasing the owner"))? {
-            tell(format!("released {owner} in {channel}, by {}", by.name()));
+            let name = quoted(&called(connection, channel.as_str(), owner).await);
+            tell(format!("released {name} in {channel}, by {}", by.name()));
             is_released = true;
         }
     }
@@ -222,12 +238,15 @@ pub(super) async fn held(
         tell("no owner is held");
         return Ok(String::new());
     }
+    let listed: Vec<_> = owners.iter().map(|hold| (hold.held.channel.as_str(), hold.held.owner.as_str())).collect();
+    let names = Names::read(connection, &listed).await.map_err(failed("reading the owners' names"))?;
     let mut table = Table::new(COLUMNS);
     for hold in owners {
         let (words, held) = (hold.words(), hold.held);
         let why = held.held_since.map_or(words.clone(), |since| format!("{words}, {}", messages::ago(since, now)));
         let next = held.next_try_at.map(|at| messages::ago(at, now)).unwrap_or_default();
-        table.push([held.channel, held.owner, why, held.failures.to_string(), next]);
+        let (owner, name) = names.cells(&held.channel, &held.owner);
+        table.push([held.channel, owner, why, held.failures.to_string(), next, name]);
     }
     Ok(table.fitted())
 }

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use postrider::channels::webhook::Webhook;
 use postrider::channels::{Email, built_in, holds, owners_meant, receivers_named};
 use postrider::queue::{self, Filter, channels_with_rows, declared};
 use postrider_actors::{ChannelName, Reason};
 use sqlx::PgConnection;
 
+use super::names::choices;
 use crate::failure::{Exit, Failure};
+use crate::shell::quoted;
 
 /// The channels that this program registers.
 fn registered() -> impl Iterator<Item = ChannelName> {
@@ -95,10 +98,19 @@ pub(super) async fn one_owner(
         }
         owners = if in_use.is_empty() { owners.split_off(owners.len() - 1) } else { in_use };
     }
-    if owners.len() > 1 {
-        let what = if is_mail(channel) { "owners have mail of this person" } else { "receivers have this name" };
-        return Err(Failure::new(Exit::Usage, format!("--owner {name}: {} {what}", owners.len()))
+    if owners.len() <= 1 {
+        return Ok(owners.pop());
+    }
+    let (count, typed) = (owners.len(), quoted(name));
+    if is_mail(channel) {
+        return Err(Failure::new(Exit::Usage, format!("--owner {typed}: {count} owners have mail of this person"))
             .advise(format!("pass one of their ids: {}", owners.join(", "))));
     }
-    Ok(owners.pop())
+    let named =
+        receivers_named(connection, Some(channel), name).await.map_err(super::failed("looking for the owner"))?;
+    let what = format!("--owner {typed}: {count} receivers have this name:\n{}", choices(&named));
+    let flag = if *channel == Webhook::channel_name() { "--customer" } else { "--receiver" };
+    Err(Failure::new(Exit::Usage, what)
+        .advise("pass the id of one of them")
+        .advise(format!("to retry or cancel for all of them, pass {flag} instead of --owner")))
 }

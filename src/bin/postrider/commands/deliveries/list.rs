@@ -5,11 +5,11 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::channels::search::{Criteria, readings};
 use postrider::identity::owner_of_mail;
-use postrider::queue::{Counted, DeliveryRow, DeliverySearch, messages};
+use postrider::queue::{Counted, DeliverySearch};
 use sqlx::PgConnection;
 
 use super::listed::Listed;
-use super::table::{Column, Table, cut, terminal_width};
+use super::table::{Column, Table, terminal_width};
 use super::which::{FilterArguments, Purpose};
 use super::{failed, known};
 use crate::failure::{Exit, Failure};
@@ -22,18 +22,22 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The count of the matches stops at this number.
 const COUNTED: u32 = 10_000;
 
-/// The least widths leave ids, numbers and times whole.
-const COLUMNS: [Column; 9] = [
+/// The columns on a terminal. The least widths leave whole what an operator types into the next command.
+const FOR_PEOPLE: [Column; 9] = [
     Column { heading: "ID", least: 36 },
-    Column { heading: "CHANNEL", least: 8 },
-    Column { heading: "STATUS", least: 9 },
+    Column { heading: "STATE", least: 10 },
+    Column { heading: "ERROR", least: 24 },
+    Column { heading: "WHEN", least: 12 },
     Column { heading: "ATTEMPTS", least: 8 },
-    Column { heading: "WHEN", least: 20 },
-    Column { heading: "LAST ERROR", least: 10 },
-    Column { heading: "OWNER", least: 9 },
-    Column { heading: "DESTINATION", least: 12 },
-    Column { heading: "MESSAGE", least: 12 },
+    Column { heading: "OWNER", least: 36 },
+    Column { heading: "CHANNEL", least: 18 },
+    Column { heading: "MESSAGE", least: 24 },
+    Column { heading: "DESTINATION", least: 24 },
 ];
+
+/// The columns in a pipe. Scripts read them by their place, so a new one goes to the end.
+const FOR_SCRIPTS: [&str; 11] =
+    ["ID", "CHANNEL", "STATUS", "ATTEMPTS", "WHEN", "LAST ERROR", "OWNER", "DESTINATION", "MESSAGE", "NAME", "REASON"];
 
 pub(super) async fn list(
     connection: &mut PgConnection,
@@ -66,22 +70,46 @@ pub(super) async fn list(
         tell("no deliveries match");
         return Ok(String::new());
     }
-    let mut table = Table::new(COLUMNS);
-    for listed @ Listed { row, .. } in &rows {
+    Ok(if terminal_width().is_some() { for_people(&rows, now) } else { for_scripts(&rows, now) })
+}
+
+fn for_people(rows: &[Listed], now: DateTime<Utc>) -> String {
+    let mut table = Table::new(FOR_PEOPLE);
+    for listed @ Listed { row, reason, .. } in rows {
+        table.push([
+            row.id.to_string(),
+            reason.label.to_owned(),
+            reason.error.as_ref().or(row.last_error.as_ref()).cloned().unwrap_or_default(),
+            listed.when(now),
+            row.attempts.to_string(),
+            listed.name().to_owned(),
+            row.channel.clone(),
+            listed.message(),
+            listed.destination(),
+        ]);
+    }
+    table.fitted()
+}
+
+fn for_scripts(rows: &[Listed], now: DateTime<Utc>) -> String {
+    let mut table = Table::new(FOR_SCRIPTS.map(|heading| Column { heading, least: 0 }));
+    for listed @ Listed { row, reason, .. } in rows {
+        let error = reason.error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
         table.push([
             row.id.to_string(),
             row.channel.clone(),
             row.status.clone(),
             row.attempts.to_string(),
-            messages::when(row, now),
+            listed.when(now),
             row.last_error.clone().unwrap_or_default(),
             listed.owner().to_owned(),
             listed.destination(),
             listed.message(),
+            listed.receiver.clone().unwrap_or_default(),
+            format!("{}{error}", reason.label),
         ]);
     }
-    let width = terminal_width();
-    Ok(table.render(width).unwrap_or_else(|| stacked(&rows, now, width.unwrap_or(usize::MAX))))
+    table.render(None)
 }
 
 /// Adds the most likely meaning of a text to the filters, and names the others.
@@ -140,21 +168,6 @@ async fn tell_of_more(
         tell(format!("listed the newest {limit}, and more may match; {advice}"));
     }
     Ok(())
-}
-
-/// Prints two lines for each delivery, if the terminal is too narrow for the table.
-fn stacked(rows: &[Listed], now: DateTime<Utc>, width: usize) -> String {
-    let lines = rows.iter().flat_map(|listed @ Listed { row, .. }| {
-        let error = row.last_error.as_deref().map(|error| format!(", {error}")).unwrap_or_default();
-        let first = format!("{}  {}, {}{error}", row.id, row.status, messages::when(row, now));
-        let message =
-            Some(listed.message()).filter(|message| !message.is_empty()).map(|message| format!(" ({message})"));
-        let (message, DeliveryRow { channel, attempts, .. }) = (message.unwrap_or_default(), row);
-        let (owner, destination) = (listed.owner(), listed.destination());
-        let second = format!("  {channel}{message}, attempts: {attempts}, for {owner}: {destination}");
-        [first, second]
-    });
-    lines.map(|line| cut(&visible(&line), width) + "\n").collect()
 }
 
 /// Reads the database's clock. All times in rows come from it, so ages are computed with it too.

@@ -2,23 +2,30 @@
 
 use std::collections::HashMap;
 
+use chrono::{DateTime, Utc};
+use postrider::channels::holds::is_mail;
+use postrider::channels::webhook::Webhook;
 use postrider::channels::{receiver_names, topics};
-use postrider::queue::DeliveryRow;
+use postrider::internal::diagnosis::{Diagnosis, Remedy, diagnose};
+use postrider::queue::{DeliveryRow, messages};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::known::is_mail;
+use super::names::is_uuid;
 
 pub(super) struct Listed {
     pub(super) row: DeliveryRow,
+    pub(super) reason: Diagnosis,
     pub(super) event_type: Option<String>,
     /// The address of a mail. A link or an announcement has none, because its address is read at send time.
     pub(super) address: Option<String>,
     /// The handle of the account that a mail is for.
     pub(super) handle: Option<String>,
+    /// The name of the receiver in any other channel. That of an endpoint begins with its customer.
+    pub(super) receiver: Option<String>,
     /// The stored text, because the row's parsed metadata has rounded long numbers.
     pub(super) metadata: Option<Box<RawValue>>,
 }
@@ -32,28 +39,49 @@ impl Listed {
         );
         let texts = texts.bind(&ids).persistent(false).fetch_all(&mut *connection).await?;
         let mut texts: HashMap<Uuid, String> = texts.into_iter().collect();
-        let mail = rows.iter().filter(|row| row.channel.parse().is_ok_and(|channel| is_mail(&channel)));
-        let owners: Vec<(&str, &str)> = mail.map(|row| (row.channel.as_str(), row.owner.as_str())).collect();
+        let mut reasons = diagnose(&mut *connection, &ids).await?;
+        let owners: Vec<(&str, &str)> = rows.iter().map(|row| (row.channel.as_str(), row.owner.as_str())).collect();
         // A role that may only use the queue sees ids instead.
-        let handles = receiver_names(connection, &owners).await.unwrap_or_default();
-        let listed = |row: DeliveryRow| {
+        let names = receiver_names(connection, &owners).await.unwrap_or_default();
+        let listed = |(reason, row): (Diagnosis, DeliveryRow)| {
             // The row has a substitute for metadata that would break a reader's parser.
             let text = texts.remove(&row.id).filter(|text| serde_json::from_str::<Value>(text).is_ok());
             let metadata = text.map(RawValue::from_string).or_else(|| row.metadata.as_ref().map(to_raw_value));
             let topic = topics.remove(&row.id).unwrap_or_default();
             let (event_type, address) = (topic.event_type, topic.address);
-            let handle = handles.get(&(row.channel.clone(), row.owner.clone())).cloned();
-            Ok(Self { row, event_type, address, handle, metadata: metadata.transpose().map_err(sqlx::Error::decode)? })
+            let name = names.get(&(row.channel.clone(), row.owner.clone())).cloned();
+            // The subject of a webhook is its customer, also after the endpoint's removal.
+            let name = name.or_else(|| row.subject.clone().filter(|_| is_webhook(&row)));
+            let (handle, receiver) = if is_mail(&row.channel) { (name, None) } else { (None, name) };
+            let metadata = metadata.transpose().map_err(sqlx::Error::decode)?;
+            Ok(Self { row, reason, event_type, address, handle, receiver, metadata })
         };
-        rows.into_iter().map(listed).collect()
+        // A delivery has no reason if it was deleted meanwhile.
+        rows.into_iter().filter_map(|row| Some((reasons.remove(&row.id)?, row))).map(listed).collect()
     }
 
-    /// The owner, by a name that `--owner` takes. That of a mail is stored as an id that says nothing to people.
+    /// The owner as scripts get it: a receiver's id, or a name of the person that `--owner` takes.
     pub(super) fn owner(&self) -> &str {
         // With an address, the subject is the host's id of the account, or else the owner.
         let account =
             self.address.as_ref().and(self.row.subject.as_ref()).filter(|subject| **subject != self.row.owner);
         self.handle.as_ref().or(account).or(self.address.as_ref()).unwrap_or(&self.row.owner)
+    }
+
+    /// The owner as people know it.
+    pub(super) fn name(&self) -> &str {
+        self.receiver.as_deref().filter(|_| is_uuid(&self.row.owner)).unwrap_or_else(|| self.owner())
+    }
+
+    /// The time of the next attempt if there is one, or else how long the delivery has had its status.
+    pub(super) fn when(&self, now: DateTime<Utc>) -> String {
+        let DeliveryRow { status, due_at, leased_until, in_lane, status_since, .. } = &self.row;
+        // A hold or a lane decides when the delivery goes out, whatever its due time says.
+        let is_kept = *in_lane || self.reason.remedy == Some(Remedy::Release);
+        match due_at.filter(|_| status == "pending" && leased_until.is_none() && !is_kept) {
+            Some(due) => format!("due {}", messages::ago(due, now)),
+            None => format!("for {}", messages::ago(now.min(*status_since), now).trim_end_matches(" ago")),
+        }
     }
 
     /// The destination, or the recipient of a mail.
@@ -67,6 +95,10 @@ impl Listed {
         let parts: Vec<&str> = self.event_type.as_deref().into_iter().chain(self.row.reference()).collect();
         parts.join(": ")
     }
+}
+
+pub(super) fn is_webhook(row: &DeliveryRow) -> bool {
+    row.channel == Webhook::channel_name().as_str()
 }
 
 impl Serialize for Listed {
@@ -83,6 +115,7 @@ impl Serialize for Listed {
         map.serialize_entry("metadata", &self.metadata)?;
         map.serialize_entry("event_type", &self.event_type)?;
         map.serialize_entry("not_sent", &self.row.not_sent())?;
+        map.serialize_entry("reason", &self.reason)?;
         map.end()
     }
 }

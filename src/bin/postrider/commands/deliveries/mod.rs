@@ -6,9 +6,11 @@ pub(crate) mod hold;
 mod known;
 mod list;
 mod listed;
+pub(crate) mod names;
 mod operate;
 mod owners;
 mod relocate;
+mod remedy;
 mod show;
 mod summary;
 pub(crate) mod table;
@@ -251,9 +253,11 @@ async fn one_or_many(
     let work = async |connection: &mut Session<'_>| match act {
         BulkAction::Retry => {
             hold::tell_of_held_channels(connection, None).await?;
-            operate::retry(connection, id, &by).await
+            operate::retry(connection, id, arguments.is_asked(), &by).await
         }
         BulkAction::Cancel => operate::cancel(connection, id, &by).await,
     };
-    change_briefly(global, signals, work).await
+    let patience =
+        if act == BulkAction::Retry && arguments.is_asked() { bulk::COMMAND_TIMEOUT } else { ANSWER_TIMEOUT };
+    unless_interrupted(signals, change_for(patience, global, HINT, work)).await
 }

@@ -1,13 +1,11 @@
 //! `postrider deliveries owners` and `make-due`: counts the deliveries of each owner, and sends waiting ones now.
 
-use std::collections::HashMap;
-
-use postrider::channels::receiver_names;
 use postrider::queue::{self, Operator, OwnerCount, Waiting};
 use postrider_actors::{ChannelName, Reason, Status};
 use serde::Serialize;
 use sqlx::PgConnection;
 
+use super::names::Names;
 use super::table::{Column, Table};
 use super::{failed, known};
 use crate::connection::Session;
@@ -20,12 +18,12 @@ use crate::tell::tell;
 const COUNTED: u32 = 10_000;
 
 const COLUMNS: [Column; 6] = [
-    Column { heading: "OWNER", least: 12 },
+    Column { heading: "OWNER", least: 36 },
     Column { heading: "PENDING", least: 7 },
     Column { heading: "FAILED", least: 7 },
     Column { heading: "CANCELLED", least: 9 },
     Column { heading: "SUCCEEDED", least: 9 },
-    Column { heading: "NAME", least: 12 },
+    Column { heading: "NAME", least: 24 },
 ];
 
 /// The output of `--json`. docs/cli.md documents its fields.
@@ -64,7 +62,8 @@ pub(super) async fn list(
         tell("no owner has pending, failed or cancelled deliveries");
         return Ok(String::new());
     }
-    let mut names = names(connection, channel, &owners).await.map_err(failed("reading the owners' names"))?;
+    let listed: Vec<_> = owners.iter().map(|owner| (channel.as_str(), owner.as_str())).collect();
+    let names = Names::read(connection, &listed).await.map_err(failed("reading the owners' names"))?;
     let mut table = Table::new(COLUMNS);
     for owner in &owners {
         let count = |status| {
@@ -72,32 +71,10 @@ pub(super) async fn list(
             found.map_or("0".to_owned(), |count| format!("{}{}", count.deliveries, if count.capped { "+" } else { "" }))
         };
         let [pending, succeeded, failed, cancelled] = Status::ALL.map(count);
-        table.push([owner.clone(), pending, failed, cancelled, succeeded, names.remove(owner).unwrap_or_default()]);
+        let (owner, name) = names.cells(channel.as_str(), owner);
+        table.push([owner, pending, failed, cancelled, succeeded, name]);
     }
     Ok(table.fitted())
-}
-
-/// The name of each owner's receiver or account, or else the address of one of its mails.
-async fn names(
-    connection: &mut PgConnection,
-    channel: &ChannelName,
-    owners: &[String],
-) -> Result<HashMap<String, String>, sqlx::Error> {
-    let addresses = sqlx::query_as(
-        "select o.owner, m.address
-           from pg_catalog.unnest($2::text[]) as o (owner)
-          cross join lateral (select d.payload #>> '{message,address}' from postrider.deliveries d
-                               where d.channel = $1 and d.owner = o.owner and d.status <> 'succeeded'
-                               order by d.status limit 1) as m (address)
-          where m.address is not null",
-    );
-    let of_mail = if known::is_mail(channel) { owners } else { &[] };
-    let addresses = addresses.bind(channel.as_str()).bind(of_mail).persistent(false);
-    let addresses: Vec<(String, String)> = addresses.fetch_all(&mut *connection).await?;
-    let owners: Vec<_> = owners.iter().map(|owner| (channel.as_str(), owner.as_str())).collect();
-    // A role that may only use the queue cannot read the receivers.
-    let registered = receiver_names(connection, &owners).await.unwrap_or_default();
-    Ok(addresses.into_iter().chain(registered.into_iter().map(|((_, owner), name)| (owner, name))).collect())
 }
 
 fn told<'a>(owners: &'a [String], counts: &[OwnerCount]) -> Vec<ToldOwner<'a>> {

@@ -9,8 +9,8 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::list::database_now;
-use super::listed::Listed;
-use super::table::{Column, Table};
+use super::listed::{Listed, is_webhook};
+use super::table::{Column, Table, terminal_width, wrapped};
 use super::{failed, hold, operate};
 use crate::failure::Failure;
 use crate::json::to_json;
@@ -20,9 +20,9 @@ const COLUMNS: [Column; 7] = [
     Column { heading: "ATTEMPT", least: 7 },
     Column { heading: "BEGAN", least: 24 },
     Column { heading: "TOOK", least: 8 },
-    Column { heading: "OUTCOME", least: 10 },
+    Column { heading: "OUTCOME", least: 24 },
     Column { heading: "CODE", least: 4 },
-    Column { heading: "ERROR", least: 10 },
+    Column { heading: "ERROR", least: 24 },
     Column { heading: "REPLICA", least: 8 },
 ];
 
@@ -66,10 +66,12 @@ fn timeline(attempts: &[Attempt]) -> String {
             attempt.replica.clone().unwrap_or_default(),
         ]);
     }
-    format!("\n{}", table.render(None).unwrap_or_default())
+    format!("\n{}", table.fitted())
 }
 
-fn text(Listed { row, event_type, address, handle, metadata }: Listed, now: DateTime<Utc>) -> String {
+fn text(listed: Listed, now: DateTime<Utc>) -> String {
+    let when = listed.when(now);
+    let Listed { row, reason, event_type, address, handle, receiver, metadata } = listed;
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
@@ -77,11 +79,14 @@ fn text(Listed { row, event_type, address, handle, metadata }: Listed, now: Date
         ("id", Some(row.id.to_string())),
         ("channel", Some(row.channel.clone())),
         ("event type", event_type),
-        ("status", Some(format!("{}, {}", row.status, messages::when(&row, now)))),
+        ("status", Some(format!("{}, {when}", row.status))),
+        ("reason", (row.status != "succeeded").then_some(reason.sentence)),
+        ("next", reason.next_step),
         ("not sent", row.not_sent().map(str::to_owned)),
         ("attempts", Some(row.attempts.to_string())),
         ("last error", row.last_error.clone()),
         ("recipient", address.or(handle)),
+        (if is_webhook(&row) { "customer" } else { "receiver" }, receiver),
         ("owner", Some(row.owner.clone())),
         ("subject", row.subject.clone()),
         ("ordering key", row.ordering_key.as_ref().map(|key| format!("{key}{ordinal}"))),
@@ -93,11 +98,13 @@ fn text(Listed { row, event_type, address, handle, metadata }: Listed, now: Date
         ("leased until", row.leased_until.map(time)),
         ("metadata", metadata.map(|metadata| metadata.to_string())),
     ];
+    // A pipe keeps each value on one line, at the place where scripts expect it.
+    let (indent, room) = terminal_width().map_or((22, usize::MAX), |width| (14, width.saturating_sub(14)));
     let mut text = String::new();
-    for (name, value) in lines {
-        if let Some(value) = value {
+    for (mut name, value) in lines {
+        for line in value.iter().flat_map(|value| wrapped(&visible(value), room)) {
             // Writing to a String never fails.
-            let _ = writeln!(text, "{name:<21} {}", visible(&value));
+            let _ = writeln!(text, "{:<indent$}{line}", std::mem::take(&mut name));
         }
     }
     text

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use crate::shell::visible;
 
-/// A column's heading, and its least width.
+/// A column's heading, and the least width at which its cells are still of use.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Column {
     pub(crate) heading: &'static str,
@@ -12,6 +12,8 @@ pub(crate) struct Column {
 }
 
 const GAP: &str = "  ";
+/// Stands before each further line of a row.
+const INDENT: &str = "  ";
 
 /// A table whose rows have a cell for each column.
 #[derive(Debug)]
@@ -37,87 +39,151 @@ impl<const N: usize> Table<N> {
         self.rows.push(cells.map(|cell| visible(&cell)));
     }
 
-    /// Returns the lines, headings first. If `width` is given, columns shrink to fit it, down to their least widths;
-    /// the column with the most room shrinks first. Returns `None` if even the least widths do not fit.
-    pub(crate) fn render(&self, width: Option<usize>) -> Option<String> {
-        let mut widths: [usize; N] = std::array::from_fn(|column| {
-            let cells = self.rows.iter().map(|row| length(&row[column]));
-            cells.chain([self.columns[column].heading.len()]).max().unwrap_or(0)
+    /// Returns the lines, fitted to the terminal. Without a terminal, nothing is cut.
+    pub(crate) fn fitted(&self) -> String {
+        self.render(terminal_width())
+    }
+
+    /// Returns the lines, headings first. If `width` is given, no line is longer, and empty columns are left out.
+    pub(crate) fn render(&self, width: Option<usize>) -> String {
+        let whole = (0..N).filter_map(|column| {
+            let widest = self.rows.iter().map(|row| length(&row[column])).max().unwrap_or(0);
+            (widest > 0 || width.is_none()).then(|| (column, widest.max(self.columns[column].heading.len())))
         });
-        if let Some(width) = width
-            && !self.shrink(&mut widths, width)
-        {
-            return None;
-        }
+        let lines = self.lay_out(whole.collect(), width.unwrap_or(usize::MAX));
         let headings = self.columns.map(|column| column.heading.to_owned());
         let mut text = String::new();
         for row in std::iter::once(&headings).chain(&self.rows) {
-            let cells = row.iter().zip(widths).map(|(cell, width)| format!("{:<width$}", cut(cell, width)));
-            text.push_str(cells.collect::<Vec<_>>().join(GAP).trim_end());
-            text.push('\n');
+            for (nth, line) in lines.iter().enumerate() {
+                let cells: Vec<String> = line.iter().map(|&(column, width)| padded(&row[column], width)).collect();
+                text.push_str(format!("{}{}", if nth > 0 { INDENT } else { "" }, cells.join(GAP)).trim_end());
+                text.push('\n');
+            }
         }
-        Some(text)
+        text
     }
 
-    /// Returns the lines, fitted to the terminal. If there is no terminal or it is too narrow, nothing is cut.
-    pub(crate) fn fitted(&self) -> String {
-        self.render(terminal_width()).or_else(|| self.render(None)).unwrap_or_default()
+    /// Spreads the columns over the lines of a row. If they cannot shrink enough for one line, that line takes those that
+    /// fit whole, and the others go to the next.
+    fn lay_out(&self, mut rest: Line, width: usize) -> Vec<Line> {
+        let (mut lines, mut room) = (Vec::new(), width);
+        while !rest.is_empty() {
+            let line = self.shrunk(rest.clone(), room).unwrap_or_else(|| {
+                let count = (1..=rest.len()).take_while(|&count| span(&rest[..count]) <= room).count();
+                rest[..count.max(1)].iter().map(|&(column, width)| (column, width.min(room))).collect()
+            });
+            rest.drain(..line.len());
+            lines.push(line);
+            room = width.saturating_sub(INDENT.len());
+        }
+        lines
     }
 
-    fn shrink(&self, widths: &mut [usize; N], width: usize) -> bool {
-        let gaps = GAP.len() * N.saturating_sub(1);
-        while widths.iter().sum::<usize>() + gaps > width {
-            let can_give = (0..N).filter(|&column| widths[column] > self.columns[column].least);
-            let Some(widest) = can_give.max_by_key(|&column| widths[column] - self.columns[column].least) else {
-                return false;
-            };
-            widths[widest] -= 1;
+    /// Shrinks the column with the most to spare until the line fits. Returns `None` if the least widths do not fit.
+    fn shrunk(&self, mut line: Line, room: usize) -> Option<Line> {
+        let spare = |&(column, width): &(usize, usize)| width.saturating_sub(self.columns[column].least);
+        while span(&line) > room {
+            line.iter_mut().filter(|cell| spare(cell) > 0).max_by_key(|cell| spare(cell))?.1 -= 1;
         }
-        true
+        Some(line)
+    }
+}
+
+/// The index and the width of each column on one line of a row.
+type Line = Vec<(usize, usize)>;
+
+fn span(line: &[(usize, usize)]) -> usize {
+    line.iter().map(|(_, width)| width + GAP.len()).sum::<usize>().saturating_sub(GAP.len())
+}
+
+/// East Asian scripts and emoji take two columns of a terminal.
+fn columns_of(character: char) -> usize {
+    match u32::from(character) {
+        0x1100..=0x115F | 0x2E80..=0xD7A3 | 0xF900..=0xFAFF | 0xFE30..=0xFF60 | 0x1F300..=0x3FFFF => 2,
+        _ => 1,
     }
 }
 
 fn length(text: &str) -> usize {
-    text.chars().count()
+    text.chars().map(columns_of).sum()
 }
 
-/// Shortens a text to `width` characters. An ellipsis marks the cut.
+fn padded(text: &str, width: usize) -> String {
+    let text = cut(text, width);
+    format!("{text}{}", " ".repeat(width.saturating_sub(length(&text))))
+}
+
+/// Shortens a text to `width` columns. An ellipsis marks the cut.
 pub(crate) fn cut(text: &str, width: usize) -> String {
     if length(text) <= width {
         return text.to_owned();
     }
-    let kept: String = text.chars().take(width.saturating_sub(1)).collect();
-    format!("{kept}…")
+    let mut used = 0;
+    let kept = text.chars().take_while(|&character| {
+        used += columns_of(character);
+        used < width
+    });
+    kept.chain(['…']).collect()
+}
+
+/// Breaks a text into lines of `width` columns. A longer word stays whole, so that a URL can be copied.
+pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut().filter(|line| length(line) + length(word) < width) {
+            Some(line) => line.extend([" ", word]),
+            None => lines.push(word.to_owned()),
+        }
+    }
+    lines
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 
-    fn table() -> Table<2> {
-        let mut table = Table::new([Column { heading: "ID", least: 2 }, Column { heading: "DESTINATION", least: 11 }]);
-        table.push(["1".to_owned(), "https://client.example/backchannel".to_owned()]);
-        table.push(["222".to_owned(), "https://b.example/\u{1b}[2J".to_owned()]);
+    fn table() -> Table<3> {
+        let mut table = Table::new([
+            Column { heading: "ID", least: 3 },
+            Column { heading: "NOTE", least: 4 },
+            Column { heading: "URL", least: 15 },
+        ]);
+        table.push(["1", "", "https://client.example/backchannel"].map(str::to_owned));
+        table.push(["222", "", "https://b.example/\u{1b}[2J"].map(str::to_owned));
         table
     }
 
     #[test]
     fn columns_are_aligned_and_nothing_is_cut_without_a_terminal() {
-        let expected = "ID   DESTINATION\n1    https://client.example/backchannel\n222  https://b.example/\\u{1b}[2J\n";
-        assert_eq!(table().render(None).as_deref(), Some(expected));
+        let expected =
+            "ID   NOTE  URL\n1          https://client.example/backchannel\n222        https://b.example/\\u{1b}[2J\n";
+        assert_eq!(table().render(None), expected);
     }
 
     #[test]
-    fn a_terminals_width_is_kept_by_cutting_the_widest_column() {
-        let text = table().render(Some(20)).unwrap();
-        assert_eq!(text.lines().nth(1), Some("1    https://client…"));
-        assert!(text.lines().all(|line| line.chars().count() <= 20), "{text}");
+    fn a_terminal_gets_no_empty_column_and_the_widest_one_is_cut() {
+        assert_eq!(table().render(Some(20)), "ID   URL\n1    https://client…\n222  https://b.exam…\n");
     }
 
     #[test]
-    fn a_terminal_too_narrow_for_the_least_widths_gets_no_table() {
-        assert!(table().render(Some(15)).is_some());
-        assert_eq!(table().render(Some(14)), None);
+    fn a_row_takes_a_further_line_if_the_least_widths_do_not_fit() {
+        assert_eq!(table().render(Some(19)), "ID\n  URL\n1\n  https://client.e…\n222\n  https://b.exampl…\n");
+    }
+
+    #[test]
+    fn no_line_is_longer_than_the_terminal() {
+        let mut table = table();
+        table.push(["3", "株式会社の請求書", "https://c.example/"].map(str::to_owned));
+        for width in 3..70 {
+            let text = table.render(Some(width));
+            let columns =
+                |line: &str| line.chars().map(|c| if c.is_ascii() || c == '…' { 1 } else { 2 }).sum::<usize>();
+            assert!(text.lines().all(|line| columns(line) <= width), "{width}:\n{text}");
+        }
+    }
+
+    #[test]
+    fn a_text_breaks_between_its_words() {
+        assert_eq!(wrapped("see it at https://a.example now", 6), ["see it", "at", "https://a.example", "now"]);
     }
 }

@@ -40,7 +40,7 @@ impl Report {
     /// The next steps for differences that a repair leaves.
     pub(super) fn advice(&self) -> impl Iterator<Item = String> {
         let next = [
-            (Action::Foreign, "of another provider", "--take-over with the destination's id links them"),
+            (Action::Foreign, "of another provider", "--take-over with the destination's name links them"),
             (Action::Conflict, "in conflict", "give each the account's verified address there, or rename it"),
         ];
         next.into_iter().filter_map(|(action, which, next)| {

@@ -74,8 +74,8 @@ impl Flags for DestinationFlags {
         (format!("{status}: {unfinished} unfinished, {failed} failed{error}"), format!("--method {method}"))
     }
 
-    fn after_add(&self, id: &str) -> String {
-        format!("`postrider scim sync {id}` sends the existing accounts and groups")
+    fn after_add(&self, name: &str) -> String {
+        format!("`postrider scim sync {name}` sends the existing accounts and groups")
     }
 }
 

@@ -12,9 +12,8 @@ use postrider::channels::scim::{
 };
 use postrider::host::channel::{Channel, Channels};
 use postrider::host::recorder::Recorder;
-use postrider::identity::{DestinationId, ReferenceDirectory};
+use postrider::identity::ReferenceDirectory;
 use sqlx::PgConnection;
-use uuid::Uuid;
 
 use super::DestinationFlags;
 use super::differences::Report;
@@ -23,7 +22,7 @@ use crate::Output;
 use crate::arguments::Global;
 use crate::commands::deliveries::bulk::confirm;
 use crate::commands::deliveries::hold::tell_of_held_channels;
-use crate::commands::receivers::unknown;
+use crate::commands::receivers::known;
 use crate::connection::{ask_for, failed};
 use crate::failure::{Exit, Failure, exit_of};
 use crate::json::to_json;
@@ -41,8 +40,8 @@ const TELL_EVERY: Duration = Duration::from_secs(2);
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("reads").multiple(true)))]
 pub(crate) struct SyncArguments {
-    /// The destination's id. Default: all destinations.
-    id: Option<Uuid>,
+    /// The destination's id or name. Default: all destinations.
+    id: Option<String>,
     /// Read the destination's users and groups, to find what was changed there. It needs the secret and the network of
     /// `serve`. Without it, the command compares with what was last sent.
     #[arg(long, group = "reads")]
@@ -76,7 +75,7 @@ pub(super) async fn run(global: &Global, arguments: &SyncArguments) -> Result<Ou
     let reads = arguments.read || arguments.dry_run || arguments.take_over;
     let patience = if reads { READING_TIMEOUT } else { COMMAND_TIMEOUT };
     ask_for(patience, global, "the changes recorded so far are sent; run the command again", async |connection| {
-        let found = chosen(connection, arguments.id.map(DestinationId)).await?;
+        let found = chosen(connection, arguments.id.as_deref()).await?;
         if !arguments.dry_run {
             pass_on_addresses(connection).await?;
         }
@@ -93,11 +92,11 @@ pub(super) async fn run(global: &Global, arguments: &SyncArguments) -> Result<Ou
     .await
 }
 
-async fn chosen(connection: &mut PgConnection, only: Option<DestinationId>) -> Result<Vec<ScimDestination>, Failure> {
+async fn chosen(connection: &mut PgConnection, only: Option<&str>) -> Result<Vec<ScimDestination>, Failure> {
     let mut found = destinations(connection).await.map_err(failed("reading the destinations"))?;
-    found.retain(|destination| only.is_none_or(|only| only == destination.id));
-    if let (Some(only), true) = (only, found.is_empty()) {
-        return Err(unknown::<DestinationFlags>(&only.to_string()));
+    if let Some(only) = only {
+        let only = known::<DestinationFlags>(connection, only).await?;
+        found.retain(|destination| destination.id.to_string() == only.id);
     }
     if found.is_empty() {
         tell("no destinations; `postrider scim add --help` says how to add one");

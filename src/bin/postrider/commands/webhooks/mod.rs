@@ -7,14 +7,13 @@ use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
 use postrider::Key;
 use postrider::channels::webhook::{
-    Endpoint, EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, endpoint_secret, reseal,
+    EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint_secret, reseal,
     rotate_endpoint_secret,
 };
 use postrider::internal::webhook_key;
 use postrider::keys::text_file::shown;
 use postrider::queue::{Operator, replicas};
 use sqlx::PgConnection;
-use uuid::Uuid;
 
 use self::replay::ReplayArguments;
 use self::sealed::SealedFlags;
@@ -52,8 +51,8 @@ pub(crate) enum WebhooksCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct SecretArguments {
-    /// The endpoint's id.
-    id: Uuid,
+    /// The endpoint's id, or its customer.
+    id: String,
     #[command(flatten)]
     keys: KeyFiles,
     /// Print the secret even if the running replicas have another key, to prepare a change of the key.
@@ -139,16 +138,16 @@ impl Flags for EndpointFlags {
         (since.map_or("enabled".to_owned(), |since| format!("failing since {since}")), settings)
     }
 
-    fn after_add(&self, id: &str) -> String {
+    fn after_add(&self, name: &str) -> String {
         if self.keys.webhook_key.iter().any(Key::is_text) {
-            return format!("`postrider webhooks secret {id}` prints the secret for its receiver");
+            return format!("`postrider webhooks secret {name}` prints the secret for its receiver");
         }
         let flag = |key: &Key| format!(" --webhook-key {}", quoted(&shown(key.name()).to_string_lossy()));
         match self.keys.webhook_key.iter().map(flag).collect::<String>().as_str() {
             "" => format!(
-                "with the file that `serve` has, `postrider webhooks secret {id} --webhook-key FILE` prints its secret"
+                "with the file that `serve` has, `postrider webhooks secret {name} --webhook-key FILE` prints its secret"
             ),
-            flags => format!("`postrider webhooks secret {id}{flags}` prints the secret for its receiver"),
+            flags => format!("`postrider webhooks secret {name}{flags}` prints the secret for its receiver"),
         }
     }
 }
@@ -175,8 +174,8 @@ pub(crate) async fn run(global: &Global, command: &WebhooksCommand) -> Result<St
         }
         WebhooksCommand::Replay(arguments) => {
             ask_for(BULK_TIMEOUT, global, HINT, async |connection| {
-                let endpoint = known(connection, arguments.id).await?;
-                replay::replay(connection, &endpoint, arguments).await
+                let id = known(connection, &arguments.id).await?;
+                replay::replay(connection, id, arguments).await
             })
             .await
         }
@@ -190,7 +189,7 @@ async fn secret(
     key: &WebhookKey,
     rotated_by: Option<&Operator>,
 ) -> Result<String, Failure> {
-    let id = known(connection, arguments.id).await?.id;
+    let id = known(connection, &arguments.id).await?;
     let replicas = replicas(connection).await.map_err(failed("reading the replicas"))?;
     if key.is_used_by(&replicas) == Some(false) && !arguments.new_key {
         let what = "a running replica signs with another --webhook-key, so this secret would not verify its messages";
@@ -208,7 +207,7 @@ async fn secret(
     Ok(format!("{}\n", secret.to_text()))
 }
 
-async fn known(connection: &mut PgConnection, id: Uuid) -> Result<Endpoint, Failure> {
-    let found = endpoint(connection, EndpointId(id)).await.map_err(failed("reading the endpoint"))?;
-    found.ok_or_else(|| unknown::<EndpointFlags>(&id.to_string()))
+async fn known(connection: &mut PgConnection, text: &str) -> Result<EndpointId, Failure> {
+    let receiver = receivers::known::<EndpointFlags>(connection, text).await?;
+    receiver.id.parse().map(EndpointId).map_err(|_| unknown::<EndpointFlags>(text))
 }

@@ -1,9 +1,8 @@
 //! `postrider webhooks replay`: sends the messages of a period again.
 
 use clap::Args;
-use postrider::channels::webhook::{Endpoint, Replay, Webhook};
+use postrider::channels::webhook::{EndpointId, Replay, Webhook};
 use sqlx::PgConnection;
-use uuid::Uuid;
 
 use super::EndpointFlags;
 use crate::commands::deliveries::hold::tell_of_held_channels;
@@ -15,8 +14,8 @@ use crate::operator::By;
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArguments {
-    /// The endpoint's id.
-    pub(super) id: Uuid,
+    /// The endpoint's id, or its customer.
+    pub(super) id: String,
     #[command(flatten)]
     period: PeriodArguments,
     /// Also send the messages that it did accept, with new ids, for a receiver that lost its data.
@@ -31,7 +30,7 @@ pub(crate) struct ReplayArguments {
 
 pub(super) async fn replay(
     connection: &mut PgConnection,
-    endpoint: &Endpoint,
+    endpoint: EndpointId,
     arguments: &ReplayArguments,
 ) -> Result<String, Failure> {
     let by = arguments.by.operator()?;
@@ -40,8 +39,8 @@ pub(super) async fn replay(
     }
     let mut replay = Replay::of(arguments.period.resolve(&mut *connection, Purpose::Change).await?);
     (replay.accepted, replay.cancelled) = (arguments.accepted, arguments.cancelled);
-    let sent = replay.send(connection, endpoint.id, &by).await.map_err(failed("sending messages again"))?;
+    let sent = replay.send(connection, endpoint, &by).await.map_err(failed("sending messages again"))?;
     tell_of_held_channels(connection, Some(Webhook::channel_name().as_str())).await?;
-    tell_of_old_url::<EndpointFlags>(connection, &endpoint.id.to_string()).await?;
+    tell_of_old_url::<EndpointFlags>(connection, &endpoint.to_string()).await?;
     Ok(format!("{sent} messages are sent again\n"))
 }

@@ -1,0 +1,90 @@
+//! Names owners for people, because the id of an endpoint, a stream or an account is a UUID.
+
+use std::collections::HashMap;
+
+use postrider::channels::holds::is_mail;
+use postrider::channels::receiver_names;
+use postrider::receivers::Receiver;
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::remedy::typed_name;
+use super::table::{Column, Table, terminal_width};
+
+const CHOICES: [Column; 3] =
+    [Column { heading: "ID", least: 36 }, Column { heading: "NAME", least: 24 }, Column { heading: "URL", least: 40 }];
+
+/// The names of owners, by channel and owner.
+pub(super) struct Names {
+    names: HashMap<(String, String), String>,
+    /// How many owners each name means, by channel and name.
+    bearers: HashMap<(String, String), usize>,
+}
+
+impl Names {
+    /// Reads the name of each owner's receiver or account, or else the address of one of its mails.
+    pub(super) async fn read(connection: &mut PgConnection, owners: &[(&str, &str)]) -> Result<Self, sqlx::Error> {
+        let addresses = sqlx::query_as(
+            "select o.channel, o.owner, m.address
+               from rows from (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::text[])) as o (channel, owner)
+              cross join lateral (select d.payload #>> '{message,address}' from postrider.deliveries d
+                                   where d.channel = o.channel and d.owner = o.owner and d.status <> 'succeeded'
+                                   order by d.status limit 1) as m (address)
+              where m.address is not null",
+        );
+        let (channels, people): (Vec<&str>, Vec<&str>) =
+            owners.iter().copied().filter(|(channel, _)| is_mail(channel)).unzip();
+        let addresses: Vec<(String, String, String)> =
+            addresses.bind(channels).bind(people).persistent(false).fetch_all(&mut *connection).await?;
+        // A role that may only use the queue cannot read the receivers.
+        let registered = receiver_names(connection, owners).await.unwrap_or_default();
+        let addresses = addresses.into_iter().map(|(channel, owner, address)| ((channel, owner), address));
+        let (names, mut bearers): (HashMap<_, _>, _) = (addresses.chain(registered).collect(), HashMap::new());
+        for ((channel, _), name) in &names {
+            *bearers.entry((channel.clone(), name.clone())).or_insert(0) += 1;
+            // `acme` also means `acme (billing)`.
+            if let Some((customer, _)) = name.split_once(" (") {
+                *bearers.entry((channel.clone(), customer.to_owned())).or_insert(0) += 1;
+            }
+        }
+        Ok(Self { names, bearers })
+    }
+
+    /// The cells OWNER and NAME. On a terminal, the name replaces a UUID unless another row has that name too. A pipe
+    /// always gets the id, because scripts read it.
+    pub(super) fn cells(&self, channel: &str, owner: &str) -> (String, String) {
+        let name = self.names.get(&(channel.to_owned(), owner.to_owned())).cloned().unwrap_or_default();
+        let is_unique = self.bearers.get(&(channel.to_owned(), name.clone())) == Some(&1);
+        if is_unique && is_uuid(owner) && terminal_width().is_some() {
+            return (name, String::new());
+        }
+        (owner.to_owned(), name)
+    }
+}
+
+pub(super) fn is_uuid(owner: &str) -> bool {
+    owner.parse::<Uuid>().is_ok()
+}
+
+/// The word for exactly this owner in a message or a suggested command: its name if possible, and otherwise its id.
+pub(crate) async fn called(connection: &mut PgConnection, channel: &str, owner: &str) -> String {
+    // A person's handle also stands for the owners of her addresses.
+    if !is_uuid(owner) || is_mail(channel) {
+        return owner.to_owned();
+    }
+    // A command would take a name that begins with a dash for a flag.
+    Some(typed_name(connection, channel, owner).await)
+        .filter(|name| !name.starts_with('-'))
+        .unwrap_or_else(|| owner.to_owned())
+}
+
+/// Lists receivers that share a name, so that an operator can choose one.
+pub(crate) fn choices(receivers: &[Receiver]) -> String {
+    let mut table = Table::new(CHOICES);
+    for Receiver { id, name, url, .. } in receivers {
+        // Errors end up in logs, and a query may hold a token.
+        let url = url.as_deref().and_then(|url| url.split('?').next()).unwrap_or_default();
+        table.push([id.clone(), name.clone(), url.to_owned()]);
+    }
+    table.fitted().trim_end().to_owned()
+}
