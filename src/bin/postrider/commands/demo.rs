@@ -4,11 +4,13 @@ use std::path::PathBuf;
 
 use postrider::local::postgres::default_data_folder;
 
+use super::deliveries::table::terminal_width;
 use crate::arguments::Global;
 use crate::connection::{Patience, connect};
 use crate::database::Database;
 use crate::demo;
 use crate::failure::{Exit, Failure};
+use crate::shell::quoted;
 
 pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
     let mut global = global.clone();
@@ -26,7 +28,9 @@ pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
         return Err(Failure::new(Exit::Failed, "the demo had unexpected results: see the lines marked DIFFERS"));
     }
     let program = std::env::args().next().unwrap_or_else(|| "postrider".into());
-    let data = global.data.map(|data| format!(" --data {}", data.display())).unwrap_or_default();
+    let data = global.data.map(|data| format!(" --data {}", quoted(&data.to_string_lossy()))).unwrap_or_default();
+    let is_long = terminal_width().is_some_and(|width| format!("  {program} deliveries summary{data}").len() > width);
+    let data = if is_long && !data.is_empty() { format!(" \\\n   {data}") } else { data };
     Ok(format!(
         "\nEverything went as expected. The deliveries are still in the database:\n\
          \x20 {program} deliveries list{data}\n\

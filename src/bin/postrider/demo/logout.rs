@@ -71,7 +71,7 @@ const CLIENTS: [Client; 8] = [
     client("moved", "redirects", &[Reaction::Redirects; 3], Expected::ends("failed: 302", 1)),
     Client {
         certified_as: "another-name.example.com",
-        ..client("impostor", "has another name's certificate", &[], Expected::ends("pending: tls", 0))
+        ..client("impostor", "has a wrong certificate", &[], Expected::ends("pending: tls", 0))
     },
     Client {
         address: [127, 77, 0, 5],
@@ -92,7 +92,7 @@ impl Logouts {
     }
 
     pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {
-        print("\n1. Logout: a session ends, and each client checks its token against the published key.\n");
+        print("\n1. Logout: a session ends, and each client checks the signature of its token.\n");
         let mut receivers = Vec::new();
         for client in CLIENTS.into_iter().chain([ORPHANED]) {
             receivers.push((client, self.start(demo, client).await?));
@@ -214,10 +214,9 @@ async fn kill_the_busy_sender(demo: &Demo) {
     let busy = || actors().find(|actor| matches!(actor.child, ChildId::Sender(..)) && actor.in_flight > 0);
     let Some(sender) = wait_for(busy).await.map(|actor| actor.child) else { return };
     demo.subsystem.kill(&sender);
-    demo.narrator.say(format_args!("the demo kills the actor {sender} during that attempt"));
+    demo.narrator.say(format_args!("the demo kills the actor {sender} in that attempt"));
     if wait_for(|| actors().find(|actor| actor.child == sender && actor.restarts > 0)).await.is_some() {
         let lease = Settings::default().lease;
-        demo.narrator
-            .say(format_args!("the supervisor restarts it; the delivery does not wait for its {lease:?} lease"));
+        demo.narrator.say(format_args!("the supervisor restarts it, and ends the delivery's {lease:?} lease early"));
     }
 }

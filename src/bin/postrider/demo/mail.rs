@@ -12,6 +12,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::results::{Expected, Results, settled};
 use super::{Demo, LOOPBACK, Result, print};
+use crate::commands::deliveries::table::{cut, terminal_width};
 
 const DOMAIN: &str = "id.example.com";
 const SERVICE: &str = "Example ID";
@@ -21,9 +22,9 @@ type Fault = fn(&Mailbox, &str);
 
 const PEOPLE: [(&str, &str, Fault, Expected); 4] = [
     ("ada", "accepts the message", |_, _| (), Expected::succeeds(1)),
-    ("bob", "answers 450 once (greylisting)", |server, to| server.refuse_once(to, 450), Expected::succeeds(1)),
-    ("carol", "answers 550 (no such mailbox)", |server, to| server.refuse(to, 550), Expected::ends("failed: 550", 0)),
-    ("dan", "hangs up before it confirms, once", |server, _| server.lose_answers(1), Expected::succeeds(2)),
+    ("bob", "greylists once (450)", |server, to| server.refuse_once(to, 450), Expected::succeeds(1)),
+    ("carol", "has no such mailbox (550)", |server, to| server.refuse(to, 550), Expected::ends("failed: 550", 0)),
+    ("dan", "does not confirm, once", |server, _| server.lose_answers(1), Expected::succeeds(2)),
 ];
 
 pub(super) struct Mail {
@@ -44,7 +45,7 @@ impl Mail {
     }
 
     pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {
-        print("\n2. E-mail: verification links go to a local mail server, over TLS and with a login.\n");
+        print("\n2. E-mail: verification links go to a local mail server, with TLS and a login.\n");
         let mut results = Results::default();
         for (name, behaviour, fault, expected) in PEOPLE {
             let address = format!("{name}@example.com");
@@ -90,7 +91,7 @@ fn exhibit(message: &Received) -> String {
     let fields = ["From", "To", "Subject", "Message-ID"];
     let fields = fields.map(|name| format!("{name}: {}", message.field(name).unwrap_or_default()));
     for line in fields.iter().map(String::as_str).chain([""]).chain(text.trim_end().lines()) {
-        print(format!("         | {line}").trim_end());
+        print(cut(format!("   | {line}").trim_end(), terminal_width().unwrap_or(usize::MAX)));
     }
     text
 }

@@ -6,6 +6,9 @@ use sqlx::PgConnection;
 
 use super::{Result, STEP_TIMEOUT, print};
 
+/// The width of the table, which is that of a common terminal.
+const WIDTH: usize = 80;
+
 /// The result that a delivery must have.
 #[derive(Clone, Copy)]
 pub(super) struct Expected {
@@ -75,9 +78,9 @@ impl Results {
         let arrivals = arrivals(id);
         let has_arrived = if expected.arrivals == 0 { arrivals == 0 } else { arrivals >= expected.arrivals };
         let is_expected = *result == expected.result && has_arrived;
-        self.check(&format!("{name:10}{behaviour:36}{attempts:>8}{arrivals:>9}  {result}"), is_expected);
+        self.check(&format!("{name:10}{behaviour:28}{attempts:>2}{arrivals:>8}  {result}"), is_expected);
         if !is_expected {
-            self.check(&format!("{:10}{:44}{:>9}  {}", "", "expected:", expected.arrivals, expected.result), false);
+            self.check(&format!("{:10}{:30}{:>8}  {}", "", "expected:", expected.arrivals, expected.result), false);
         }
     }
 
@@ -88,9 +91,10 @@ impl Results {
 
     /// Prints the table, and returns whether all results are the expected ones.
     pub(super) fn print(self) -> bool {
-        print(format_args!("\n{:46}attempts  arrived  result", ""));
+        print(format_args!("\n{:32}attempts arrived  result", ""));
         for (line, is_expected) in &self.0 {
-            print(format_args!("{line:92} {}", if *is_expected { "ok" } else { "DIFFERS" }));
+            let verdict = if *is_expected { "ok" } else { "DIFFERS" };
+            print(format_args!("{line:width$} {verdict}", width = WIDTH - 1 - verdict.len()));
         }
         self.0.iter().all(|(_, is_expected)| *is_expected)
     }

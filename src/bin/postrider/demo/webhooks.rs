@@ -31,7 +31,7 @@ impl Webhooks {
     }
 
     pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {
-        print("\n3. Webhooks: a customer's endpoint wants its events in order, and fails at first.\n");
+        print("\n3. Webhooks: an endpoint wants its events in order, and fails at first.\n");
         let (narrator, customer) = (demo.narrator, demo.name("acme"));
         let receiver = Receiver::start(demo.ca.certify(&[LOOPBACK]), move |request, before| {
             let status = if before < FAILURES { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NO_CONTENT };
