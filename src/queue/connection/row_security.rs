@@ -46,7 +46,8 @@ async fn uncertain(
     connection: &mut PgConnection,
     tables: &[&str],
 ) -> Result<Vec<(String, MissingRights)>, sqlx::Error> {
-    let secured: Vec<(String, String, String, Vec<String>, Vec<String>)> =
+    type Secured = (String, String, String, Vec<String>, Vec<String>);
+    let secured: Vec<Secured> =
         sqlx::query_as(include_str!("row_security.sql")).bind(tables).fetch_all(&mut *connection).await?;
     let mut found = Vec::new();
     for (table, role, rule, names, never_null) in secured {
