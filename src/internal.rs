@@ -1,5 +1,6 @@
 //! The items that the program, the tests and the fuzz targets share with the library. **No release promises them.**
 
+pub use crate::channels::search::selection::retry_warning;
 #[cfg(feature = "service")]
 pub use crate::service::http::admin::is_local;
 #[cfg(feature = "service")]
@@ -17,6 +18,16 @@ pub mod checks {
 /// Connects and migrates, with failures that name the setting to change.
 pub mod database {
     pub use crate::service::database::*;
+}
+
+/// Why deliveries wait or have ended, in the words that all views share.
+pub mod diagnosis {
+    pub use crate::channels::status::{Headline, Incident, Reason, Status, status, total};
+    pub use crate::identity::sent_announcements::{SentAnnouncement, going_out};
+    pub use crate::model::diagnosis::{Diagnosis, Party, Remedy, Severity, fault_in_words};
+    pub use crate::queue::inspect::explain::{Explanation, Line, explanation};
+    pub use crate::queue::inspect::trouble::problem::remedy_of;
+    pub use crate::queue::inspect::trouble::single::diagnose;
 }
 
 /// Failures and exit codes.

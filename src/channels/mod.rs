@@ -1,7 +1,6 @@
 //! The channels that Postrider ships.
 
 mod about;
-mod advice;
 mod again;
 #[cfg(feature = "http")]
 pub(crate) mod body_limit;
@@ -19,6 +18,7 @@ pub mod scim;
 #[doc(hidden)]
 pub mod search;
 pub mod ssf;
+pub(crate) mod status;
 pub mod webhook;
 
 use std::time::Duration;
@@ -26,7 +26,6 @@ use std::time::Duration;
 use postrider_actors::{ChannelPolicy, Outcome, Reason};
 
 pub use self::about::{About, Topic, Withheld, about, topics};
-pub use self::advice::{how_to_send, how_to_serve, next_step};
 pub use self::again::{can_send_again, send_again};
 pub use self::logout::{BackchannelLogout, LogoutPayload};
 pub use self::mail::{Announcement, AnnouncementPayload, Email, EmailMessage, EmailPayload};
@@ -34,8 +33,10 @@ pub use self::old_url::old_url_note;
 pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of, release_owner};
 pub use self::scim::{Scim, ScimPayload};
 pub use self::ssf::{SsfPoll, SsfPush};
+pub use self::status::next_step;
 pub use self::webhook::Webhook;
 use crate::keys::signing::SigningKeys;
+pub use crate::model::diagnosis::{how_to_send, how_to_serve};
 use crate::model::service::SharedSetting;
 
 /// The names and maximum ages of all of them.

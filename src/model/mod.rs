@@ -4,6 +4,7 @@ pub(crate) mod answer;
 pub(crate) mod boxed;
 pub(crate) mod cause;
 pub mod delivery;
+pub(crate) mod diagnosis;
 #[cfg(test)]
 pub(crate) mod dice;
 pub mod event;

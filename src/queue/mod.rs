@@ -82,6 +82,8 @@ pub use self::inspect::bounded_count::{Counted, count};
 pub use self::inspect::channels::channels_with_rows;
 pub use self::inspect::explain::{Why, explain};
 pub use self::inspect::filter::{Filter, Period};
+#[cfg(feature = "http")]
+pub(crate) use self::inspect::list::get_all;
 pub use self::inspect::list::{Cursor, DeliveryRow, Found, Listing, get, list, page, search, search_in};
 #[doc(hidden)]
 pub use self::inspect::log::Log;
@@ -89,19 +91,21 @@ pub use self::inspect::log::Log;
 pub use self::inspect::messages;
 #[doc(hidden)]
 pub use self::inspect::of_owner::{Backlog, activity_of_owner, backlogs};
-pub(crate) use self::inspect::operator_acts::IS_ACT;
+pub(crate) use self::inspect::operator_acts::{IS_ACT, add_batches};
 #[doc(hidden)]
 pub use self::inspect::operator_acts::{OperatorAct, operator_acts};
 #[doc(hidden)]
 pub use self::inspect::overview::{ChannelOverview, overview};
-pub(crate) use self::inspect::problems::TEST_SUBJECT;
-pub use self::inspect::problems::{Problem, ProblemState, problems, problems_of_owner};
 #[doc(hidden)]
 pub use self::inspect::search::{DeliverySearch, SearchPage};
 pub(crate) use self::inspect::search::{Index, Term};
 #[doc(hidden)]
 pub use self::inspect::short_id::{ShortId, find_by_ending};
+pub use self::inspect::trouble::problem::{Problem, ProblemState};
+pub(crate) use self::inspect::trouble::{TEST_SUBJECT, itemized_problems};
+pub use self::inspect::trouble::{problems, problems_of_owner};
 use self::inspect::unregistered::Unregistered;
+pub(crate) use self::operate::act::{Act, note_event};
 pub use self::operate::bulk::{Operated, cancel_all, retry_all};
 #[doc(hidden)]
 pub use self::operate::bulk_action::BulkAction;
@@ -118,7 +122,6 @@ pub use self::operate::purge::{Deleted, delete_of_owner, delete_settled};
 pub(crate) use self::operate::redirect::{count_elsewhere, follow_receivers, redirect};
 pub use self::operate::relocate::{Relocation, relocate};
 pub use self::operate::select::{Selected, select, select_in};
-pub(crate) use self::operate::single::note_event;
 pub use self::operate::single::{OperateError, Operator, cancel, retry};
 #[cfg(feature = "http")]
 pub(crate) use self::operate::stored_plan::{PlanState, StoredPlan};
@@ -151,12 +154,13 @@ pub(crate) use self::owners::probes::put_first;
 use self::replicas::heartbeat::Membership;
 pub(crate) use self::replicas::heartbeat::was_served;
 #[cfg(feature = "http")]
-pub(crate) use self::replicas::report::{ActorReport, MOST_SILENT, ReplicaReport, ReplicaState, replica_reports};
+pub(crate) use self::replicas::report::{ActorReport, MOST_SILENT, ReplicaState};
+pub(crate) use self::replicas::report::{ChannelActors, ReplicaReport, replica_reports};
 pub use self::replicas::report::{ReplicaTrouble, replicas_in_trouble};
-pub(crate) use self::replicas::{CANNOT_SEND, SEND_OFF};
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::{interval, interval_text};
 use self::scheduler::Policy;
+pub(crate) use self::sql::was_cancelled_by_postrider;
 use self::watch::ProblemWatch;
 use crate::model::boxed::Boxed;
 pub use crate::model::hold::HoldKind;

@@ -117,6 +117,18 @@ macro_rules! cause {
 }
 pub(super) use cause;
 
+/// Whether Postrider itself has cancelled the delivery `d`, for the reason in its `last_error`. After an operator's cancel,
+/// that column has the error of the last attempt. An attempt that cancels writes both times in one statement.
+macro_rules! was_cancelled_by_postrider {
+    () => {
+        "(d.last_error in ('abandoned', 'superseded', 'receiver_removed', 'receiver_disabled')
+          or pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 4) = 'cancelled'
+         and pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 2)
+             = ((extract(epoch from d.status_since) * 1000)::bigint)::text) is true"
+    };
+}
+pub(crate) use was_cancelled_by_postrider;
+
 #[test]
 fn the_statements_in_files_have_the_shared_rules_word_for_word() {
     let bare = |text: &str| text.split_whitespace().collect::<String>();

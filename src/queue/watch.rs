@@ -11,9 +11,11 @@ use sqlx::PgConnection;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::model::diagnosis::Severity;
 use crate::queue::PgQueue;
 use crate::queue::connection::session::now;
-use crate::queue::inspect::problems::{Problem, ProblemState, failing, problems};
+use crate::queue::inspect::trouble::problem::{Problem, ProblemState};
+use crate::queue::inspect::trouble::{failing, problems};
 use crate::telemetry::metrics::{NoProblems, ProblemGauges, ProblemGroup};
 
 /// A receiver is logged only if it has failed for this long. By default, its first retry has come by then.
@@ -144,6 +146,7 @@ fn group(problem: &Problem, now: DateTime<Utc>) -> ProblemGroup {
         // A disagreement has no deliveries, and counts once.
         deliveries: problem.deliveries.max(u64::from(problem.state == ProblemState::Disagreeing)),
         blocked: problem.blocked,
+        is_critical: problem.diagnosis.severity == Severity::Critical,
         age: (now - problem.since).to_std().unwrap_or_default(),
     }
 }

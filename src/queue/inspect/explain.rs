@@ -5,20 +5,22 @@ use postrider_actors::{ChannelPolicy, DeliveryId, Reason, Status};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::model::diagnosis::Diagnosis;
 use crate::model::hold::HoldKind;
 use crate::model::not_sent;
 use crate::model::policy::BUILT_IN_FOR_PEOPLE;
 use crate::queue::inspect::messages::{ago, at, error_in_words};
+use crate::queue::inspect::trouble::single::diagnose;
 use crate::queue::scheduler::LARGE;
-use crate::queue::sql::{cause, is_ready, marked_attempts, owners_attempts, was_asked_to_wait};
+use crate::queue::sql::{
+    cause, is_ready, marked_attempts, owners_attempts, was_asked_to_wait, was_cancelled_by_postrider,
+};
 
 /// A delivery that has been due for longer than this should have been claimed.
 const LATE: TimeDelta = TimeDelta::seconds(30);
 /// The most entries of the due index that are searched for an attempt under way, and the most deliveries of a key that
 /// are counted.
 const LOOKED_AT: i64 = 1_000;
-/// The reasons that cancel a delivery without an operator.
-const CANCELS: [Reason; 4] = [Reason::Abandoned, Reason::Superseded, Reason::ReceiverRemoved, Reason::ReceiverDisabled];
 
 /// The errors of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new variant.
 const RECEIVER_FAILING: &str = "receiver_failing";
@@ -172,6 +174,28 @@ impl Why {
         }
     }
 
+    /// What the reason adds to a diagnosis that already names the trouble: times, counts and other deliveries.
+    fn detail(&self, now: DateTime<Utc>) -> Option<String> {
+        let when = |time: &DateTime<Utc>| format!("{} ({})", ago(*time, now), at(*time));
+        Some(match self {
+            Self::Failed(since, _) => {
+                format!("Failed {}. It is not sent again until an operator retries it.", when(since))
+            }
+            Self::Held(since, _) | Self::ReceiverDead(since, None) => {
+                format!("The hold began {}. It waits until it is released.", when(since))
+            }
+            Self::ReceiverDead(_, Some(next)) if *next > now => format!("The next test is {}.", when(next)),
+            Self::AskedToWait(until) => format!("Sending starts again {}.", when(until)),
+            Self::Backoff(_, 0, error) if error == RECEIVER_FAILING => {
+                "Postrider sends one delivery a second there. The others follow when one succeeds.".to_owned()
+            }
+            Self::Backoff(until, 1.., _) => format!("The next attempt is {}.", when(until)),
+            Self::Due(since) => format!("It has been due since {}.", at(*since)),
+            Self::ReceiverDead(..) | Self::NobodyServes(_) | Self::OwnersTurn(0) => return None,
+            _ => self.sentence(now),
+        })
+    }
+
     /// The other delivery that the reason refers to.
     pub const fn other(&self) -> Option<DeliveryId> {
         match self {
@@ -203,7 +227,7 @@ struct Standing {
     stored_error: Option<String>,
     max_age_millis: Option<i64>,
     expires_at: Option<DateTime<Utc>>,
-    cancelled_by_attempt: bool,
+    cancelled_by_postrider: bool,
     is_replaced: bool,
     key_held_until: Option<DateTime<Utc>>,
     held_since: Option<DateTime<Utc>>,
@@ -260,6 +284,55 @@ pub async fn explain(
     Ok(Some((standing.now, reasons)))
 }
 
+/// Why a delivery is where it is, as the admin page and the command line show it.
+#[derive(Debug, Clone)]
+pub struct Explanation {
+    /// The reason that lists and the summary give too.
+    pub diagnosis: Diagnosis,
+    /// The first is the diagnosis, if that names a trouble.
+    pub lines: Vec<Line>,
+    /// The time at which this was true.
+    pub now: DateTime<Utc>,
+}
+
+/// A part of an [`Explanation`].
+#[derive(Debug, Clone)]
+pub struct Line {
+    /// One or two sentences.
+    pub text: String,
+    /// The other delivery that the text names.
+    pub other: Option<DeliveryId>,
+    /// The text is about the delivery that an earlier line has named.
+    pub is_about_other: bool,
+}
+
+/// Like [`explain`], in sentences.
+///
+/// # Errors
+/// The database failed.
+pub async fn explanation(
+    connection: &mut PgConnection,
+    id: DeliveryId,
+    policies: &[ChannelPolicy],
+) -> Result<Option<Explanation>, sqlx::Error> {
+    let diagnosis = diagnose(&mut *connection, &[id.as_uuid()]).await?.into_values().next();
+    let Some((diagnosis, (now, reasons))) = diagnosis.zip(explain(connection, id, policies).await?) else {
+        return Ok(None);
+    };
+    // A deferral is no attempt, although it has the form of a backoff.
+    let is_named = diagnosis.is_trouble() || diagnosis.label == "deferred";
+    let first = Line { text: diagnosis.sentence.clone(), other: None, is_about_other: false };
+    let (mut lines, mut is_about_other) = (Vec::from_iter(is_named.then_some(first)), false);
+    for why in reasons {
+        is_about_other &= !matches!(why, Why::Expires(_));
+        let is_said = is_named && (!is_about_other || diagnosis.label == "blocked");
+        let text = if is_said { why.detail(now) } else { Some(why.sentence(now)) };
+        lines.extend(text.map(|text| Line { text, other: why.other(), is_about_other }));
+        is_about_other |= why.other().is_some();
+    }
+    Ok(Some(Explanation { diagnosis, lines, now }))
+}
+
 /// The earlier mail to the same person that keeps this one from being claimed. The lease is unknown here, so the wait of 2 s for
 /// a new attempt counts as the owner's turn.
 async fn earlier_mail(connection: &mut PgConnection, id: Uuid) -> Result<Option<Uuid>, sqlx::Error> {
@@ -284,10 +357,7 @@ async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing
                 coalesce((c.errors ->> d.last_error) || ' (' || d.last_error || ')',
                          case when d.last_error = 'tls' then ", cause!(), " end, d.last_error) as last_error,
                 (extract(epoch from c.max_age) * 1000)::bigint as max_age_millis, d.expires_at,
-                -- An attempt that cancels writes both times in one statement.
-                coalesce(pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 4) = 'cancelled'
-                         and pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', 2)
-                             = ((extract(epoch from d.status_since) * 1000)::bigint)::text, false) as cancelled_by_attempt,
+                ", was_cancelled_by_postrider!(), " as cancelled_by_postrider,
                 exists (select from postrider.postponed_cancels p where p.delivery = d.id) as is_replaced,
                 nullif(o.held_until, '-infinity') as key_held_until, coalesce(h.held_since, c.held_since) as held_since,
                 case when h.owner is null then c.held_by else h.held_by end as held_by, h.kind as hold_kind,
@@ -316,11 +386,7 @@ impl Standing {
             "succeeded" if error.is_some() => to.push(Why::Cancelled(self.status_since, self.stored_error.clone())),
             "succeeded" => to.push(Why::Succeeded(self.status_since)),
             // An error that an attempt left behind is not the reason for the cancel.
-            "cancelled" => {
-                let ends = |error: &String| error.parse().is_ok_and(|reason| CANCELS.contains(&reason));
-                let why = error.filter(|error| self.cancelled_by_attempt || ends(error));
-                to.push(Why::Cancelled(self.status_since, why));
-            }
+            "cancelled" => to.push(Why::Cancelled(self.status_since, error.filter(|_| self.cancelled_by_postrider))),
             "failed" => {
                 to.push(Why::Failed(self.status_since, error));
                 let next = self.ordinal.map(|ordinal| ordinal + 1);

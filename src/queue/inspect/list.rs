@@ -230,7 +230,7 @@ pub async fn get(connection: &mut PgConnection, id: DeliveryId) -> Result<Option
 }
 
 /// Reads those of `ids` that exist, in any order.
-pub(super) async fn get_all(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<DeliveryRow>, sqlx::Error> {
+pub(crate) async fn get_all(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<DeliveryRow>, sqlx::Error> {
     let read = sqlx::query_as(concat!("select ", columns!(), " from postrider.deliveries d where d.id = any ($1)"));
     read.bind(ids).persistent(false).fetch_all(connection).await
 }

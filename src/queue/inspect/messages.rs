@@ -2,10 +2,7 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use postrider_actors::Reason;
-
-use crate::model::cause::Cause;
-use crate::model::not_sent;
+use crate::model::diagnosis;
 use crate::queue::DeliveryRow;
 
 /// An instant as people compare it with their logs.
@@ -16,66 +13,10 @@ pub(crate) fn at(time: DateTime<Utc>) -> String {
 /// Explains the error of a delivery or an attempt, such as [`DeliveryRow::last_error`]. Returns a text that is no error
 /// of this release as it is.
 pub fn error_in_words(error: &str) -> String {
-    let Ok(reason) = error.parse::<Reason>() else {
-        let fault = Cause::stored(error).map(|fault| fault.words());
-        return fault.or_else(|| not_sent::meaning(error)).unwrap_or(error).to_owned();
-    };
-    let words = match reason {
-        Reason::Code(code) => match code.kind() {
-            Some(kind) => kind.meaning(),
-            None => return format!("the receiver answered {}", code.get()),
-        },
-        Reason::Dns => "the receiver's host name could not be resolved",
-        Reason::Connection => "the receiver could not be reached, or closed the connection without an answer",
-        Reason::Timeout => "the receiver did not answer in time",
-        Reason::Tls => "no secure connection: the receiver's certificate is not valid, or the TLS handshake failed",
-        Reason::Protocol => "the answer was not valid HTTP, SMTP or SCIM; a proxy may have answered instead",
-        Reason::RefusedDestination => {
-            "the receiver's URL is not HTTPS, or leads to an address that is not public; `serve` allows a network of your own \
-             with --private-network, and this machine with --allow-network-for-tests-and-demos 127.0.0.0/8"
-        }
-        Reason::SigningKey => "no signing key has the algorithm that the receiver needs; add one with --signing-key",
-        Reason::LinkKey => "no link key of this replica made the link; give all replicas the same link keys",
-        Reason::InvalidAddress => "the e-mail address is not valid; correct it",
-        Reason::InvalidMessage => "the message has a header or line that no mail system accepts; correct its text",
-        Reason::Smtputf8 => "the e-mail address is not ASCII, and the relay does not support SMTPUTF8",
-        Reason::Database => "the tables that the send reads could not be read; the log says why",
-        Reason::UnreadablePayload => {
-            "this release cannot read the payload; a newer release or another program wrote it"
-        }
-        Reason::Expired => "it reached its maximum age before it could be sent",
-        Reason::Abandoned => {
-            "it waited for 30 days behind a failed delivery of its ordering key, or for a receiver that held it back"
-        }
-        Reason::Superseded => "a newer delivery replaced it",
-        Reason::Panicked => "the channel's code panicked; the log has the place",
-        Reason::InvalidFilter => "the receiver cannot search by the attribute that identifies the resource",
-        Reason::TooMany => "the search matched more resources than the receiver returns",
-        Reason::Uniqueness => "another resource at the receiver already has this name",
-        Reason::Mutability => "the receiver does not allow a change of this attribute",
-        Reason::InvalidSyntax => "the receiver did not understand the request",
-        Reason::InvalidPath => "the receiver does not have the attribute to change",
-        Reason::NoTarget => "the receiver does not have the value to change",
-        Reason::InvalidValue => "the receiver requires a value that is missing, or does not accept one",
-        Reason::InvalidVersion => "the receiver uses another version of SCIM",
-        Reason::Sensitive => "the receiver does not accept personal data in a URL",
-        Reason::Secret => "the secret for this receiver is missing or unusable; the log names its file or variable",
-        Reason::ReceiverPaused => "the receiver is paused; resume it to send",
-        Reason::ReceiverDisabled => "the receiver was disabled",
-        Reason::ReceiverRemoved => "the receiver was removed",
-        Reason::Unfetched => "the receiver has not fetched it yet",
-        Reason::InvalidRequest => "the receiver found the token malformed",
-        Reason::InvalidKey => "the receiver does not know the signing key; it must reload /jwks.json",
-        Reason::InvalidIssuer => "the receiver expects another issuer; compare it with --issuer",
-        Reason::InvalidAudience => "the receiver expects another audience; compare it with the stream's --audience",
-        Reason::AuthenticationFailed => "the receiver did not accept the Authorization header; compare the secret",
-        Reason::AccessDenied => "the receiver does not allow you to send to it",
-        Reason::InvalidState => "the receiver did not ask for this verification",
-    };
-    words.to_owned()
+    diagnosis::error_in_words(error)
 }
 
-/// Where the delivery stands: `due in 12s`, `being sent, 43s left`, `owner held or limited`, `for 3m`. Take `now` from
+/// Where the delivery stands: `due in 12s`, `being sent, 43s left`, `waits for its turn`, `for 3m`. Take `now` from
 /// the database, whose clock sets the times of a delivery.
 pub fn when(row: &DeliveryRow, now: DateTime<Utc>) -> String {
     if row.not_sent().is_some() {
@@ -85,7 +26,7 @@ pub fn when(row: &DeliveryRow, now: DateTime<Utc>) -> String {
         return format!("for {}", length(now - row.status_since));
     }
     if row.in_lane {
-        return "owner held or limited".to_owned();
+        return "waits for its turn".to_owned();
     }
     if !row.claimable {
         return "waits behind its key's head".to_owned();
@@ -157,7 +98,7 @@ mod tests {
         assert_eq!(when(&DeliveryRow { leased_until: Some(at(90)), ..pending() }, now), "lease expired 10s ago");
         assert_eq!(when(&DeliveryRow { claimable: false, ..pending() }, now), "waits behind its key's head");
         let in_lane = DeliveryRow { claimable: false, in_lane: true, ..pending() };
-        assert_eq!(when(&in_lane, now), "owner held or limited");
+        assert_eq!(when(&in_lane, now), "waits for its turn");
         assert_eq!(when(&DeliveryRow { status: "failed".to_owned(), ..pending() }, at(190)), "for 3m");
     }
 

@@ -3,11 +3,8 @@
 pub(super) mod activity;
 pub(super) mod bounded_count;
 pub(super) mod channels;
-pub(super) mod explain;
+pub(crate) mod explain;
 pub(super) mod filter;
-#[cfg(feature = "http")]
-pub(crate) mod itemized;
-mod late;
 pub(super) mod list;
 pub(super) mod log;
 pub mod messages;
@@ -15,7 +12,7 @@ pub(super) mod of_owner;
 pub(super) mod operator_acts;
 pub(super) mod overview;
 pub(super) mod pending;
-pub(super) mod problems;
 pub(super) mod search;
 pub(super) mod short_id;
+pub(crate) mod trouble;
 pub(super) mod unregistered;

@@ -9,7 +9,7 @@ use sqlx::PgConnection;
 use crate::queue::inspect::activity::Activity;
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
 use crate::queue::inspect::list::{LOOKED_AT, end_of_look};
-use crate::queue::inspect::problems::TEST_SUBJECT;
+use crate::queue::inspect::trouble::TEST_SUBJECT;
 use crate::queue::rows::interval;
 
 /// The unfinished deliveries of an owner, and its hold.

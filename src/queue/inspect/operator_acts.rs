@@ -101,7 +101,9 @@ impl OperatorAct {
     pub fn words(&self) -> String {
         let (channel, owner) = (self.text("channel"), self.text("owner"));
         let listed = self.payload["deliveries"].as_array().map(|ids| ids.len() as u64);
-        let deliveries = match (listed.or(self.payload["count"].as_u64()), self.payload["planned"].as_u64()) {
+        // A retry may redirect a part of its deliveries, and its plan says nothing about that part.
+        let planned = self.payload["planned"].as_u64().filter(|_| self.kind != "deliveries_moved");
+        let deliveries = match (listed.or(self.payload["count"].as_u64()), planned) {
             (None, _) => "deliveries".to_owned(),
             (Some(number), Some(planned)) if number < planned => format!("{number} of {planned} planned deliveries"),
             (Some(1), _) => "1 delivery".to_owned(),

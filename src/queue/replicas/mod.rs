@@ -13,17 +13,12 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
+use crate::model::diagnosis::{CANNOT_SEND, SEND_OFF};
 use crate::model::service::Service;
 use crate::queue::rows::interval;
 
 /// A process without a heartbeat for this long is silent, and the others no longer count on it.
 const GONE_AFTER: Duration = Duration::from_secs(15);
-
-/// The setting of a replica that sends nothing on purpose.
-pub(crate) const SEND_OFF: &str = "--send off";
-
-/// Follows the name of a replica whose calls to the database fail.
-pub(crate) const CANNOT_SEND: &str = "cannot send";
 
 /// A process that delivers, or one set of actors in it.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]

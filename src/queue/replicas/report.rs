@@ -60,7 +60,6 @@ pub(crate) struct ReplicaReport {
     pub(crate) actors: Vec<ActorReport>,
     /// Each channel, with the reason if the replica sends nothing there.
     #[serde(skip)]
-    #[cfg_attr(not(feature = "http"), expect(dead_code))]
     pub(crate) channels: BTreeMap<String, Option<String>>,
 }
 
@@ -189,6 +188,20 @@ impl ReplicaReport {
             && !self.actors.iter().any(ActorReport::is_broken)
     }
 
+    /// Sums up the replica's trouble.
+    pub(crate) fn in_short(&self) -> &'static str {
+        let any = |is_so: fn(&ActorReport) -> bool| self.actors.iter().any(|actor| actor.in_trouble && is_so(actor));
+        if self.state == ReplicaState::Silent {
+            "The replica has stopped reporting."
+        } else if self.actors.is_empty() || any(|actor| actor.is(ActorState::DatabaseUnreachable)) {
+            "The replica cannot use the database."
+        } else if any(|actor| actor.restarts > 1) {
+            "An actor keeps dying."
+        } else {
+            "An actor has died."
+        }
+    }
+
     pub(crate) fn trouble(&self) -> Option<ReplicaTrouble> {
         if self.problems.is_empty() {
             return None;
@@ -204,6 +217,40 @@ impl ReplicaReport {
         };
         let name = format!("replica {}{host} ({process})", self.id);
         Some(ReplicaTrouble { id: self.id.clone(), name, problems: self.problems.clone(), next_step })
+    }
+}
+
+/// The health of a channel's actors, over all replicas that send in it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ChannelActors {
+    /// No replica sends in the channel.
+    Absent,
+    Running,
+    /// Some are down, or have restarted lately.
+    Troubled,
+    /// In every replica, the claimer or all senders are down or restarting.
+    Stopped,
+}
+
+impl ChannelActors {
+    pub(crate) fn of(replicas: &[ReplicaReport], channel: &str) -> Self {
+        let sends =
+            |one: &&ReplicaReport| one.state != ReplicaState::Silent && one.channels.get(channel) == Some(&None);
+        let health = |replica: &ReplicaReport| {
+            let own = || replica.actors.iter().filter(|actor| actor.position().0 == Some(channel));
+            let (senders, claimers): (Vec<_>, Vec<_>) =
+                own().partition(|actor| actor.position().1.starts_with("sender"));
+            let are_down = |actors: &[&ActorReport]| !actors.is_empty() && !actors.iter().any(|actor| actor.works());
+            if are_down(&senders) || are_down(&claimers) {
+                Self::Stopped
+            } else if own().any(|actor| actor.in_trouble) {
+                Self::Troubled
+            } else {
+                Self::Running
+            }
+        };
+        let both = |one, other| if one == other { one } else { Self::Troubled };
+        replicas.iter().filter(sends).map(health).reduce(both).unwrap_or(Self::Absent)
     }
 }
 
@@ -226,6 +273,11 @@ impl ActorReport {
         let last_restart_at = age.map(|age| seen_at - age);
         let actor = Self { name, state, in_trouble: false, in_flight, restarts, last_cause, last_restart_at };
         Self { in_trouble: !actor.works() || age.is_some_and(|age| age < RECENT), ..actor }
+    }
+
+    /// The actor's channel, and its name within the channel.
+    pub(crate) fn position(&self) -> (Option<&str>, &str) {
+        self.name.rsplit_once('/').map_or((None, self.name.as_str()), |(channel, name)| (Some(channel), name))
     }
 
     pub(crate) fn is(&self, state: ActorState) -> bool {

@@ -9,7 +9,7 @@ use sqlx::types::Json;
 
 use super::check::Check;
 use crate::host::channel::Channels;
-use crate::queue::SEND_OFF;
+use crate::model::diagnosis::SEND_OFF;
 
 /// The values of each flag. Other releases read them from the database.
 type Values = BTreeMap<String, Vec<String>>;

@@ -10,8 +10,13 @@ use postrider_actors::ChannelName;
 const TROUBLED: &str = "postrider_deliveries_in_trouble";
 const AGE: &str = "postrider_deliveries_in_trouble_age_seconds";
 const BLOCKED: &str = "postrider_deliveries_blocked";
+const DOWN: &str = "postrider_channel_down";
 
 pub(super) fn describe() {
+    describe_gauge!(
+        DOWN,
+        "1 while deliveries wait for a fault of the whole channel, such as a refused login at the mail relay."
+    );
     describe_gauge!(
         TROUBLED,
         "Deliveries that are retrying, failed, held, held_by_customer, held_automatically, paused, unserved or late, by the last error."
@@ -28,6 +33,7 @@ pub(crate) struct ProblemGroup {
     pub(crate) error: String,
     pub(crate) deliveries: u64,
     pub(crate) blocked: u64,
+    pub(crate) is_critical: bool,
     pub(crate) age: Duration,
 }
 
@@ -44,7 +50,7 @@ impl ProblemGauges {
         for channel in channels {
             now.insert((channel.to_string(), "retrying", String::new()), Default::default());
         }
-        for ProblemGroup { channel, state, error, deliveries, blocked, age } in groups {
+        for ProblemGroup { channel, state, error, deliveries, blocked, age, .. } in groups {
             let sum = now.entry((channel.clone(), *state, error.clone())).or_default();
             *sum = (sum.0 + deliveries, sum.1 + blocked, sum.2.max(*age));
         }
@@ -59,6 +65,8 @@ impl ProblemGauges {
         ended.iter().for_each(|labels| set(labels, 0.0, 0.0));
         for (channel, behind) in blocked {
             gauge!(BLOCKED, "channel" => channel.to_owned()).set(behind as f64);
+            let is_down = groups.iter().any(|group| group.channel == channel && group.is_critical);
+            gauge!(DOWN, "channel" => channel.to_owned()).set(u8::from(is_down));
         }
         *published = now.into_keys().collect();
     }
@@ -72,6 +80,7 @@ impl Drop for NoProblems<'_> {
         for labels in self.0.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             set(labels, f64::NAN, f64::NAN);
             gauge!(BLOCKED, "channel" => labels.0.clone()).set(f64::NAN);
+            gauge!(DOWN, "channel" => labels.0.clone()).set(f64::NAN);
         }
     }
 }

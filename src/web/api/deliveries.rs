@@ -23,7 +23,9 @@ use super::problem::Refusal;
 use super::receivers::about_state;
 use crate::channels;
 use crate::channels::search::{Criteria, Criterion};
+use crate::model::diagnosis::Diagnosis;
 use crate::model::time::Moment;
+use crate::queue::inspect::trouble::single::diagnose;
 use crate::queue::{self, DeliveryRow, Filter};
 
 pub(super) const ORDER: &str = "The newest delivery comes first, and no change of status makes the pages skip or repeat one. \
@@ -154,6 +156,9 @@ struct DeliveryWithPayload {
     payload: Box<RawValue>,
     /// Whether a part of the payload is left out, as the content of an e-mail always is.
     is_withheld: bool,
+    /// Why it waits or has ended. Null for a customer's token, because the reason can name operators and settings.
+    #[schema(required)]
+    reason: Option<Diagnosis>,
 }
 
 async fn show(
@@ -350,7 +355,11 @@ async fn get(call: Call, Path(id): Path<String>) -> Result<Json<DeliveryWithPayl
     let about = channels::about(&mut connection, DeliveryId::from_uuid(delivery.id)).await?;
     let about = about.ok_or_else(|| Refusal::missing("delivery"))?;
     let payload = RawValue::from_string(about.payload_text).map_err(|error| Refusal::internal(&error))?;
-    Ok(Json(DeliveryWithPayload { delivery, payload, is_withheld: about.withheld.is_some() }))
+    let reason = match call.refuse_customer("read the reason") {
+        Ok(()) => diagnose(&mut connection, &[delivery.id]).await?.into_values().next(),
+        Err(_) => None,
+    };
+    Ok(Json(DeliveryWithPayload { delivery, payload, is_withheld: about.withheld.is_some(), reason }))
 }
 
 #[derive(Serialize, ToSchema)]

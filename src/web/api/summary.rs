@@ -12,6 +12,8 @@ use super::holds::{HeldChannel, held_channels};
 use super::openapi::Route;
 use super::problem::Refusal;
 use crate::channels::name_receivers;
+use crate::channels::status::{ChannelState, Headline};
+use crate::model::diagnosis::Diagnosis;
 use crate::queue::{self, ChannelOverview, Problem, ProblemState, ReplicaReport};
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
@@ -22,6 +24,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
 
 #[derive(Serialize, ToSchema)]
 struct Summary {
+    /// Whether resets and logouts are getting out.
+    headline: Headline,
     /// The channels that have deliveries.
     channels: Vec<ChannelSummary>,
     /// The channels that are held as a whole, also those without deliveries.
@@ -76,6 +80,8 @@ struct DeliveryProblem {
     error: Option<String>,
     /// The cause in words.
     cause: String,
+    /// Whose problem it is, and what to do.
+    reason: Diagnosis,
     deliveries: u64,
     /// How many more wait behind these, because they share an ordering key.
     blocked: u64,
@@ -86,9 +92,10 @@ struct DeliveryProblem {
 
 impl From<Problem> for DeliveryProblem {
     fn from(problem: Problem) -> Self {
-        let Problem { channel, state, owner, receiver, error, cause, deliveries, blocked, since, next_attempt } =
+        let Problem { channel, state, owner, receiver, error, cause, deliveries, blocked, since, next_attempt, .. } =
             problem;
-        Self { channel, state, owner, receiver, error, cause, deliveries, blocked, since, next_attempt }
+        let reason = problem.diagnosis;
+        Self { channel, state, owner, receiver, error, cause, reason, deliveries, blocked, since, next_attempt }
     }
 }
 
@@ -99,7 +106,14 @@ async fn summary(call: Call) -> Result<Json<Summary>, Refusal> {
     let channels = queue::overview(&mut connection, &channels).await?.into_iter().map(Into::into).collect();
     let mut problems = queue::problems(&mut connection).await?;
     name_receivers(&mut connection, &mut problems).await?;
-    let replicas = queue::replica_reports(&mut connection).await?;
+    let (replicas, now) = (queue::replica_reports(&mut connection).await?, queue::now(&mut connection).await?);
+    let headline = Headline::of(&ChannelState::read(&mut connection, &problems, &replicas, now).await?);
     let held_channels = held_channels(&call, &mut connection).await?;
-    Ok(Json(Summary { channels, held_channels, problems: problems.into_iter().map(Into::into).collect(), replicas }))
+    Ok(Json(Summary {
+        headline,
+        channels,
+        held_channels,
+        problems: problems.into_iter().map(Into::into).collect(),
+        replicas,
+    }))
 }

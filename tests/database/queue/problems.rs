@@ -118,7 +118,7 @@ async fn many_receivers_with_the_same_error_are_one_problem() {
     let sent = queue::make_all_due(&mut connection, &name("laws"), None, Waiting::Retries(error), &by).await.unwrap();
     assert_eq!(sent, 40);
     let acts = queue::operator_acts(&mut connection, 10).await.unwrap();
-    assert_eq!((acts[0].by(), acts[0].words().as_str()), ("kim", "sent 40 deliveries in laws at once"));
+    assert_eq!((acts[0].by(), acts[0].words().as_str()), ("kim", "made 40 deliveries in laws due"));
 }
 
 #[tokio::test]
@@ -152,7 +152,9 @@ async fn a_retry_has_no_next_attempt_while_an_operator_holds_its_owner() {
     let _ = postgres.end(&postgres.claim("laws").await[0], retry).await;
     assert!(problems(&postgres).await[0].next_attempt.is_some());
     queue::hold(&mut connection, &name("laws"), "shop", &Operator::new("kim").unwrap()).await.unwrap();
-    assert_eq!(problems(&postgres).await.iter().map(|problem| problem.next_attempt).collect::<Vec<_>>(), [None; 2]);
+    let told: Vec<_> =
+        problems(&postgres).await.iter().map(|one| (one.state, one.deliveries, one.next_attempt)).collect();
+    assert_eq!(told, [(ProblemState::Held, 1, None)], "the hold alone counts it");
 }
 
 #[tokio::test]

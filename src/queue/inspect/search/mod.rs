@@ -77,6 +77,12 @@ impl DeliverySearch {
         self
     }
 
+    /// The same search in another status.
+    pub(crate) fn in_status(&self, status: Status) -> Self {
+        let filter = Filter { status: Some(status), ..self.filter.clone() };
+        Self { filter, patience: Duration::ZERO, ..self.clone() }
+    }
+
     pub(crate) fn only(self, id: Uuid) -> Self {
         Self { only: Some(id), ..self }
     }
@@ -111,9 +117,7 @@ impl DeliverySearch {
         let mut page = self.page(connection, None, limit).await?;
         if page.back_to.is_some() && self.filter.status.is_none() {
             for status in [Status::Pending, Status::Failed, Status::Cancelled] {
-                let filter = Filter { status: Some(status), ..self.filter.clone() };
-                let older = Self { filter, patience: Duration::ZERO, ..self.clone() };
-                page.rows.extend(older.page(connection, page.next, limit).await?.rows);
+                page.rows.extend(self.in_status(status).page(connection, page.next, limit).await?.rows);
             }
             page.rows.sort_unstable_by_key(|row| std::cmp::Reverse(row.id));
             page.rows.dedup_by_key(|row| row.id);

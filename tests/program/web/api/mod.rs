@@ -3,6 +3,7 @@
 mod clients;
 mod customers;
 mod document;
+mod erase;
 mod expansion;
 mod history;
 mod inputs;
@@ -11,6 +12,7 @@ mod locks;
 mod new_url;
 mod operators;
 mod plans;
+mod reasons;
 mod record;
 mod replicas;
 mod restrictions;

@@ -77,7 +77,7 @@ async fn an_actor_that_is_down_in_a_host_is_named_everywhere_until_the_host_shut
     shows(&site.run(&["doctor", "--name-server", &site.dns.address().to_string()]).await.stdout, &named, &[]);
 
     host.shut_down().await;
-    shows(&serve.get("/admin").await.2, &["Nothing is wrong", "Replicas: 1 running<"], &[]);
+    shows(&serve.get("/admin").await.2, &["Nothing is wrong", "Replicas</a>: 1 running<"], &[]);
     serve.terminate().await;
 }
 
@@ -122,9 +122,9 @@ async fn restarts_and_silence_are_problems_for_ten_minutes_among_replicas_of_any
         assert!(one["state"] == state && one["problems"].as_array().unwrap().len() == problems, "{one}");
     }
     let told = [
-        "replica stuck1 on <pod> (shop, pid 1):\n  email/claimer is running again (3 restarts, last stuck 2m ago)\n",
+        "replica stuck1 on <pod> (shop, pid 1):\n  An actor keeps dying.\n  email/claimer is running again (3 restarts, last stuck 2m ago)\n",
         "and 3 more of its actors",
-        "replica frozen1 on <pod> (shop, pid 1):\n  silent: its last heartbeat was",
+        "replica frozen1 on <pod> (shop, pid 1):\n  The replica has stopped reporting.\n  silent: its last heartbeat was",
     ];
     shows(&site.run(&["deliveries", "summary"]).await.ok(), &told, &["healed1", "crashed1", "replica old"]);
 

@@ -100,11 +100,33 @@ async fn the_box_takes_whatever_the_page_shows_in_any_letter_case() {
 
     site.sql("select postrider.send_webhook('acme', 'order.paid', '{}', reference => '503')").await;
     let page = typed(&serve, "503").await;
-    assert!(page.contains("Searched by reference “503”") && page.contains(">error “503”</a>"), "{page}");
+    assert!(page.contains("reference: <strong>503<") && page.contains(">error “503”</a>"), "{page}");
 
     site.sql("select postrider.erase(address => 'ada@rcpt.example')").await;
     for text in ["ada@rcpt.example", "password reset"] {
         assert!(typed(&serve, text).await.contains("No deliveries match"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn an_account_id_that_is_a_uuid_finds_the_mail_to_the_account_and_to_its_address() {
+    let (site, serve) = site().await;
+    let id = "7b0f7e0c-2f0b-4a53-9d0e-5a1c3e9f6b21";
+    let by_address = format!(
+        "select postrider.put_account('{id}', 'uma', 'uma@rcpt.example');
+         select postrider.send_mail('{{uma@rcpt.example}}', 'Hi', 'Text')"
+    );
+    let by_account = format!("select postrider.send_mail('{{old@rcpt.example}}', 'Hi', 'Text', account => '{id}')");
+    for (send, name, names) in [(by_address, "address", "address"), (by_account, "account", "address, account")] {
+        site.sql(&format!(
+            "{send}; update postrider.deliveries set metadata = coalesce(metadata, '{{}}') || '{{\"name\": \"{name}\"}}'
+                      where metadata ->> 'name' is null"
+        ))
+        .await;
+        for text in [id, &id.to_uppercase()] {
+            assert_eq!(site.names_in(&typed(&serve, text).await).await, names, "{text}");
+            assert_eq!(site.names_in(&site.run(&["deliveries", "list", text, "--json"]).await.ok()).await, names);
+        }
     }
 }
 

@@ -1,7 +1,12 @@
-//! Tells operators the next step for problems of replicas, with the flags of the built-in channels.
+//! Says how to get a process that sends, with the flags of the built-in channels.
 
 use crate::model::names;
-use crate::queue::{CANNOT_SEND, Problem, ProblemState, SEND_OFF};
+
+/// The setting of a replica that sends nothing on purpose.
+pub(crate) const SEND_OFF: &str = "--send off";
+
+/// Follows the name of a replica whose calls to the database fail.
+pub(crate) const CANNOT_SEND: &str = "cannot send";
 
 /// Says how to start a process that sends in `channel`.
 pub fn how_to_serve(channel: &str) -> String {
@@ -27,18 +32,4 @@ pub fn how_to_send(channel: &str, why: &str) -> String {
         true => format!("if these messages should reach their receivers, restart without {SEND_OFF}"),
         false => how_to_serve(channel),
     }
-}
-
-/// The next step for a problem that no command of an operator ends.
-pub fn next_step(problem: &Problem) -> Option<String> {
-    Some(match problem.state {
-        ProblemState::Unserved => how_to_send(&problem.channel, &problem.cause),
-        ProblemState::Late => {
-            "check how long the receiver takes, its limits, and the health of the replicas".to_owned()
-        }
-        ProblemState::Disagreeing => {
-            "give both the same setting, or end the older replica if you are changing it".to_owned()
-        }
-        _ => return None,
-    })
 }

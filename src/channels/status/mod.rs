@@ -1,0 +1,200 @@
+//! Arranges what is wrong now for an operator: a headline, then one incident for each relay, customer or other receiver, the
+//! most urgent first. The admin page and `postrider deliveries summary` both show this.
+
+mod headline;
+mod nouns;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use chrono::{DateTime, SubsecRound, TimeDelta, Timelike, Utc};
+use sqlx::PgConnection;
+
+pub(crate) use self::headline::ChannelState;
+#[cfg(feature = "http")]
+pub(crate) use self::headline::Flow;
+pub use self::headline::Headline;
+use self::nouns::Nouns;
+#[cfg(feature = "http")]
+pub(crate) use self::nouns::role_in;
+use super::holds::is_mail;
+use super::name_receivers;
+use crate::model::diagnosis::{Diagnosis, Party, Severity};
+use crate::queue::{self, Counted, Problem, ProblemState, ReplicaReport, ReplicaTrouble};
+
+/// Failures before this time are old.
+const RECENT: TimeDelta = TimeDelta::days(1);
+/// A receiver counts as failing now if a delivery failed within this time.
+const NOW: TimeDelta = TimeDelta::hours(1);
+
+/// What is wrong now.
+#[derive(Debug)]
+pub struct Status {
+    /// The database's time.
+    pub now: DateTime<Utc>,
+    /// Failures before this time are old.
+    pub recent: DateTime<Utc>,
+    /// Whether resets and logouts are getting out.
+    pub headline: Headline,
+    /// The most urgent first.
+    pub incidents: Vec<Incident>,
+    /// Old failures that hold nothing up.
+    pub old: Vec<Incident>,
+    /// The replicas in trouble, each with a sentence that sums its trouble up.
+    pub replicas: Vec<(&'static str, ReplicaTrouble)>,
+    /// The channels that have deliveries or a sender.
+    #[cfg_attr(not(feature = "http"), expect(dead_code))]
+    pub(crate) channels: Vec<ChannelState>,
+    #[cfg_attr(not(feature = "http"), expect(dead_code))]
+    pub(crate) reports: Vec<ReplicaReport>,
+}
+
+/// The trouble of one receiver, or one trouble that several share.
+#[derive(Debug)]
+pub struct Incident {
+    /// The channel.
+    pub channel: String,
+    /// The owner, if there is only one and the trouble is its own.
+    pub owner: Option<String>,
+    /// Its name, such as `acme`, or else words such as `The mail relay` or `7 people`.
+    pub whom: String,
+    /// What `whom` is, such as `customer`, if it is a name.
+    pub role: Option<&'static str>,
+    /// That of the first reason.
+    pub severity: Severity,
+    /// The most urgent first.
+    pub reasons: Vec<Reason>,
+}
+
+/// The deliveries of an incident that wait or have failed for the same reason.
+#[derive(Debug)]
+pub struct Reason {
+    /// Their sum. It has an error only if every one of them has it.
+    pub problem: Problem,
+    /// The reason in words.
+    pub diagnosis: Diagnosis,
+    /// Their number in words, such as "200 e-mails are waiting."
+    pub tally: String,
+}
+
+/// Reads the status of everything, of one channel, or of one of its owners. The headline is that of everything only in the
+/// first case.
+///
+/// # Errors
+/// The database failed.
+pub async fn status(
+    connection: &mut PgConnection,
+    channel: Option<&str>,
+    owner: Option<&str>,
+) -> Result<Status, sqlx::Error> {
+    let now = queue::now(&mut *connection).await?;
+    // A whole minute, so that links do not change with each update of the page.
+    let recent = (now - RECENT - TimeDelta::seconds(now.second().into())).trunc_subsecs(0);
+    let mut problems = queue::itemized_problems(&mut *connection, recent, channel.zip(owner)).await?;
+    problems.retain(|problem| channel.is_none_or(|channel| problem.channel == channel));
+    let reports = queue::replica_reports(&mut *connection).await?;
+    let channels = ChannelState::read(&mut *connection, &problems, &reports, now).await?;
+    // A role that may only use the queue sees ids instead.
+    if let Err(error) = name_receivers(connection, &mut problems).await {
+        tracing::debug!(%error, "cannot read the names of receivers");
+    }
+    // An old failure still does harm while deliveries wait behind it.
+    let (old, current) = problems.into_iter().partition(|problem| problem.is_old && problem.blocked == 0);
+    let replicas = reports.iter().filter_map(|report| Some((report.in_short(), report.trouble()?))).collect();
+    let [incidents, old] = [current, old].map(|problems| incidents(problems, owner.is_some(), now));
+    Ok(Status { now, recent, headline: Headline::of(&channels), incidents, old, replicas, channels, reports })
+}
+
+fn is_hold(problem: &Problem) -> bool {
+    matches!(problem.state, ProblemState::Held | ProblemState::HeldByCustomer | ProblemState::HeldAutomatically)
+}
+
+/// Whether the trouble goes on, or ended only just now.
+fn is_current(problem: &Problem, now: DateTime<Utc>) -> bool {
+    match problem.state {
+        ProblemState::Failed => problem.blocked > 0 || problem.latest > now - NOW,
+        ProblemState::HeldAutomatically => problem.since > now - RECENT,
+        _ => true,
+    }
+}
+
+/// Lower is more urgent. Trouble of a whole channel comes before that of its receivers.
+fn urgency(problem: &Problem, now: DateTime<Utc>) -> impl Ord + use<> {
+    let is_of_all =
+        matches!(problem.diagnosis.party, Party::Relay | Party::Service | Party::Operator) && problem.owner.is_none();
+    (problem.diagnosis.severity, !is_current(problem, now), !is_of_all, Reverse(problem.deliveries + problem.blocked))
+}
+
+fn incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) -> Vec<Incident> {
+    let mut grouped: BTreeMap<_, BTreeMap<_, Vec<Problem>>> = BTreeMap::new();
+    for problem in problems {
+        // A retry takes all failures with an error, whatever their cause.
+        let reason = match problem.state {
+            ProblemState::Failed => (Some(problem.is_old), problem.error.clone().unwrap_or_default()),
+            _ => (None, problem.diagnosis.sentence.clone()),
+        };
+        // People share their relay, and there are too many to list.
+        let is_own = is_of_one_owner || is_hold(&problem) || !is_mail(&problem.channel);
+        let whose = problem.owner.clone().filter(|_| is_own).ok_or(reason.clone());
+        grouped.entry((problem.channel.clone(), whose)).or_default().entry(reason).or_default().push(problem);
+    }
+    let incident = |reasons: BTreeMap<_, Vec<Problem>>| {
+        let reasons = reasons.into_values().filter_map(|parts| Reason::of(parts, is_of_one_owner));
+        let mut reasons: Vec<Reason> = reasons.collect();
+        // Nothing is sent to a held receiver, whatever else is wrong with it.
+        reasons.sort_by_key(|reason| (!is_hold(&reason.problem), urgency(&reason.problem, now)));
+        let first = &reasons.first()?.problem;
+        let (whom, role) = Nouns::of(&first.channel).whom(first);
+        let (channel, owner, severity) = (first.channel.clone(), first.owner.clone(), first.diagnosis.severity);
+        Some(Incident { channel, owner, whom, role, severity, reasons })
+    };
+    let mut incidents: Vec<Incident> = grouped.into_values().filter_map(incident).collect();
+    incidents.sort_by_key(|incident| incident.reasons.first().map(|first| urgency(&first.problem, now)));
+    incidents
+}
+
+impl Reason {
+    fn of(mut parts: Vec<Problem>, is_of_one_owner: bool) -> Option<Self> {
+        parts.sort_by_key(|part| (part.error.is_none(), Reverse(part.deliveries)));
+        let mut problem = Problem::sum(&parts)?;
+        problem.error = problem.error.filter(|error| parts.iter().all(|part| part.error.as_ref() == Some(error)));
+        if problem.diagnosis.party == Party::Relay && !is_of_one_owner {
+            problem.owner = None;
+        }
+        let tally = Nouns::of(&problem.channel).tally(&problem);
+        Some(Self { diagnosis: problem.diagnosis.clone(), problem, tally })
+    }
+
+    /// Whether the deliveries failed before [`Status::recent`].
+    pub fn is_old(&self) -> bool {
+        self.problem.is_old
+    }
+
+    /// The time that says most about the reason, and the words that come before it.
+    pub fn when(&self) -> (&'static str, DateTime<Utc>) {
+        match self.problem.state {
+            ProblemState::Failed => ("The last one failed", self.problem.latest),
+            _ if is_hold(&self.problem) => ("The hold began", self.problem.since),
+            _ if self.diagnosis.severity == Severity::Notice => ("The wait began", self.problem.since),
+            _ => ("The trouble began", self.problem.since),
+        }
+    }
+}
+
+/// The number of deliveries in `incidents`.
+pub fn total(incidents: &[Incident]) -> Counted {
+    let counts = incidents.iter().flat_map(|incident| &incident.reasons).map(|reason| reason.problem.count());
+    counts
+        .fold(Counted::default(), |sum, count| Counted { least: sum.least + count.least, more: sum.more || count.more })
+}
+
+/// The next step for a problem that no command of an operator ends.
+pub fn next_step(problem: &Problem) -> Option<String> {
+    let step = problem
+        .diagnosis
+        .next_step
+        .as_deref()
+        .filter(|_| problem.diagnosis.remedy.is_none() && problem.error.is_none())?;
+    let (first, rest) = step.trim_end_matches('.').split_at_checked(1)?;
+    Some(first.to_ascii_lowercase() + rest)
+}

@@ -1,0 +1,72 @@
+//! What operators call the messages and the receivers of each channel.
+
+use crate::model::diagnosis::Party;
+use crate::model::names;
+use crate::queue::{Counted, Problem, ProblemState};
+
+/// What operators call one receiver of `channel`, such as `customer`.
+#[cfg(feature = "http")]
+pub(crate) fn role_in(channel: &str) -> &'static str {
+    Nouns::of(channel).owner[0]
+}
+
+/// Each pair is a singular and a plural.
+pub(super) struct Nouns {
+    message: [&'static str; 2],
+    owner: [&'static str; 2],
+}
+
+impl Nouns {
+    pub(super) fn of(channel: &str) -> Self {
+        let (message, owner) = match channel {
+            names::EMAIL | names::ANNOUNCEMENT => (["e-mail", "e-mails"], ["person", "people"]),
+            names::BACKCHANNEL_LOGOUT => (["logout", "logouts"], ["client", "clients"]),
+            names::WEBHOOK => (["webhook", "webhooks"], ["customer", "customers"]),
+            names::SSF_PUSH | names::SSF_POLL => (["security event", "security events"], ["stream", "streams"]),
+            names::SCIM => (["update", "updates"], ["destination", "destinations"]),
+            _ => (["delivery", "deliveries"], ["receiver", "receivers"]),
+        };
+        Self { message, owner }
+    }
+
+    /// Names those whom a problem concerns. A name comes with its role.
+    pub(super) fn whom(&self, problem: &Problem) -> (String, Option<&'static str>) {
+        let [one, many] = self.owner;
+        let is_of_the_channel =
+            matches!(problem.state, ProblemState::Held | ProblemState::Unserved | ProblemState::Disagreeing);
+        let words = match (&problem.receiver, &problem.owner, problem.owners) {
+            (Some(name), Some(_), _) => return (name.clone(), Some(one)),
+            // The owner of a mail is an id that says nothing to people.
+            (None, Some(_), _) if one == "person" => "One person".to_owned(),
+            (None, Some(owner), _) => return (owner.clone(), Some(one)),
+            _ if is_of_the_channel => "The whole channel".to_owned(),
+            _ if problem.diagnosis.party == Party::Relay => "The mail relay".to_owned(),
+            (.., Some(least)) => format!("{} {many}", Counted { least: least as u64, more: problem.is_cut }),
+            (.., None) => format!("Many {many}"),
+        };
+        (words, None)
+    }
+
+    /// Says how many deliveries a problem has. It is empty if the problem is not about deliveries.
+    pub(super) fn tally(&self, problem: &Problem) -> String {
+        let (count, [one, many]) = (problem.count(), self.message);
+        let is_one = count == Counted { least: 1, more: false };
+        let own = match (problem.diagnosis.label, is_one) {
+            ("mismatch", _) => return String::new(),
+            ("bounced", true) => format!("1 {one} has bounced."),
+            ("bounced", false) => format!("{count} {many} have bounced."),
+            ("failed", true) => format!("1 {one} has failed."),
+            ("failed", false) => format!("{count} {many} have failed."),
+            (_, true) => format!("1 {one} is waiting."),
+            (_, false) => format!("{count} {many} are waiting."),
+        };
+        match problem.blocked {
+            0 => own,
+            1 => format!("{own} 1 more is blocked, because it has the same ordering key."),
+            least => format!(
+                "{own} {} more are blocked, because they have the same ordering key.",
+                Counted { least, more: false }
+            ),
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! The words for each error, and whose fault it is.
+//!
+//! The text of an error is a clause. If the error has its own next step, the step follows a semicolon.
+
+use postrider_actors::Reason;
+
+use super::Party;
+use crate::model::cause::Cause;
+use crate::model::{names, not_sent};
+
+/// The deferrals by which a built-in channel waits for its turn. Any other deferral of a built-in channel is trouble.
+pub(crate) const ORDINARY_DEFERRALS: &[&str] =
+    &["timeout", "unfetched", "earlier_event", "waiting_for_members", "waiting_for_name"];
+
+/// The error of an attempt, as it is stored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, sqlx::FromRow)]
+pub(crate) struct Fault {
+    /// A status code or a kind of error.
+    pub(crate) error: String,
+    /// The word of a [`Cause`].
+    pub(crate) cause: Option<String>,
+    /// The meaning that the channel has declared for its own kind of error.
+    pub(crate) meaning: Option<String>,
+}
+
+pub(super) struct Reading {
+    pub(super) clause: String,
+    pub(super) advice: Option<String>,
+    pub(super) party: Party,
+}
+
+impl Reading {
+    pub(super) fn whole(&self) -> String {
+        self.advice.as_ref().map_or_else(|| self.clause.clone(), |advice| format!("{}; {advice}", self.clause))
+    }
+}
+
+/// The name of the other end of `channel`.
+pub(super) fn far_end(channel: &str) -> &'static str {
+    match channel {
+        names::EMAIL | names::ANNOUNCEMENT => "the mail relay",
+        names::WEBHOOK => "the endpoint",
+        names::BACKCHANNEL_LOGOUT => "the client",
+        names::SCIM => "the destination",
+        _ => "the receiver",
+    }
+}
+
+/// Explains an error of `channel` whose cause is not known.
+pub fn fault_in_words(channel: &str, error: &str) -> String {
+    Fault { error: error.to_owned(), ..Fault::default() }.in_words(channel)
+}
+
+/// Explains an error or a cause without knowing its channel. Returns any other text as it is.
+pub(crate) fn error_in_words(error: &str) -> String {
+    Cause::stored(error).map_or_else(|| fault_in_words("", error), |cause| cause.words().to_owned())
+}
+
+impl Fault {
+    /// The clause and its advice.
+    pub(crate) fn in_words(&self, channel: &str) -> String {
+        self.read(channel).whole()
+    }
+
+    pub(crate) fn is_pause(&self) -> bool {
+        self.error.parse() == Ok(Reason::ReceiverPaused)
+    }
+
+    pub(super) fn is_wait_for_a_connection(&self, channel: &str) -> bool {
+        Party::far_end(channel) == Party::Relay && self.error.parse() == Ok(Reason::Timeout)
+    }
+
+    /// A newsletter may wait for hours at the relay's rate.
+    pub(super) fn is_turn_of_bulk_mail(&self, channel: &str) -> bool {
+        channel == names::ANNOUNCEMENT && self.error == "relay_busy"
+    }
+
+    pub(super) fn read(&self, channel: &str) -> Reading {
+        let far_party = Party::far_end(channel);
+        let (code, is_mail) = (self.error.parse::<u16>().ok(), far_party == Party::Relay);
+        // These codes are about the login or the session at any step (RFC 4954 6, RFC 5321 3.8).
+        let cause = self.cause.as_deref().and_then(Cause::stored).or(match code.filter(|_| is_mail) {
+            Some(530 | 534 | 535) => Some(Cause::LoginRefused),
+            Some(421) => Some(Cause::SessionRefused),
+            _ => None,
+        });
+        let (text, party) = match (cause, self.error.parse::<Reason>(), code) {
+            (Some(cause), ..) => (cause.words(), far_party),
+            (None, _, Some(500..)) if is_mail => ("the mail relay refuses the address or the message", Party::Person),
+            (None, _, Some(_)) if is_mail => ("the mail relay puts off the address or the message", Party::Person),
+            (None, Ok(reason), _) => (words(reason), party_of(&self.error).unwrap_or(far_party)),
+            (None, Err(_), _) => {
+                let meaning = self.meaning.as_deref().or_else(|| not_sent::meaning(&self.error));
+                (meaning.unwrap_or(&self.error), party_of(&self.error).unwrap_or(far_party))
+            }
+        };
+        let text = text.replace("the relay", "the mail relay").replace("the receiver", far_end(channel));
+        let (clause, advice) = text.split_once("; ").map_or((&*text, None), |(clause, advice)| (clause, Some(advice)));
+        let clause = match code {
+            Some(code) if is_mail || cause.is_some() => format!("{clause} ({code})"),
+            Some(code) => format!("{clause} {code}"),
+            None => clause.to_owned(),
+        };
+        Reading { clause, advice: advice.or_else(|| advice_for(&self.error)).map(str::to_owned), party }
+    }
+}
+
+/// The party of an error that does not come from the other end of its channel.
+fn party_of(error: &str) -> Option<Party> {
+    Some(match error {
+        "invalid_address" | "smtputf8" | "mailbox_full" => Party::Person,
+        "bulk_limit" => Party::Operator,
+        "signing_key"
+        | "link_key"
+        | "webhook_key"
+        | "secret"
+        | "database"
+        | "unreadable_payload"
+        | "panicked"
+        | "sender_died"
+        | "expired"
+        | "no_relay"
+        | "missing_seal_key"
+        | "missing_link_key"
+        | "missing_mail_domain"
+        | "missing_template"
+        | "template_fields"
+        | "invalid_message"
+        | "invalid_content"
+        | "invalid_subject"
+        | "invalid_header"
+        | "invalid_attachment"
+        | "invalid_line"
+        | "broken_seal"
+        | "erased"
+        | "too_large"
+        | "no_8bitmime" => Party::Service,
+        _ => return None,
+    })
+}
+
+/// The next step for an error that a built-in channel declares without one.
+fn advice_for(error: &str) -> Option<&'static str> {
+    Some(match error {
+        "relay_busy" | "too_many_logins" => "no action is needed unless resets wait too; then ask for a higher limit",
+        "sending_limit" => "have the limit of your account at the mail relay raised, or add a second --smtp-url",
+        "sender_refused" => "check at the mail relay that your account may send, and from this address",
+        "bulk_limit" => "no action is needed, because the rest goes out as the limit allows",
+        "no_relay" => "start `postrider serve` with --smtp-url",
+        "missing_link_key" | "missing_mail_domain" | "missing_template" => "give every replica this setting",
+        _ => return None,
+    })
+}
+
+fn words(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Code(code) => code.kind().map_or("the receiver answered", |kind| kind.meaning()),
+        Reason::Dns => "the receiver's host name could not be resolved",
+        Reason::Connection => "the receiver could not be reached, or closed the connection without an answer",
+        Reason::Timeout => "the receiver did not answer in time",
+        Reason::Tls => "no secure connection: the receiver's certificate is not valid, or the TLS handshake failed",
+        Reason::Protocol => "the answer was not valid HTTP, SMTP or SCIM; a proxy may have answered instead",
+        Reason::RefusedDestination => {
+            "the receiver's URL is not HTTPS, or leads to an address that is not public; `serve` allows a network of your own \
+             with --private-network, and this machine with --allow-network-for-tests-and-demos 127.0.0.0/8"
+        }
+        Reason::SigningKey => "no signing key has the algorithm that the receiver needs; add one with --signing-key",
+        Reason::LinkKey => "no link key of this replica made the link; give all replicas the same link keys",
+        Reason::InvalidAddress => "the e-mail address is not valid; correct it",
+        Reason::InvalidMessage => "the message has a header or line that no mail system accepts; correct its text",
+        Reason::Smtputf8 => "the e-mail address is not ASCII, and the relay does not support SMTPUTF8",
+        Reason::Database => "the tables that the send reads could not be read; the log says why",
+        Reason::UnreadablePayload => {
+            "this release cannot read the payload; a newer release or another program wrote it"
+        }
+        Reason::Expired => {
+            "it reached its maximum age before it could be sent; its attempts show why, and a retry sends it all the same"
+        }
+        Reason::Abandoned => {
+            "it waited for 30 days behind a failed delivery of its ordering key, or for a receiver that held it back"
+        }
+        Reason::Superseded => "a newer delivery replaced it",
+        Reason::Panicked => "the channel's code panicked; the log has the place",
+        Reason::InvalidFilter => "the receiver cannot search by the attribute that identifies the resource",
+        Reason::TooMany => "the search matched more resources than the receiver returns",
+        Reason::Uniqueness => "another resource at the receiver already has this name",
+        Reason::Mutability => "the receiver does not allow a change of this attribute",
+        Reason::InvalidSyntax => "the receiver did not understand the request",
+        Reason::InvalidPath => "the receiver does not have the attribute to change",
+        Reason::NoTarget => "the receiver does not have the value to change",
+        Reason::InvalidValue => "the receiver requires a value that is missing, or does not accept one",
+        Reason::InvalidVersion => "the receiver uses another version of SCIM",
+        Reason::Sensitive => "the receiver does not accept personal data in a URL",
+        Reason::Secret => "the secret for this receiver is missing or unusable; the log names its file or variable",
+        Reason::ReceiverPaused => "the receiver is paused; resume it to send",
+        Reason::ReceiverDisabled => "the receiver was disabled",
+        Reason::ReceiverRemoved => "the receiver was removed",
+        Reason::Unfetched => "the receiver has not fetched it yet",
+        Reason::InvalidRequest => "the receiver found the token malformed",
+        Reason::InvalidKey => "the receiver does not know the signing key; it must reload /jwks.json",
+        Reason::InvalidIssuer => "the receiver expects another issuer; compare it with --issuer",
+        Reason::InvalidAudience => "the receiver expects another audience; compare it with the stream's --audience",
+        Reason::AuthenticationFailed => "the receiver did not accept the Authorization header; compare the secret",
+        Reason::AccessDenied => "the receiver does not allow you to send to it",
+        Reason::InvalidState => "the receiver did not ask for this verification",
+    }
+}

@@ -1,0 +1,343 @@
+//! Says why a delivery waits or has ended, whose problem that is, and what to do.
+//!
+//! The queue reads a [`Situation`] for one delivery or for a group of them, and this module gives it its words. The admin page,
+//! the command line, the API and the metrics all read the result, so they cannot disagree. There is no clock and no SQL here.
+
+mod faults;
+mod outage;
+mod serving;
+
+use serde::Serialize;
+
+pub use self::faults::fault_in_words;
+pub(crate) use self::faults::{Fault, ORDINARY_DEFERRALS, error_in_words};
+pub(crate) use self::outage::Spread;
+pub(crate) use self::serving::{CANNOT_SEND, SEND_OFF};
+pub use self::serving::{how_to_send, how_to_serve};
+use super::hold::HoldKind;
+use super::names;
+pub(crate) use super::names::BUILT_IN;
+
+/// Whose problem it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Party {
+    /// Nothing is wrong.
+    Nobody,
+    /// Your service, its settings or its replicas.
+    Service,
+    /// An operator, who has held or limited the deliveries.
+    Operator,
+    /// The mail relay.
+    Relay,
+    /// The person that a mail is for.
+    Person,
+    /// The customer who has the webhook endpoint.
+    Customer,
+    /// Whoever runs the client, stream or destination.
+    Receiver,
+}
+
+impl Party {
+    /// The party at the other end of `channel`.
+    pub(crate) fn far_end(channel: &str) -> Self {
+        match channel {
+            names::EMAIL | names::ANNOUNCEMENT => Self::Relay,
+            names::WEBHOOK => Self::Customer,
+            _ => Self::Receiver,
+        }
+    }
+}
+
+/// How urgent it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Severity {
+    /// A whole channel is down.
+    Critical,
+    /// Some deliveries do not arrive.
+    Warning,
+    /// It is ordinary, like a bounce, or it is on purpose.
+    Notice,
+}
+
+/// The act of an operator that helps once the cause is gone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Remedy {
+    /// Retry the failed deliveries.
+    Retry,
+    /// End the wait for the next attempt.
+    Send,
+    /// End the hold.
+    Release,
+    /// Resume the stream.
+    Resume,
+}
+
+/// The facts about a delivery, or about a group of deliveries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Situation {
+    Delivered,
+    /// It succeeded without a send.
+    NotNeeded(Fault),
+    /// By Postrider for this reason, or else by an operator.
+    Cancelled(Option<Fault>),
+    Failed(Fault),
+    UnderWay,
+    Delayed,
+    Due,
+    /// It waits behind a delivery of its ordering key that is not in trouble.
+    Behind,
+    /// The channel has put it off, as it ordinarily does.
+    Deferred(Fault),
+    Retrying(Fault),
+    /// It waits behind a delivery of its ordering key that has this fault.
+    Blocked {
+        fault: Fault,
+        has_failed: bool,
+    },
+    /// `last` is the fault that led to an automatic hold.
+    Held {
+        kind: HoldKind,
+        by: Option<String>,
+        is_whole_channel: bool,
+        last: Option<Fault>,
+    },
+    Late(Obstacle),
+    /// Two replicas differ in the setting that the text names.
+    Disagreeing(String),
+}
+
+/// What keeps a due delivery from its attempt.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// No replica sends in the channel, for this reason.
+    Unserved(String),
+    /// The channel's actors are down or restarting in every replica.
+    Actors,
+    /// Other deliveries to its receiver fail, so the receiver gets few.
+    Failing(Option<Fault>),
+    AskedToWait,
+    /// Its URL is down, and its receiver has a new one.
+    OldUrl,
+    /// An operator or a customer has set a rate.
+    Rate,
+    /// None of these: the channel is working through its backlog.
+    Backlog,
+}
+
+/// Why a delivery waits or has ended, whose problem that is, and what to do. The words may change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct Diagnosis {
+    /// One or two words, such as `retrying` or `held`.
+    #[cfg_attr(feature = "http", schema(value_type = String))]
+    pub label: &'static str,
+    /// The reason, such as "The mail relay refuses the login (535)."
+    pub sentence: String,
+    /// Whose problem it is.
+    pub party: Party,
+    /// How urgent it is. The fault of a single delivery is at most a `warning`, because it shows no outage.
+    pub severity: Severity,
+    /// What an operator should do, if anything.
+    #[cfg_attr(feature = "http", schema(required))]
+    pub next_step: Option<String>,
+    /// The act that helps once the cause is gone.
+    #[serde(skip)]
+    pub remedy: Option<Remedy>,
+    /// The status code or kind of error behind the reason. It may be that of another delivery.
+    #[serde(skip)]
+    pub error: Option<String>,
+    /// The reason as a clause, with the advice that belongs to its error.
+    #[serde(skip)]
+    pub(crate) cause: String,
+}
+
+impl Diagnosis {
+    fn new(label: &'static str, clause: impl Into<String>) -> Self {
+        let cause = clause.into();
+        let (party, severity) = (Party::Nobody, Severity::Notice);
+        Self { label, sentence: sentence(&cause), party, severity, next_step: None, remedy: None, error: None, cause }
+    }
+
+    fn of(self, party: Party, severity: Severity, step: &str) -> Self {
+        Self { party, severity, next_step: Some(sentence(step)), ..self }
+    }
+
+    fn ended_by(self, remedy: Remedy) -> Self {
+        Self { remedy: Some(remedy), ..self }
+    }
+
+    /// Whether the reason needs an operator's attention or comes from an operator's act.
+    pub fn is_trouble(&self) -> bool {
+        self.party != Party::Nobody
+    }
+}
+
+/// Makes a sentence of a clause.
+pub(crate) fn sentence(clause: &str) -> String {
+    let mut letters = clause.chars();
+    let first = letters.next().map(|first| first.to_ascii_uppercase());
+    first.into_iter().chain(letters).chain(['.']).collect()
+}
+
+impl Situation {
+    pub(crate) fn diagnose(&self, channel: &str) -> Diagnosis {
+        let ordinary = |label, fault: &Fault| Diagnosis::new(label, fault.read(channel).clause);
+        match self {
+            Self::Delivered => Diagnosis::new("succeeded", "it was delivered"),
+            Self::NotNeeded(fault) => ordinary("not sent", fault),
+            Self::Cancelled(Some(fault)) => ordinary("cancelled", fault),
+            Self::Cancelled(None) => Diagnosis::new("cancelled", "an operator or your service cancelled it"),
+            Self::UnderWay => Diagnosis::new("being sent", "an attempt is under way"),
+            Self::Delayed => Diagnosis::new("delayed", "it is not due yet"),
+            Self::Due => Diagnosis::new("due", "the next free sender takes it"),
+            Self::Behind => Diagnosis::new("behind", "it waits for an earlier delivery with the same ordering key"),
+            Self::Deferred(fault) if fault.is_wait_for_a_connection(channel) => {
+                Diagnosis::new("deferred", "it waits for a free connection to the mail relay")
+            }
+            Self::Deferred(fault) => ordinary("deferred", fault),
+            Self::Failed(fault) => with_fault(channel, fault, true),
+            Self::Retrying(fault) => with_fault(channel, fault, false),
+            Self::Blocked { fault, has_failed } => {
+                Diagnosis { label: "blocked", remedy: None, ..with_fault(channel, fault, *has_failed) }
+            }
+            Self::Held { kind, by, is_whole_channel, last } => {
+                held(channel, *kind, by.as_deref(), *is_whole_channel, last.as_ref()).ended_by(Remedy::Release)
+            }
+            Self::Late(obstacle) => late(channel, obstacle),
+            Self::Disagreeing(words) => Diagnosis::new("mismatch", words).of(
+                Party::Service,
+                Severity::Warning,
+                "give both the same setting, or end the older replica if you are changing it",
+            ),
+        }
+    }
+}
+
+fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
+    let reading = fault.read(channel);
+    let (party, is_paused) = (reading.party, fault.is_pause() && !has_failed);
+    let is_bounce = has_failed && party == Party::Person;
+    let is_ordinary =
+        is_paused || matches!(party, Party::Person | Party::Operator) || fault.is_turn_of_bulk_mail(channel);
+    let step = match (reading.advice.as_deref(), party, has_failed) {
+        (Some(advice), ..) => advice,
+        (None, Party::Person, true) => "no action is needed; if a person misses a mail, check the address",
+        (None, Party::Person, false) => "no action is needed, because the mail is tried again",
+        (None, Party::Relay, _) => "check that the mail relay runs, and its URL in --smtp-url",
+        (None, Party::Customer, false) => "tell the customer to fix the endpoint; Postrider keeps trying meanwhile",
+        (None, Party::Customer, true) => "tell the customer to fix the endpoint, and retry afterwards",
+        (None, Party::Receiver, false) => "tell whoever runs it; Postrider keeps trying meanwhile",
+        (None, Party::Receiver, true) => "tell whoever runs it, and retry when it is fixed",
+        (None, ..) => "read the log of your service, and fix the cause there",
+    };
+    let (label, remedy) = match (has_failed, is_paused) {
+        _ if is_bounce => ("bounced", None),
+        (true, _) => ("failed", Some(Remedy::Retry)),
+        (false, true) if channel == names::SSF_PUSH => ("paused", Some(Remedy::Resume)),
+        (false, true) => ("paused", Some(Remedy::Send)),
+        (false, false) => ("retrying", Some(Remedy::Send)),
+    };
+    let severity = if is_ordinary { Severity::Notice } else { Severity::Warning };
+    let diagnosis = Diagnosis::new(label, &reading.clause).of(party, severity, step);
+    Diagnosis { remedy, error: Some(fault.error.clone()), cause: reading.whole(), ..diagnosis }
+}
+
+fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool, last: Option<&Fault>) -> Diagnosis {
+    let who = kind.words(by);
+    let diagnosis = match kind {
+        HoldKind::Automatic => {
+            let why = last
+                .map_or_else(|| "the receiver is gone or keeps failing".to_owned(), |last| last.read(channel).clause);
+            let step = match Party::far_end(channel) {
+                Party::Customer => "tell the customer to fix the endpoint, and release it afterwards",
+                _ => "tell whoever runs it, and release it when it is fixed",
+            };
+            let diagnosis = Diagnosis::new("held", format!("{why}, so it is {who}"));
+            let diagnosis = diagnosis.of(Party::far_end(channel), Severity::Warning, step);
+            return Diagnosis {
+                error: last.map(|last| last.error.clone()),
+                cause: format!("{who}: {why}"),
+                ..diagnosis
+            };
+        }
+        HoldKind::Customer => Diagnosis::new("held", format!("the endpoint is {who}")).of(
+            Party::Customer,
+            Severity::Notice,
+            "no action is needed, because the customer can release it",
+        ),
+        HoldKind::Operator => {
+            let (what, severity) = if is_whole_channel {
+                ("the whole channel is", Severity::Warning)
+            } else {
+                ("deliveries are", Severity::Notice)
+            };
+            Diagnosis::new("held", format!("{what} {who}")).of(
+                Party::Operator,
+                severity,
+                "release the hold when its reason is gone",
+            )
+        }
+    };
+    Diagnosis { cause: who, ..diagnosis }
+}
+
+fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
+    let (far_end, noun) = (Party::far_end(channel), faults::far_end(channel));
+    let waits = |clause: &str| Diagnosis::new("waiting", clause);
+    match obstacle {
+        Obstacle::Unserved(why) => {
+            let (party, severity) = match why.contains(SEND_OFF) {
+                true => (Party::Operator, Severity::Warning),
+                false => (Party::Service, Severity::Critical),
+            };
+            Diagnosis::new("not served", why).of(party, severity, &how_to_send(channel, why))
+        }
+        Obstacle::Actors => waits("the actors of this channel keep dying").of(
+            Party::Service,
+            Severity::Critical,
+            "read the replica's log for the cause; the actors restart by themselves",
+        ),
+        Obstacle::Failing(Some(fault)) => {
+            Diagnosis { label: "waiting", remedy: None, ..with_fault(channel, fault, false) }
+        }
+        Obstacle::Failing(None) => waits(&format!("{noun} fails every attempt")).of(
+            far_end,
+            Severity::Warning,
+            "tell whoever runs it; Postrider keeps trying meanwhile",
+        ),
+        Obstacle::AskedToWait => waits(&format!("{noun} has asked for a wait (Retry-After)")).of(
+            far_end,
+            Severity::Warning,
+            "no action is needed, because sending starts again when the wait ends",
+        ),
+        Obstacle::OldUrl => waits(&format!("the former URL of {noun} is down")).of(
+            Party::Operator,
+            Severity::Warning,
+            "give the waiting deliveries the current URL, on the receiver's page or with `set --redirect-waiting`",
+        ),
+        Obstacle::Rate => waits(&format!("{noun} has a rate limit, and has reached it")).of(
+            Party::Operator,
+            Severity::Notice,
+            "raise the rate if the deliveries should go out faster",
+        ),
+        Obstacle::Backlog if channel == names::ANNOUNCEMENT => waits(
+            "bulk mail goes out at the pace of the mail relay",
+        )
+        .of(Party::Service, Severity::Notice, "no action is needed, because resets and codes go first"),
+        Obstacle::Backlog => {
+            Diagnosis::new("late", format!("deliveries come faster than {noun} or the replicas take them")).of(
+                Party::Service,
+                Severity::Warning,
+                "if the backlog keeps growing, check how long attempts take, and raise the limits or add a replica",
+            )
+        }
+    }
+}

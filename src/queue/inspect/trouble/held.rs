@@ -1,0 +1,58 @@
+//! Counts the deliveries that wait for the end of a hold.
+
+use chrono::{DateTime, Utc};
+use sqlx::PgConnection;
+
+use super::GROUPS;
+use super::errors::last_faults;
+use super::problem::Problem;
+use crate::model::diagnosis::Situation;
+use crate::model::hold::HoldKind;
+use crate::queue::inspect::bounded_count::COUNTED;
+
+#[derive(sqlx::FromRow)]
+struct Hold {
+    channel: String,
+    kind: HoldKind,
+    owner: Option<String>,
+    held_by: Option<String>,
+    deliveries: i64,
+    since: DateTime<Utc>,
+    next_attempt: Option<DateTime<Utc>>,
+}
+
+/// Lists a problem for each hold. While a whole channel is held, its hold counts the deliveries of its held owners too.
+pub(super) async fn held(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
+    let holds = sqlx::query_as(
+        "select c.name as channel, 'operator' as kind, null::text as owner, c.held_by,
+                (select pg_catalog.count(*) from (
+                    select from postrider.deliveries d where d.channel = c.name and d.status = 'pending' limit $2) w) as deliveries,
+                c.held_since as since, null::timestamptz as next_attempt
+           from postrider.channels c
+          where c.held_since is not null
+          union all
+         (select h.channel, h.kind, h.owner, h.held_by,
+                (select pg_catalog.count(*) from (
+                    select from postrider.deliveries d
+                     where d.channel = h.channel and d.owner = h.owner and d.status = 'pending' and d.status <> 'succeeded'
+                       and c.held_since is null
+                     limit $2) w),
+                h.held_since, case when h.is_probed and c.held_since is null then l.turn_at end
+           from postrider.delivery_holds h
+           left join postrider.channels c on c.name = h.channel
+           left join postrider.delivery_lanes l on l.channel = h.channel and l.owner = h.owner
+          order by h.channel, h.owner
+          limit $1)",
+    );
+    let holds: Vec<Hold> = holds.bind(GROUPS).bind(COUNTED + 1).persistent(false).fetch_all(&mut *connection).await?;
+    let automatic = holds.iter().filter(|hold| hold.kind == HoldKind::Automatic);
+    let automatic: Vec<_> =
+        automatic.filter_map(|hold| Some((hold.channel.as_str(), hold.owner.as_deref()?))).collect();
+    let mut faults = last_faults(connection, &automatic).await?;
+    let problem = |Hold { channel, kind, owner, held_by: by, deliveries, since, next_attempt }| {
+        let last = owner.clone().and_then(|owner| faults.remove(&(channel.clone(), owner)));
+        let situation = Situation::Held { kind, by, is_whole_channel: owner.is_none(), last };
+        Problem { next_attempt, ..Problem::new(&channel, owner, situation, deliveries, since) }
+    };
+    Ok(holds.into_iter().map(problem).collect())
+}

@@ -1,0 +1,172 @@
+//! Deliveries that are in trouble for the same reason.
+
+use chrono::{DateTime, Utc};
+use serde::Serialize;
+
+use crate::model::diagnosis::{Diagnosis, Obstacle, Remedy, Situation};
+use crate::model::hold::HoldKind;
+use crate::queue::inspect::bounded_count::{COUNTED, Counted};
+
+/// The reason why deliveries do not reach their receiver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ProblemState {
+    /// Attempts fail, and more follow.
+    Retrying,
+    /// No more attempts follow, until an operator retries the deliveries.
+    Failed,
+    /// An operator holds the owner or the whole channel.
+    Held,
+    /// The owner is held automatically, because its receiver is gone or keeps failing.
+    HeldAutomatically,
+    /// Deliveries have been due for over 20 s, and no replica sends in their channel.
+    Unserved,
+    /// Deliveries have been due for over 20 s, although a replica sends in their channel.
+    Late,
+    /// Two replicas of the channel have different settings.
+    Disagreeing,
+    /// The customer holds its endpoint.
+    HeldByCustomer,
+    /// The receiver's stream is paused.
+    Paused,
+}
+
+impl ProblemState {
+    /// The first four states.
+    #[deprecated(note = "there are more states, and later releases may add others")]
+    pub const ALL: [Self; 4] = [Self::Retrying, Self::Failed, Self::Held, Self::HeldAutomatically];
+
+    /// The word for it in metrics and JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Retrying => "retrying",
+            Self::Failed => "failed",
+            Self::Held => "held",
+            Self::HeldAutomatically => "held_automatically",
+            Self::Unserved => "unserved",
+            Self::Late => "late",
+            Self::Disagreeing => "disagreeing",
+            Self::HeldByCustomer => "held_by_customer",
+            Self::Paused => "paused",
+        }
+    }
+}
+
+/// Something that is wrong now.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Problem {
+    /// The channel.
+    pub channel: String,
+    /// The reason why the deliveries do not arrive.
+    pub state: ProblemState,
+    /// The owner of the deliveries; `None` if there are many, or if the whole channel is held.
+    pub owner: Option<String>,
+    /// The receiver's name, if Postrider knows one.
+    pub receiver: Option<String>,
+    /// The error of the last attempt, as a status code or a kind of error.
+    pub error: Option<String>,
+    /// The cause in words.
+    pub cause: String,
+    /// How many deliveries wait or have failed. No other problem counts them. Counts stop at 10,000.
+    pub deliveries: u64,
+    /// How many deliveries wait behind these, because they share an ordering key.
+    pub blocked: u64,
+    /// When it began.
+    pub since: DateTime<Utc>,
+    /// When the next attempt is made.
+    pub next_attempt: Option<DateTime<Utc>>,
+    #[serde(rename = "reason")]
+    pub(crate) diagnosis: Diagnosis,
+    #[serde(skip)]
+    pub(crate) situation: Situation,
+    /// The number of owners. `None` if they were too many to count.
+    #[serde(skip)]
+    pub(crate) owners: Option<usize>,
+    /// The last time that a delivery failed, or that one began to fail.
+    #[serde(skip)]
+    pub(crate) latest: DateTime<Utc>,
+    /// The deliveries failed before the time that the caller counts as recent.
+    #[serde(skip)]
+    pub(crate) is_old: bool,
+    /// The count has stopped early.
+    #[serde(skip)]
+    pub(crate) is_cut: bool,
+}
+
+impl Problem {
+    /// The number of deliveries, as [`Counted`] shows it.
+    pub fn count(&self) -> Counted {
+        let count = Counted::of(i64::try_from(self.deliveries).unwrap_or(i64::MAX));
+        Counted { more: count.more || self.is_cut, ..count }
+    }
+
+    pub(super) fn new(
+        channel: &str,
+        owner: Option<String>,
+        situation: Situation,
+        deliveries: i64,
+        since: DateTime<Utc>,
+    ) -> Self {
+        let (state, error) = match &situation {
+            Situation::Failed(fault) => (ProblemState::Failed, Some(fault)),
+            Situation::Retrying(fault) if fault.is_pause() => (ProblemState::Paused, Some(fault)),
+            Situation::Retrying(fault) => (ProblemState::Retrying, Some(fault)),
+            Situation::Held { kind: HoldKind::Operator, .. } => (ProblemState::Held, None),
+            Situation::Held { kind: HoldKind::Customer, .. } => (ProblemState::HeldByCustomer, None),
+            Situation::Held { kind: HoldKind::Automatic, .. } => (ProblemState::HeldAutomatically, None),
+            Situation::Late(Obstacle::Unserved(_)) => (ProblemState::Unserved, None),
+            Situation::Disagreeing(_) => (ProblemState::Disagreeing, None),
+            _ => (ProblemState::Late, None),
+        };
+        let diagnosis = situation.diagnose(channel);
+        Self {
+            channel: channel.to_owned(),
+            state,
+            owners: owner.as_ref().map(|_| 1),
+            owner,
+            receiver: None,
+            error: error.map(|fault| fault.error.clone()),
+            cause: diagnosis.cause.clone(),
+            deliveries: deliveries.unsigned_abs(),
+            blocked: 0,
+            since,
+            next_attempt: None,
+            diagnosis,
+            situation,
+            latest: since,
+            is_old: false,
+            is_cut: false,
+        }
+    }
+
+    /// Adds up `parts`. The sum has the state and the words of the first.
+    pub(crate) fn sum(parts: &[Self]) -> Option<Self> {
+        let first = parts.first()?;
+        let mut owners: Vec<&str> = parts.iter().filter_map(|part| part.owner.as_deref()).collect();
+        owners.sort_unstable();
+        owners.dedup();
+        let unnamed: Option<usize> = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
+        let has_one_owner = owners.len() == 1 && unnamed == Some(0);
+        let severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
+        Some(Self {
+            owner: first.owner.clone().filter(|_| has_one_owner),
+            owners: unnamed.map(|unnamed| unnamed + owners.len()),
+            deliveries: parts.iter().map(|part| part.deliveries).sum::<u64>().min(COUNTED.unsigned_abs() + 1),
+            blocked: parts.iter().map(|part| part.blocked).sum(),
+            since: parts.iter().map(|part| part.since).min()?,
+            latest: parts.iter().map(|part| part.latest).max()?,
+            next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
+            is_cut: parts.iter().any(|part| part.is_cut),
+            diagnosis: Diagnosis { severity, ..first.diagnosis.clone() },
+            ..first.clone()
+        })
+    }
+}
+
+/// The act that ends a problem. A bounce has one too, although its diagnosis advises none.
+pub fn remedy_of(problem: &Problem) -> Option<Remedy> {
+    problem.diagnosis.remedy.or((problem.state == ProblemState::Failed).then_some(Remedy::Retry))
+}
