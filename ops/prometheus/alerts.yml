@@ -50,6 +50,20 @@ groups:
           description: "{{ $value }} deliveries are pending, and no replica has claimed any for five minutes or more."
           runbook_url: docs/runbooks/no-progress.md
 
+      # Mail waits for a fault of the relay, for example. PostriderNoProgress covers a channel without a replica.
+      - alert: PostriderChannelDown
+        expr: |
+          max by (database, channel) (postrider_channel_down) > 0
+            unless on (database, channel)
+          postrider_deliveries_in_trouble{state="unserved"} > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ with $labels.database }}{{ . }}: {{ end }}Nothing gets out in channel {{ $labels.channel }}."
+          description: Deliveries wait for a fault that concerns all of them. `postrider deliveries summary` names it and the next step.
+          runbook_url: docs/runbooks/channel-down.md
+
       # Replicas differ for a few minutes while a setting is changed on purpose.
       - alert: PostriderReplicasDisagree
         expr: max by (database, channel) (postrider_deliveries_in_trouble{state="disagreeing"}) > 0

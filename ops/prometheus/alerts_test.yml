@@ -116,6 +116,24 @@ tests:
               description: The younger ones may send nothing. `postrider deliveries summary` names the setting.
               runbook_url: docs/runbooks/disagree.md
 
+  - name: the relay refuses the login, and a channel without a replica has its own alert
+    interval: 1m
+    input_series:
+      - { series: 'postrider_channel_down{instance="a", channel="email"}', values: 0x5 1x25 }
+      - { series: 'postrider_channel_down{instance="a", channel="scim"}', values: 0x30 }
+      - { series: 'postrider_channel_down{instance="a", channel="webhook"}', values: 1x30 }
+      - { series: 'postrider_deliveries_in_trouble{instance="a", channel="webhook", state="unserved"}', values: 3x30 }
+    alert_rule_test:
+      - { eval_time: 7m, alertname: PostriderChannelDown }
+      - eval_time: 10m
+        alertname: PostriderChannelDown
+        exp_alerts:
+          - exp_labels: { severity: critical, channel: email }
+            exp_annotations:
+              summary: Nothing gets out in channel email.
+              description: Deliveries wait for a fault that concerns all of them. `postrider deliveries summary` names it and the next step.
+              runbook_url: docs/runbooks/channel-down.md
+
   - name: a sender keeps restarting
     interval: 1m
     input_series:

@@ -266,7 +266,17 @@ tests:
       - { series: 'postrider_deliveries_blocked{database="us", instance="c", channel="scim"}', values: 7x20 }
       - { series: 'postrider_audit_findings{database="eu", instance="a", kind="out_of_order"}', values: 0x20 }
       - { series: 'postrider_audit_findings{database="us", instance="c", kind="out_of_order"}', values: 3x20 }
+      - { series: 'postrider_channel_down{database="eu", instance="a", channel="email"}', values: 0x20 }
+      - { series: 'postrider_channel_down{database="us", instance="c", channel="email"}', values: 1x20 }
     alert_rule_test:
+      - eval_time: 20m
+        alertname: PostriderChannelDown
+        exp_alerts:
+          - exp_labels: { severity: critical, database: us, channel: email }
+            exp_annotations:
+              summary: "us: Nothing gets out in channel email."
+              description: Deliveries wait for a fault that concerns all of them. `postrider deliveries summary` names it and the next step.
+              runbook_url: docs/runbooks/channel-down.md
       - eval_time: 20m
         alertname: PostriderOldestPending
         exp_alerts:

@@ -159,7 +159,7 @@ async fn operators_learn_of(database: &TestDatabase, fault: &str) {
     sqlx::query(late).execute(database.pool()).await.unwrap();
     eventually(PATIENCE, "it is the cause of the delay", async || summary().await.stdout.contains(&named)).await;
     let problems = summary().await.ok();
-    assert!(problems.contains("next: fix this fault of the database") && !problems.contains("receiver"), "{problems}");
+    assert!(problems.contains("next: Fix this fault of the database") && !problems.contains("receiver"), "{problems}");
     sqlx::query("delete from postrider.deliveries").execute(database.pool()).await.unwrap();
 }
 

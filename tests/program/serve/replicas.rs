@@ -191,11 +191,11 @@ async fn webhooks_that_no_replica_sends_are_named_with_the_missing_flag() {
     site.sql("select postrider.send_webhook('acme', 'invoice.paid', '{}')").await;
     site.let_a_minute_pass().await;
     let told = site.run(&["deliveries", "summary"]).await.ok();
-    assert!(told.contains("no replica is running") && told.contains("--webhook-key"), "{told}");
+    assert!(told.contains("No replica is running") && told.contains("--webhook-key"), "{told}");
 
     let serve = site.serve(&[]).await;
     let told = site.run(&["deliveries", "summary"]).await.ok();
-    assert!(told.contains("no running replica has this channel") && told.contains("--webhook-key"), "{told}");
+    assert!(told.contains("No running replica has this channel") && told.contains("--webhook-key"), "{told}");
     let (_, _, page) = serve.get("/admin").await;
     assert!(page.contains("--webhook-key") && !page.contains("Nothing is wrong"), "{page}");
     eventually(PATIENCE, "the alert has its metric", async || {
