@@ -39,9 +39,12 @@ pub async fn named(
         return Ok(Vec::new());
     }
     let mut found = find(receivers, connection, &[name], Some(name)).await?;
-    if let Some((customer, _)) = name.split_once(" (").filter(|_| found.is_empty()) {
-        found = find(receivers, connection, &[], Some(customer)).await?;
-        found.retain(|receiver| receiver.name == name);
+    // `acme (billing)` is one endpoint of a customer, whose own name may have brackets too.
+    for (end, _) in name.match_indices(" (") {
+        if found.is_empty() {
+            found = find(receivers, connection, &[], Some(&name[..end])).await?;
+            found.retain(|receiver| receiver.name == name);
+        }
     }
     Ok(if found.iter().any(|receiver| receiver.id == name) { Vec::new() } else { found })
 }

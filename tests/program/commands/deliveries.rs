@@ -60,8 +60,9 @@ async fn an_owner_is_held_listed_and_released() {
     );
     assert!(run(&["deliveries", "held", "--database-url", &url]).await.ok().contains("held by carol"));
     let explained = run(&["deliveries", "explain", &id, "--database-url", &url]).await.ok();
-    let release = "then: postrider deliveries release --channel backchannel_logout --owner 'A client' --database-url URL";
-    assert!(explained.starts_with("Deliveries are held by carol.") && explained.contains(release), "{explained}");
+    let release =
+        format!("then: postrider deliveries release --channel backchannel_logout --owner {owner} --database-url URL");
+    assert!(explained.starts_with("Deliveries are held by carol.") && explained.contains(&release), "{explained}");
     run(&on_owner("release")).await.ok();
     assert_eq!(run(&["deliveries", "held", "--json", "--database-url", &url]).await.json(), Value::Array(Vec::new()));
     let long = ["deliveries", "hold", "--channel", "email", "--owner", &"x".repeat(501), "--database-url", &url];
@@ -159,14 +160,14 @@ async fn the_table_says_in_words_where_each_delivery_stands() {
     assert_eq!(lines.len(), 7, "{table}");
     assert!(lines[0].starts_with("ID "), "{table}");
     let column = |heading| lines[0].find(heading).unwrap();
-    for words in ["due in 10m", "for 3m"] {
+    for words in ["due in 10m", "being sent, 10m left", "waits behind its key's head", "for 3m"] {
         assert!(
             lines.iter().any(|line| line.get(column("WHEN")..).is_some_and(|rest| rest.starts_with(words))),
             "{table}"
         );
     }
     let reasons: Vec<&str> = lines[1..].iter().map(|line| &line[column("REASON")..]).collect();
-    assert_eq!(reasons, ["succeeded", "cancelled", "behind", "failed (503)", "being sent", "delayed"]);
+    assert_eq!(reasons, ["succeeded", "cancelled", "behind", "failed", "being sent", "delayed"]);
     for line in &lines[1..] {
         // Piped: nothing is cut, and columns are aligned.
         assert!(line[column("DESTINATION")..].starts_with("https://client.example.com/logout"), "{table}");

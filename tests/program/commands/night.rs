@@ -91,7 +91,12 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
         assert!(docs.contains(&format!("| `{field}` |")), "docs/cli.md lacks {field}");
     }
     let told = deliveries(&["summary"]).await.ok();
-    for words in ["to A client: 1 being retried", "ssf_push to Okta: 1 failed", "2 more wait behind", "--error 535"] {
+    for words in [
+        "client A client\n  The client answered 500.",
+        "1 security event has failed",
+        "2 more are blocked",
+        "--error 535",
+    ] {
         assert!(told.contains(words), "{words:?} is missing in {told}");
     }
     let (_, _, overview) = serve.get("/admin").await;
@@ -105,6 +110,8 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
         let (_, _, metrics) = serve.get("/metrics").await;
         let top = run(&["top", "--once", "--listen", serve.address()]).await.ok();
         metrics.contains("postrider_deliveries_blocked{channel=\"ssf_push\"} 2\n")
+            && metrics.contains("postrider_channel_down{channel=\"email\"} 1\n")
+            && metrics.contains("postrider_channel_down{channel=\"ssf_push\"} 0\n")
             && top.contains("WRONG NOW")
             && top.contains("ssf_push")
     })

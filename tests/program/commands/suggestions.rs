@@ -20,7 +20,7 @@ use support::{TestDatabase, eventually};
 fn commands(text: &str) -> Vec<String> {
     let text = text.replace("<code>", "`").replace("</code>", "`");
     let quoted = text.split("`postrider ").skip(1).filter_map(|rest| rest.split('`').next());
-    let in_summary = text.lines().filter_map(|line| line.strip_prefix("  then: postrider "));
+    let in_summary = text.lines().filter_map(|line| line.trim_start().strip_prefix("then: postrider "));
     let tidy = quoted.chain(in_summary).map(|command| command.split_whitespace().collect::<Vec<_>>().join(" "));
     tidy.filter(|command| !command.starts_with("serve") && command != "dev").collect()
 }

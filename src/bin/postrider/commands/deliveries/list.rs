@@ -1,14 +1,16 @@
 //! `postrider deliveries list`: shows the deliveries that match a filter.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::channels::search::{Criteria, readings};
 use postrider::identity::owner_of_mail;
-use postrider::queue::{Counted, DeliverySearch};
+use postrider::queue::{Counted, DeliverySearch, messages};
 use sqlx::PgConnection;
 
 use super::listed::Listed;
+use super::names::called;
 use super::table::{Column, Table, terminal_width};
 use super::which::{FilterArguments, Purpose};
 use super::{failed, known};
@@ -70,19 +72,22 @@ pub(super) async fn list(
         tell("no deliveries match");
         return Ok(String::new());
     }
-    Ok(if terminal_width().is_some() { for_people(&rows, now) } else { for_scripts(&rows, now) })
+    Ok(if terminal_width().is_some() { for_people(connection, &rows, now).await } else { for_scripts(&rows, now) })
 }
 
-fn for_people(rows: &[Listed], now: DateTime<Utc>) -> String {
-    let mut table = Table::new(FOR_PEOPLE);
+async fn for_people(connection: &mut PgConnection, rows: &[Listed], now: DateTime<Utc>) -> String {
+    let (mut table, mut names) = (Table::new(FOR_PEOPLE), HashMap::new());
     for listed @ Listed { row, reason, .. } in rows {
+        if listed.receiver.is_some() && !names.contains_key(&(&row.channel, &row.owner)) {
+            names.insert((&row.channel, &row.owner), called(connection, &row.channel, &row.owner).await);
+        }
         table.push([
             row.id.to_string(),
             reason.label.to_owned(),
             reason.error.as_ref().or(row.last_error.as_ref()).cloned().unwrap_or_default(),
             listed.when(now),
             row.attempts.to_string(),
-            listed.name().to_owned(),
+            names.get(&(&row.channel, &row.owner)).map_or(listed.owner(), String::as_str).to_owned(),
             row.channel.clone(),
             listed.message(),
             listed.destination(),
@@ -94,19 +99,18 @@ fn for_people(rows: &[Listed], now: DateTime<Utc>) -> String {
 fn for_scripts(rows: &[Listed], now: DateTime<Utc>) -> String {
     let mut table = Table::new(FOR_SCRIPTS.map(|heading| Column { heading, least: 0 }));
     for listed @ Listed { row, reason, .. } in rows {
-        let error = reason.error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
         table.push([
             row.id.to_string(),
             row.channel.clone(),
             row.status.clone(),
             row.attempts.to_string(),
-            listed.when(now),
+            messages::when(row, now),
             row.last_error.clone().unwrap_or_default(),
             listed.owner().to_owned(),
             listed.destination(),
             listed.message(),
             listed.receiver.clone().unwrap_or_default(),
-            format!("{}{error}", reason.label),
+            reason.label.to_owned(),
         ]);
     }
     table.render(None)

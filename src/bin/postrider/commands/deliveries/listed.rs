@@ -14,8 +14,6 @@ use serde_json::value::{RawValue, to_raw_value};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::names::is_uuid;
-
 pub(super) struct Listed {
     pub(super) row: DeliveryRow,
     pub(super) reason: Diagnosis,
@@ -66,11 +64,6 @@ impl Listed {
         let account =
             self.address.as_ref().and(self.row.subject.as_ref()).filter(|subject| **subject != self.row.owner);
         self.handle.as_ref().or(account).or(self.address.as_ref()).unwrap_or(&self.row.owner)
-    }
-
-    /// The owner as people know it.
-    pub(super) fn name(&self) -> &str {
-        self.receiver.as_deref().filter(|_| is_uuid(&self.row.owner)).unwrap_or_else(|| self.owner())
     }
 
     /// The time of the next attempt if there is one, or else how long the delivery has had its status.

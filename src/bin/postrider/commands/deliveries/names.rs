@@ -3,12 +3,11 @@
 use std::collections::HashMap;
 
 use postrider::channels::holds::is_mail;
-use postrider::channels::receiver_names;
+use postrider::channels::{receiver_names, receivers_named};
 use postrider::receivers::Receiver;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::remedy::typed_name;
 use super::table::{Column, Table, terminal_width};
 
 const CHOICES: [Column; 3] =
@@ -42,15 +41,19 @@ impl Names {
         let (names, mut bearers): (HashMap<_, _>, _) = (addresses.chain(registered).collect(), HashMap::new());
         for ((channel, _), name) in &names {
             *bearers.entry((channel.clone(), name.clone())).or_insert(0) += 1;
-            // `acme` also means `acme (billing)`.
-            if let Some((customer, _)) = name.split_once(" (") {
-                *bearers.entry((channel.clone(), customer.to_owned())).or_insert(0) += 1;
+        }
+        // `acme` also means `acme (billing)`, which may not be among these owners.
+        for ((channel, owner), name) in
+            names.iter().filter(|((channel, _), _)| !is_mail(channel) && terminal_width().is_some())
+        {
+            if called(connection, channel, owner).await != *name {
+                bearers.remove(&(channel.clone(), name.clone()));
             }
         }
         Ok(Self { names, bearers })
     }
 
-    /// The cells OWNER and NAME. On a terminal, the name replaces a UUID unless another row has that name too. A pipe
+    /// The cells OWNER and NAME. On a terminal, the name replaces a UUID unless it means another owner too. A pipe
     /// always gets the id, because scripts read it.
     pub(super) fn cells(&self, channel: &str, owner: &str) -> (String, String) {
         let name = self.names.get(&(channel.to_owned(), owner.to_owned())).cloned().unwrap_or_default();
@@ -62,7 +65,7 @@ impl Names {
     }
 }
 
-pub(super) fn is_uuid(owner: &str) -> bool {
+fn is_uuid(owner: &str) -> bool {
     owner.parse::<Uuid>().is_ok()
 }
 
@@ -72,10 +75,13 @@ pub(crate) async fn called(connection: &mut PgConnection, channel: &str, owner: 
     if !is_uuid(owner) || is_mail(channel) {
         return owner.to_owned();
     }
-    // A command would take a name that begins with a dash for a flag.
-    Some(typed_name(connection, channel, owner).await)
-        .filter(|name| !name.starts_with('-'))
-        .unwrap_or_else(|| owner.to_owned())
+    let name = async {
+        let name = receiver_names(connection, &[(channel, owner)]).await.ok()?.into_values().next()?;
+        let named = receivers_named(connection, Some(&channel.parse().ok()?), &name).await.ok()?;
+        // A command would take a name that begins with a dash for a flag.
+        (matches!(&named[..], [only] if only.id == owner) && !name.starts_with('-')).then_some(name)
+    };
+    name.await.unwrap_or_else(|| owner.to_owned())
 }
 
 /// Lists receivers that share a name, so that an operator can choose one.

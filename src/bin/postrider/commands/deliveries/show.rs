@@ -70,7 +70,7 @@ fn timeline(attempts: &[Attempt]) -> String {
 }
 
 fn text(listed: Listed, now: DateTime<Utc>) -> String {
-    let when = listed.when(now);
+    let when = messages::when(&listed.row, now);
     let Listed { row, reason, event_type, address, handle, receiver, metadata } = listed;
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));

@@ -2,14 +2,18 @@
 
 use std::fmt::Write;
 
-use chrono::{DateTime, Utc};
+use chrono::SecondsFormat;
 use postrider::channels::name_receivers;
-use postrider::channels::{SsfPush, next_step};
+use postrider::internal::diagnosis::{
+    Incident, Reason, Remedy, SentAnnouncement, Severity, Status, going_out, remedy_of, status,
+};
 use postrider::queue::{self, Problem, ProblemState, ReplicaTrouble, messages::ago};
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::list::database_now;
+use super::names::called;
+use super::remedy::command;
+use super::table::terminal_width;
 use super::{failed, hold};
 use crate::failure::Failure;
 use crate::json::to_json;
@@ -27,82 +31,123 @@ struct Shown<'a> {
 }
 
 pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result<String, Failure> {
-    let now = database_now(connection).await?;
+    // A fault shows among the problems only when deliveries are late and no other replica sends them.
+    let faults = queue::replicas(connection).await.map_err(failed("reading the replicas"))?.faults();
+    faults.iter().for_each(|fault| tell(visible(fault)));
+    // Each held channel is among the problems, but no command there releases all mail.
+    hold::tell_of(connection, |notice| notice.channel.is_none()).await?;
+    if json {
+        return as_json(connection).await;
+    }
+    let status = status(connection, None, None).await.map_err(failed("looking for problems"))?;
+    let announcements = going_out(connection).await.map_err(failed("reading the announcements"))?;
+    if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() {
+        if status.headline.severity != Severity::Notice {
+            tell(&status.headline.text);
+        }
+        if faults.is_empty() {
+            let yet = if status.headline.severity == Severity::Notice { "" } else { " yet" };
+            tell(format!("nothing is wrong{yet}: no delivery is retried, failed, held or late"));
+        }
+        announcements.iter().for_each(|one| tell(announcement_lines(one).trim_end()));
+        return Ok(String::new());
+    }
+    let mut blocks = vec![format!("{}\n", status.headline.text)];
+    for incident in status.incidents.iter().chain(&status.old) {
+        blocks.push(lines(connection, incident, &status).await);
+    }
+    let after_critical = 1 + status.incidents.partition_point(|incident| incident.severity == Severity::Critical);
+    blocks.splice(
+        after_critical..after_critical,
+        status.replicas.iter().map(|(short, one)| replica_lines(Some(short), one)),
+    );
+    blocks.extend(announcements.iter().map(announcement_lines));
+    Ok(blocks.join("\n"))
+}
+
+fn announcement_lines(SentAnnouncement { id, subject, created_by, .. }: &SentAnnouncement) -> String {
+    let about =
+        wrapped("", &visible(&format!("{created_by} has sent “{subject}”, and some of its e-mails still wait.")));
+    let command = format!("postrider deliveries cancel --announcement {id}{}", database_flags());
+    format!("an announcement is going out:\n{about}  if it is wrong, withdraw it:\n  {command}\n")
+}
+
+async fn as_json(connection: &mut PgConnection) -> Result<String, Failure> {
     let mut problems = queue::problems(connection).await.map_err(failed("looking for problems"))?;
     if let Err(error) = name_receivers(connection, &mut problems).await {
         tell(format!("receivers are shown by their ids, because their names could not be read: {error}"));
     }
-    // A fault shows among the problems only when deliveries are late and no other replica sends them.
-    let replicas = queue::replicas(connection).await.map_err(failed("reading the replicas"))?;
-    let faults = replicas.faults();
-    faults.iter().for_each(|fault| tell(visible(fault)));
+    // Scripts rely on a channel in each element of the array, and a replica has none.
     let troubles = queue::replicas_in_trouble(connection).await.map_err(failed("reading the replicas"))?;
-    // Each held channel is among the problems, but no command there releases all mail.
-    hold::tell_of(connection, |notice| notice.channel.is_none()).await?;
-    if json {
-        // Scripts rely on a channel in each element of the array, and a replica has none.
-        troubles.iter().for_each(|trouble| tell(replica_lines(trouble).trim_end()));
-        return to_json(
-            &problems.iter().map(|problem| Shown { problem, command: command(problem) }).collect::<Vec<_>>(),
-        );
-    }
-    if problems.is_empty() && faults.is_empty() && troubles.is_empty() {
-        tell("nothing is wrong: no delivery is retried, failed, held or late");
-    }
-    Ok(troubles.iter().map(replica_lines).chain(problems.iter().map(|problem| lines(problem, now))).collect())
+    troubles.iter().for_each(|trouble| tell(replica_lines(None, trouble).trim_end()));
+    to_json(&problems.iter().map(|problem| Shown { problem, command: command_in_json(problem) }).collect::<Vec<_>>())
 }
 
-fn replica_lines(trouble: &ReplicaTrouble) -> String {
-    let problems: Vec<_> = trouble.problems.iter().map(|problem| visible(problem)).collect();
-    format!("{}:\n  {}\n  next: {}\n", visible(&trouble.name), problems.join("\n  "), trouble.next_step)
-}
-
-/// The command that helps once the cause is gone.
-fn command(problem: &Problem) -> String {
-    let Problem { channel, state, .. } = problem;
-    let owner = problem.owner.as_ref().map(|owner| format!(" --owner {}", quoted(owner)));
-    let error = problem.error.as_ref().map(|error| format!(" --error {error}")).unwrap_or_default();
-    let (act, whose) = match state {
-        ProblemState::Paused if channel == SsfPush::channel_name().as_str() => {
-            let resume = |stream| format!("postrider streams resume {}", quoted(stream));
-            return problem.owner.as_deref().map_or_else(|| "postrider streams list".to_owned(), resume);
+/// Scripts expect a command for every problem, also if none helps.
+fn command_in_json(problem: &Problem) -> String {
+    let (channel, owner) = (&problem.channel, problem.owner.as_deref());
+    match remedy_of(problem) {
+        Some(remedy) => command(remedy, channel, owner, problem.error.as_deref()),
+        None if problem.state == ProblemState::Disagreeing => "postrider doctor".to_owned(),
+        None => {
+            let whose = owner.map(|owner| format!(" --owner {}", quoted(owner))).unwrap_or_default();
+            format!("postrider deliveries list --status pending --channel {channel}{whose}")
         }
-        ProblemState::Retrying | ProblemState::Paused => ("make-due", owner.unwrap_or_default()),
-        ProblemState::Failed => ("retry", owner.unwrap_or_default()),
-        ProblemState::Late | ProblemState::Unserved => ("list --status pending", owner.unwrap_or_default()),
-        ProblemState::Disagreeing => return "postrider doctor".to_owned(),
-        _ => ("release", owner.unwrap_or_else(|| " --all".to_owned())),
-    };
-    format!("postrider deliveries {act} --channel {channel}{whose}{error}")
+    }
 }
 
-fn lines(problem: &Problem, now: DateTime<Utc>) -> String {
-    let Problem { channel, state, owner, receiver, cause, blocked, since, next_attempt, .. } = problem;
-    let receiver = match (receiver, owner) {
-        (Some(name), _) => format!(" to {}", visible(name)),
-        (None, Some(owner)) => format!(" to {}", visible(owner)),
-        (None, None) if *state == ProblemState::Held => ", the whole channel".to_owned(),
-        (None, None) => String::new(),
+fn replica_lines(sentence: Option<&str>, trouble: &ReplicaTrouble) -> String {
+    let problems = sentence.into_iter().chain(trouble.problems.iter().map(String::as_str));
+    let problems: String = problems.map(|problem| format!("  {}\n", visible(problem))).collect();
+    format!("{}:\n{problems}  next: {}\n", visible(&trouble.name), trouble.next_step)
+}
+
+async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Status) -> String {
+    let (now, recent) = (status.now, status.recent.to_rfc3339_opts(SecondsFormat::Secs, true));
+    let has_old = status.incidents.iter().chain(&status.old).flat_map(|one| &one.reasons).any(Reason::is_old);
+    let Incident { channel, owner, whom, role, .. } = incident;
+    let whom = role.map_or_else(|| whom.to_lowercase(), |role| format!("{role} {}", visible(whom)));
+    let urgency = match incident.severity {
+        Severity::Critical => " (DOWN)",
+        _ if incident.reasons.iter().all(|reason| reason.is_old() && reason.problem.blocked == 0) => " (old)",
+        Severity::Notice => " (ordinary or on purpose)",
+        _ => "",
     };
-    let (count, since) = (problem.count(), ago(*since, now));
-    let stands = match state {
-        ProblemState::Retrying => format!("{count} being retried, the first attempt {since}"),
-        ProblemState::Late | ProblemState::Unserved => format!("{count} waiting, the first due {since}"),
-        ProblemState::Paused => format!("{count} paused, the first {since}"),
-        ProblemState::Disagreeing => "replicas disagree".to_owned(),
-        ProblemState::Failed => format!("{count} failed, the first {since}"),
-        _ => format!("{count} held, the hold began {since}"),
+    let owner = match owner {
+        Some(owner) => Some(called(connection, channel, owner).await),
+        None => None,
     };
-    let mut text = format!("{channel}{receiver}: {stands}\n  {}\n", visible(cause));
-    if *blocked > 0 {
-        let _ = writeln!(text, "  {blocked} more wait behind them, because they share an ordering key");
+    let mut text = format!("{channel}: {whom}{urgency}\n");
+    for reason in &incident.reasons {
+        let (diagnosis, (event, when)) = (&reason.diagnosis, reason.when());
+        let next = reason.problem.next_attempt.filter(|next| *next > now);
+        let next = next.map(|next| format!(" The next attempt is {}.", ago(next, now))).unwrap_or_default();
+        text += &wrapped("", &visible(&diagnosis.sentence));
+        text += &wrapped("", &format!("{} {event} {}.{next}", reason.tally, ago(when, now)));
+        text.extend(diagnosis.next_step.iter().map(|step| wrapped("next: ", step)));
+        if let Some(remedy) = diagnosis.remedy {
+            let command = command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref());
+            // A retry must take no more than its row counts.
+            let period = match remedy {
+                Remedy::Retry if reason.is_old() => format!(" --until {recent}"),
+                Remedy::Retry if has_old => format!(" --since {recent}"),
+                _ => String::new(),
+            };
+            let _ = writeln!(text, "  then: {command}{period}{}", database_flags());
+        }
     }
-    if let Some(next) = next_attempt.filter(|next| *next > now) {
-        let _ = writeln!(text, "  next attempt {}", ago(next, now));
-    }
-    let _ = match next_step(problem) {
-        Some(step) => writeln!(text, "  next: {step}"),
-        None => writeln!(text, "  then: {}{}", command(problem), database_flags()),
-    };
     text
+}
+
+/// Indents `text` below a heading, after `label`. A pipe gets one line.
+fn wrapped(label: &str, text: &str) -> String {
+    let width = terminal_width().unwrap_or(usize::MAX);
+    let (indent, mut lines) = (2 + label.len(), Vec::<String>::new());
+    for word in text.split_whitespace() {
+        match lines.last_mut() {
+            Some(line) if indent + line.chars().count() + word.chars().count() < width => line.extend([" ", word]),
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    format!("  {label}{}\n", lines.join(&format!("\n{:indent$}", "")))
 }
