@@ -2,7 +2,6 @@
 
 use postrider_actors::{Reason, Status};
 use sqlx::PgConnection;
-use uuid::Uuid;
 
 use super::typed::{message_id, plain, spellings, unmasked};
 use super::{Criteria, Criterion, IS_MAIL, as_owner, known_as, registered, removed};
@@ -37,6 +36,19 @@ impl Names {
 pub(super) async fn finds(connection: &mut PgConnection, filters: &[Meaning]) -> Result<bool, sqlx::Error> {
     let criteria = Criteria::default().with(filters.iter().map(|(criterion, value)| (*criterion, Some(value))));
     criteria.search(connection).await?.finds_at_once(connection).await
+}
+
+/// Whether a delivery has exactly this text as one of its values. Only recent subjects and keys are seen.
+#[cfg(feature = "http")]
+pub(crate) async fn is_stored(connection: &mut PgConnection, text: &str) -> Result<bool, sqlx::Error> {
+    // `To` would ignore the words before an address in brackets.
+    let to = Some(Criterion::To).filter(|_| !text.contains('<'));
+    for criterion in [Criterion::Reference, Criterion::Customer, Criterion::Text].into_iter().chain(to) {
+        if finds(connection, &[(criterion, text.to_owned())]).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The filters that have this text as a value that exists, by the first spelling that has any.
@@ -81,7 +93,7 @@ async fn of_spelling(connection: &mut PgConnection, names: &Names, text: &str) -
     }
     let mut found = receivers(connection, names, text).await?;
     for (criterion, value) in [
-        (Criterion::To, Some(text).filter(|text| text.parse::<Uuid>().is_err())),
+        (Criterion::To, Some(text)),
         (Criterion::MessageId, message_id(text)),
         (Criterion::Reference, Some(text)),
         (Criterion::EventType, Some(text)),
@@ -150,7 +162,9 @@ async fn receivers(connection: &mut PgConnection, names: &Names, text: &str) -> 
         [] => {
             let gone = gone.into_iter().filter(|one| one.is_whole && (customers.is_empty() || !one.is_endpoint));
             let owners = as_owner(name).into_iter().chain(gone.map(|one| one.id)).collect();
-            DeliverySearch::default().and(Term::owners(owners)).finds_at_once(connection).await?
+            // The owner of a mail is an account. `To` finds that mail, and also the mail to the account's addresses.
+            let theirs = Term::owners(owners).if_also(&format!("not {IS_MAIL}"));
+            DeliverySearch::default().and(theirs).finds_at_once(connection).await?
         }
         // An endpoint without a description has the name of its customer.
         found => customers.is_empty() || found.iter().any(|receiver| receiver.channel.as_str() != WEBHOOK),

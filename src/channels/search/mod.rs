@@ -4,8 +4,9 @@
 mod indexes;
 mod meaning;
 mod reading;
+mod recorded;
 pub(super) mod removed;
-mod selection;
+pub(crate) mod selection;
 mod typed;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,8 @@ use postrider_actors::{DeliveryId, Reason};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+#[cfg(feature = "http")]
+pub(crate) use self::meaning::is_stored;
 pub use self::reading::{Reading, readings};
 pub use self::selection::{Doubtful, Planning};
 use super::about::event_type;

@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value, json};
 use sqlx::PgConnection;
+use uuid::Uuid;
 
 use super::{Criteria, Criterion, typed};
 use crate::identity::sent_announcements;
@@ -31,10 +32,11 @@ impl Criteria {
         let is_of_webhooks = self.texts.contains_key(&Criterion::Customer)
             || channel.as_ref().is_some_and(|channel| channel.as_str() == WEBHOOK);
         let key = |text: &str| kept_if(is_of_webhooks || is_address(text), text);
+        let receiver = |text: &str| if text.parse::<Uuid>().is_ok() { text.to_owned() } else { key(text) };
         let columns = [
             ("channel", json!(channel.as_ref().map(ToString::to_string))),
             ("status", json!(status.map(|status| status.as_str()))),
-            ("owner", json!(owner)),
+            ("owner", json!(owner.as_deref().map(receiver))),
             ("subject", json!(subject.as_deref().map(key))),
             ("ordering_key", json!(ordering_key.as_deref().map(key))),
             ("error", json!(error.map(|error| error.to_string()))),
@@ -48,7 +50,8 @@ impl Criteria {
                     let to = typed::address(text);
                     kept_if(is_address(&to), &to)
                 }
-                Criterion::Text => key(text),
+                Criterion::Receiver => receiver(text),
+                Criterion::Text | Criterion::Reference | Criterion::MessageId => key(text),
                 _ => kept_if(true, text),
             };
             (criterion.name(), json!(kept))
@@ -79,7 +82,9 @@ mod tests {
             ("webhook", Criterion::Text, "invoice.paid", "invoice.paid"),
             ("webhook", Criterion::Text, "https://chat.example/in/k3y", WITHHELD),
             ("webhook", Criterion::Receiver, "https://chat.example/in/k3y", WITHHELD),
-            ("email", Criterion::Reference, "invoice 7", "invoice 7"),
+            ("webhook", Criterion::Reference, "invoice 7", "invoice 7"),
+            ("email", Criterion::Reference, "reset-user-42", WITHHELD),
+            ("crm", Criterion::Receiver, "42", WITHHELD),
         ] {
             let criteria = Criteria::default().with([(Criterion::Channel, Some(channel)), (criterion, Some(value))]);
             assert_eq!(criteria.kept()[criterion.name()], kept, "{value}");
