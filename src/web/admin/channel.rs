@@ -7,15 +7,16 @@ use serde_json::{Value, json};
 
 use super::chart::{Range, chart_with_times};
 use super::fields::query;
-use super::overview::tiles;
 use super::problem::{Problem, despite_locks};
 use super::rows::rows;
+use super::view::tile;
 use super::visit::{Acting, Visit};
 use super::wrong_now::wrong_now;
 use super::{announcements, holds, receiver, test_message};
 use crate::channels::receivers_of;
+use crate::channels::status::status;
 use crate::model::names;
-use crate::queue::{self, Filter, Waiting};
+use crate::queue::{self, ChannelOverview, Filter, Waiting};
 use crate::receivers::{self, Receivers};
 
 /// The latest deliveries that the page shows.
@@ -31,8 +32,8 @@ async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
     let mut connection = visit.connection().await?;
     let channel = visit.known_channel(&mut connection, name.parse().ok()).await?;
     let owner = visit.query.get("owner");
-    let now = queue::now(&mut connection).await?;
-    let wrong = wrong_now(visit, &mut connection, now, Some(name), owner).await?;
+    let status = status(&mut connection, Some(name), owner).await?;
+    let (now, wrong) = (status.now, wrong_now(visit, &status, false));
     let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
     let latest = queue::search(&mut connection, &filter, LATEST).await?.rows;
     let latest = rows(visit, &mut connection, &latest, now).await?;
@@ -46,7 +47,7 @@ async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
             json!({
                 "name": name,
                 "state": held.then(|| json!({ "word": "held", "mark": "held" })),
-                "tiles": tiles(&queue::overview(&mut connection, &[name.to_owned()]).await?, Some(name)),
+                "tiles": queue::overview(&mut connection, &[name.to_owned()]).await?.first().map(tiles),
                 "chart": chart_with_times(&activity, range, now),
             })
         }
@@ -55,7 +56,7 @@ async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
     let known = parts["name"].as_str().or(latest[0]["receiver"].as_str());
     let is_of_announcements = name == names::ANNOUNCEMENT && owner.is_none();
     let going_out =
-        if is_of_announcements { announcements::going_out(visit, &mut connection, now).await? } else { Value::Null };
+        if is_of_announcements { announcements::going_out(visit, &mut connection, now).await? } else { json!([]) };
     Ok(json!({
         "announcements": going_out,
         "channel": name,
@@ -76,6 +77,17 @@ async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
         "toggled": query(&visit.query.only(&["owner", "range"]), visit.toggled_addresses()),
         "done": visit.query.get("done").and_then(done),
     }))
+}
+
+fn tiles(counts: &ChannelOverview) -> [Value; 4] {
+    let list =
+        |status| Some(format!("/deliveries?{}", query(&[], &[("channel", &counts.channel), ("status", status)])));
+    [
+        tile("Pending", counts.pending.to_string(), list("pending")),
+        tile("Succeeded, last hour", counts.succeeded_lately.to_string(), list("succeeded")),
+        tile("Failed", counts.failed.to_string(), list("failed")),
+        tile("Held receivers", counts.held.to_string(), Some("/holds".to_owned())),
+    ]
 }
 
 /// The receivers that make the test message of this page. A message to an address belongs on the page of the channel

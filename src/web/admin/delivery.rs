@@ -16,10 +16,12 @@ use super::problem::{Problem, despite_locks};
 use super::rows::rows;
 use super::view::{fact, time, timed_fact};
 use super::visit::{Acting, Visit};
+use crate::channels::search::selection::retry_warning;
 use crate::channels::{About, Withheld, about, can_send_again, old_url_note, receivers_of, send_again};
+use crate::model::diagnosis::{Fault, Remedy};
 use crate::model::names;
-use crate::queue::inspect::messages::error_in_words;
-use crate::queue::{self, Attempt, DeliveryRow, Why};
+use crate::queue::inspect::explain::{Explanation, Line, explanation};
+use crate::queue::{self, Attempt, DeliveryRow};
 
 pub(super) async fn show(visit: Visit, Path(id): Path<String>) -> Response {
     let page = page(&visit, &id).await;
@@ -34,15 +36,15 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
     let id = parse(id)?;
     let mut connection = visit.connection().await?;
     let row = queue::get(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
-    let explained = queue::explain(&mut connection, id, &visit.admin.0.policies()).await?;
-    let (now, reasons) = explained.ok_or(Problem::NoDelivery(id))?;
+    let explained = explanation(&mut connection, id, &visit.admin.0.policies()).await?;
+    let Explanation { diagnosis, lines, now } = explained.ok_or(Problem::NoDelivery(id))?;
     let attempts = queue::attempt_log(&mut connection, id).await?;
     let about = about(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
     let shown = rows(visit, &mut connection, std::slice::from_ref(&row), now).await?;
     let meanings = queue::declared::error_meanings(&mut connection, &row.channel).await?;
     let (pending, failed) = (row.status == Status::Pending.as_str(), row.status == Status::Failed.as_str());
     let ordered = row.ordering_key.is_some();
-    let held = reasons.iter().any(|why| matches!(why, Why::Held(..) | Why::ReceiverDead(..)));
+    let held = diagnosis.remedy == Some(Remedy::Release);
     // A hold of the whole channel is a reason too, but no release of the receiver ends it.
     let receiver_is_held = match row.channel.parse() {
         Ok(channel) => queue::is_held(&mut connection, &channel, Some(&row.owner)).await?,
@@ -53,13 +55,15 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
         "row": shown[0],
         "payload": indented(&about.payload_text, |text| visit.shown(text)),
         "withheld": about.withheld.map(withheld),
-        "why": reasons.iter().map(|why| reason(visit, why, now)).collect::<Value>(),
+        "why": lines.iter().map(|line| reason(visit, line)).collect::<Value>(),
+        "step": diagnosis.next_step,
         "facts": facts(visit, &row, &about, now),
         "old_url": old_url_note(&mut connection, id).await.inspect_err(log_old_url).unwrap_or_default(),
-        "attempts": attempts.iter().map(|one| attempt(one, &meanings, now)).collect::<Value>(),
+        "attempts": attempts.iter().map(|one| attempt(one, &row.channel, &meanings, now)).collect::<Value>(),
         "can_send": !held && row.due_at.is_some_and(|due| due > now),
         "can_send_again": can_send_again(&row),
         "can_retry": !about.is_erased && row.status.parse().is_ok_and(|status| queue::BulkAction::Retry.allows(status, ordered)),
+        "retry_warning": if failed || row.status == Status::Cancelled.as_str() { retry_warning(&mut connection, id).await? } else { None },
         "can_cancel": pending || failed,
         "under_way": row.leased_until.is_some_and(|until| until > now),
         "ordered": ordered,
@@ -97,9 +101,9 @@ fn done(word: &str, is_held: bool) -> Option<&'static str> {
     }
 }
 
-fn reason(visit: &Visit, why: &Why, now: DateTime<Utc>) -> Value {
-    let sentence = visit.shown(&why.sentence(now));
-    let other = why.other().map(|other| other.to_string()).unwrap_or_default();
+fn reason(visit: &Visit, line: &Line) -> Value {
+    let sentence = visit.shown(&line.text);
+    let other = line.other.map(|other| other.to_string()).unwrap_or_default();
     // The id of the other delivery becomes a link within the sentence.
     let (before, after) = sentence.split_once(&other).filter(|_| !other.is_empty()).unwrap_or((&sentence, ""));
     json!({ "before": before, "other": other, "after": after })
@@ -148,8 +152,11 @@ fn facts(visit: &Visit, row: &DeliveryRow, about: &About, now: DateTime<Utc>) ->
     facts.into_iter().flatten().collect()
 }
 
-fn attempt(attempt: &Attempt, meanings: &HashMap<String, String>, now: DateTime<Utc>) -> Value {
-    let meaning = |error: &str| meanings.get(error).cloned().unwrap_or_else(|| error_in_words(error));
+fn attempt(attempt: &Attempt, channel: &str, meanings: &HashMap<String, String>, now: DateTime<Utc>) -> Value {
+    let meaning = |error: &str| {
+        let cause = attempt.cause.map(|cause| cause.as_str().to_owned());
+        Fault { error: error.to_owned(), cause, meaning: meanings.get(error).cloned() }.in_words(channel)
+    };
     let clock = |at: DateTime<Utc>| {
         let mut time = time(at, now);
         time["at"] = at.format("%Y-%m-%d %H:%M:%S%.3f").to_string().into();
@@ -169,7 +176,7 @@ fn attempt(attempt: &Attempt, meanings: &HashMap<String, String>, now: DateTime<
         "word": attempt.outcome_in_words(),
         "code": attempt.code,
         "error": error,
-        "meaning": attempt.cause.map(|fault| fault.words().to_owned()).or_else(|| error.map(meaning)),
+        "meaning": attempt.error.as_deref().filter(|_| error.is_some() || attempt.cause.is_some()).map(meaning),
         "replica": attempt.replica,
     })
 }

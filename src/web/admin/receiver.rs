@@ -62,7 +62,7 @@ pub(super) fn state(backlog: &Backlog) -> Value {
     let (word, mark) = match backlog {
         Backlog { is_held: true, .. } => ("held", "held"),
         Backlog { retried_for: Some(_), .. } => ("retrying", "retrying"),
-        Backlog { failed_for: Some(_), .. } => ("has failures", "failed"),
+        Backlog { failed_for: Some(_), .. } => ("has failures", "retrying"),
         _ if backlog.pending.least > 0 => ("waiting", "pending"),
         _ => ("up to date", "succeeded"),
     };
@@ -91,10 +91,10 @@ pub(super) async fn parts(
     };
     let oldest = backlog.oldest_pending.map_or_else(|| "none".into(), |oldest| time(oldest, now)["ago"].clone());
     let tiles = [
-        tile("Pending", backlog.pending.to_string(), list("pending"), false),
-        tile("Oldest pending", oldest, None, false),
-        tile("Failed", backlog.failed.to_string(), list("failed"), backlog.failed.least > 0),
-        tile(&format!("Succeeded, last {}", range.name()), chart["succeeded"].clone(), list("succeeded"), false),
+        tile("Pending", backlog.pending.to_string(), list("pending")),
+        tile("Oldest pending", oldest, None),
+        tile("Failed", backlog.failed.to_string(), list("failed")),
+        tile(&format!("Succeeded, last {}", range.name()), chart["succeeded"].clone(), list("succeeded")),
     ];
     let (mut facts, mut repair) = (Vec::new(), Value::Null);
     if let Some(receiver) = &receiver {

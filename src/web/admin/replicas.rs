@@ -74,7 +74,7 @@ fn card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
     let (roots, children): (Vec<_>, Vec<_>) =
         replica.actors.iter().partition(|actor| actor.name == ChildId::Supervisor.kind());
     let branch = |channel: Option<&str>, idle: Option<&str>| {
-        let actors = children.iter().filter(|actor| position(actor).0 == channel);
+        let actors = children.iter().filter(|actor| actor.position().0 == channel);
         let actors: Value = actors.map(|actor| node(actor, is_silent, now)).collect();
         json!({ "channel": channel, "idle": idle, "actors": actors })
     };
@@ -95,11 +95,6 @@ fn card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
     })
 }
 
-/// An actor's channel, and its name within the channel.
-fn position(actor: &ActorReport) -> (Option<&str>, &str) {
-    actor.name.rsplit_once('/').map_or((None, actor.name.as_str()), |(channel, name)| (Some(channel), name))
-}
-
 fn node(actor: &ActorReport, is_stale: bool, now: DateTime<Utc>) -> Value {
     let mark = if is_stale {
         "cancelled"
@@ -113,7 +108,7 @@ fn node(actor: &ActorReport, is_stale: bool, now: DateTime<Utc>) -> Value {
         "succeeded"
     };
     json!({
-        "name": position(actor).1,
+        "name": actor.position().1,
         "mark": mark,
         "state": actor.state.replace('_', " "),
         "in_flight": actor.in_flight,
@@ -121,7 +116,7 @@ fn node(actor: &ActorReport, is_stale: bool, now: DateTime<Utc>) -> Value {
     })
 }
 
-pub(super) fn actor_state(state: ActorState) -> Value {
+fn actor_state(state: ActorState) -> Value {
     let mark = if state == ActorState::Running { "succeeded" } else { "failed" };
     json!({ "word": state.as_str().replace('_', " "), "mark": mark })
 }

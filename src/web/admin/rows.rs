@@ -11,7 +11,9 @@ use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
 use crate::channels::{receivers_of, topics};
-use crate::queue::inspect::messages::{error_in_words, when};
+use crate::model::diagnosis::{Diagnosis, Party, Severity};
+use crate::queue::inspect::messages::when;
+use crate::queue::inspect::trouble::single::diagnose;
 use crate::queue::{DeliveryRow, ShortId};
 
 pub(super) async fn rows(
@@ -23,6 +25,7 @@ pub(super) async fn rows(
     let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
     let owners: Vec<(&str, &str)> = rows.iter().map(|row| (row.channel.as_str(), row.owner.as_str())).collect();
     let mut topics = topics(connection, &ids).await?;
+    let diagnoses = diagnose(connection, &ids).await?;
     let names = Names::read(connection, &owners).await;
     let shown = |row: &DeliveryRow| {
         let (id, topic) = (row.id.to_string(), topics.remove(&row.id).unwrap_or_default());
@@ -31,26 +34,36 @@ pub(super) async fn rows(
         let is_mail = receivers_of(&row.channel).is_some_and(|receivers| receivers.tests_addresses());
         let destination = if is_mail { name.and(address) } else { Some(row.destination.as_str()) };
         let (since, is_pending) = (time(row.status_since, now), row.status == Status::Pending.as_str());
+        let diagnosis = diagnoses.get(&row.id);
+        let has_reason = |one: &&Diagnosis| one.is_trouble() || row.last_error.is_some() || one.label == "cancelled";
         json!({
             "id": id,
             "short": ShortId::shown(row.id),
             "reference": row.reference().map(|reference| visit.shown(reference)),
             "topic": visit.shown(topic.event_type.as_deref().unwrap_or(&row.channel)),
             "channel": row.channel,
-            "mark": match row.last_error {
-                Some(_) if is_pending && row.attempts > 0 => "retrying",
-                _ if row.not_sent().is_some() => "not sent",
-                _ => row.status.as_str(),
-            },
+            "mark": diagnosis.map_or(row.status.as_str(), |diagnosis| mark(row, diagnosis)),
+            "label": diagnosis.map_or(row.status.as_str(), |diagnosis| diagnosis.label),
             "when": if is_pending { when(row, now).into() } else { since["ago"].clone() },
             "since": since,
             "attempts": row.attempts,
             "error": row.last_error,
-            "meaning": row.last_error.as_deref().map(error_in_words),
+            "why": diagnosis.filter(has_reason).map(|diagnosis| visit.shown(&diagnosis.sentence)),
             "receiver": visit.shown(name.or(address).unwrap_or(&row.owner)),
             "of_receiver": visit.of_receiver(&row.owner),
             "destination": destination.map(|destination| visit.shown(destination)),
         })
     };
     Ok(rows.iter().map(shown).collect())
+}
+
+/// The style of a delivery's label. Only trouble has a warning colour, and a bounce has none.
+fn mark<'a>(row: &'a DeliveryRow, diagnosis: &Diagnosis) -> &'a str {
+    match (row.status.as_str(), diagnosis.party) {
+        ("pending", _) if matches!(diagnosis.label, "held" | "paused") => "held",
+        ("pending", _) if diagnosis.severity < Severity::Notice => "retrying",
+        ("failed", Party::Person) => "cancelled",
+        _ if row.not_sent().is_some() => "cancelled",
+        (status, _) => status,
+    }
 }

@@ -20,7 +20,7 @@ macro_rules! admin_file {
     };
 }
 
-const TEMPLATES: [(&str, &str); 28] = [
+const TEMPLATES: [(&str, &str); 29] = [
     ("frame", admin_file!("frame.html.hbs")),
     ("time", admin_file!("time.html.hbs")),
     ("token", admin_file!("token.html.hbs")),
@@ -30,6 +30,7 @@ const TEMPLATES: [(&str, &str); 28] = [
     ("receivers", admin_file!("receivers.html.hbs")),
     ("overview", admin_file!("overview.html.hbs")),
     ("wrong_now", admin_file!("wrong_now.html.hbs")),
+    ("ordinary", admin_file!("ordinary.html.hbs")),
     ("wrong_rows", admin_file!("wrong_rows.html.hbs")),
     ("replicas", admin_file!("replicas.html.hbs")),
     ("actor", admin_file!("actor.html.hbs")),
@@ -160,8 +161,8 @@ pub(super) fn upcoming(at: DateTime<Utc>, now: DateTime<Utc>) -> Value {
 }
 
 /// One figure for the template `tiles`. `path` leads to the things that it counts.
-pub(super) fn tile(name: &str, value: impl Serialize, path: Option<String>, is_bad: bool) -> Value {
-    json!({ "name": name, "value": value, "path": path, "bad": is_bad })
+pub(super) fn tile(name: &str, value: impl Serialize, path: Option<String>) -> Value {
+    json!({ "name": name, "value": value, "path": path })
 }
 
 /// One line for the template `facts`.
@@ -176,7 +177,7 @@ pub(super) fn timed_fact(name: &str, at: DateTime<Utc>, now: DateTime<Utc>) -> V
 /// Serves the style, the script and the icon, which change only with a release.
 pub(super) async fn asset(Path(name): Path<String>) -> Response {
     let (kind, content) = match name.as_str() {
-        "admin.css" => ("text/css; charset=utf-8", admin_file!("admin.css")),
+        "admin.css" => ("text/css; charset=utf-8", concat!(admin_file!("admin.css"), admin_file!("overview.css"))),
         "admin.js" => ("text/javascript; charset=utf-8", admin_file!("admin.js")),
         "icon.svg" => ("image/svg+xml", admin_file!("icon.svg")),
         _ => return (StatusCode::NOT_FOUND, "not found\n").into_response(),

@@ -13,17 +13,16 @@ async fn with_endpoints(count: u32) -> Page {
     page
 }
 
-/// The rows of each table of problems: the name, then the numbers of waiting and failed deliveries.
+/// The incidents of each table: the name, then the count of each reason.
 fn tables(page: &str) -> Vec<Vec<String>> {
-    let row = |row: &str| {
-        let count = |label: &str| {
-            let cell = between(row, &format!("data-label=\"{label}\">"), "</td>");
-            if cell.starts_with("<a") { between(cell, "\">", "<").to_owned() } else { "0".to_owned() }
-        };
-        format!("{} {} {}", between(between(row, "<a ", "/a>"), "\">", "<"), count("Waiting"), count("Failed"))
+    let incident = |body: &str| {
+        let labels = body.split("aria-label=\"").skip(1).map(|rest| rest.split('"').next().unwrap());
+        let counts: Vec<_> = labels.filter(|label| label.starts_with(|first: char| first.is_ascii_digit())).collect();
+        format!("{}: {}", between(between(body, "<a ", "/a>"), "\">", "<"), counts.join(", "))
     };
-    let rows = |table| between(table, "<tbody>", "</tbody>").split("<tr>").skip(1).map(row).collect();
-    page.split("<table class=\"wrong\">").skip(1).map(rows).collect()
+    let incidents =
+        |table: &str| table.split("</table>").next().unwrap().split("<tbody>").skip(1).map(incident).collect();
+    page.split("<table class=\"wrong\">").skip(1).map(incidents).collect()
 }
 
 #[tokio::test]
@@ -43,19 +42,30 @@ async fn each_receiver_has_one_row_and_old_failures_are_folded_unless_they_block
     page.sql("select postrider.send_webhook('shop-9', 'order.shipped', '1') from generate_series(1, 2)").await;
 
     let overview = page.get("").await;
-    let current = ["shop-4 2 4", "shop-3 0 1", "shop-9 0 1", "shop-2 0 30", "shop-1 0 3", "shop-5 50 0"];
-    let mut found = tables(&overview);
-    // These two are equally urgent.
-    found[0][1..3].sort();
-    assert_eq!(found, [&current[..], &["shop-1 0 40"]]);
-    shows(&overview, &["Failed, last 24 hours</span><strong>38<", "<code>timeout</code>", "2 blocked"], &[]);
+    let current = ["shop-9: 1 failed", "shop-4: 2 waiting, 4 failed", "shop-3: 1 failed"];
+    let earlier = ["shop-2: 20 failed, 10 failed", "shop-1: 3 failed"];
+    assert_eq!(
+        tables(&overview),
+        [&[&current[..], &earlier].concat()[..], &["shop-5: 50 waiting"], &["shop-1: 40 failed"]]
+    );
+    shows(&overview, &["The endpoint did not answer in time.", "2 more are blocked"], &[]);
     let id = page.sql("select id from postrider.webhook_endpoints where owner = 'shop-1'").await.remove(0);
     let own = page.get(&format!("/channels/webhook?owner={id}")).await;
-    assert_eq!(tables(&own), [["shop-1 0 3"], ["shop-1 0 40"]]);
+    assert_eq!(tables(&own), [["shop-1: 3 failed"], ["shop-1: 40 failed"]]);
     // Each button retries the failures that its row counts.
     for (button, count) in own.split("href=\"/admin/confirm").skip(1).zip([3, 40]) {
         let query = super::unescaped(button.split('"').next().unwrap());
         shows(&page.get(&format!("/confirm{query}")).await, &[&format!("Retry {count} deliveries?")], &[]);
+    }
+    // So does each command of `summary`.
+    let summary = page.run(&["deliveries", "summary"]).await.ok();
+    let commands: Vec<_> =
+        summary.lines().filter(|line| line.contains("retry --channel webhook --owner shop-1 ")).collect();
+    assert_eq!(commands.len(), 2, "{summary}");
+    for (command, count) in commands.into_iter().zip(["3 ", "40 "]) {
+        let words: Vec<_> = between(command, "postrider ", " --database-url").split(' ').chain(["--dry-run"]).collect();
+        let planned = page.run(&words).await;
+        assert!(format!("{}{}", planned.stdout, planned.stderr).contains(&format!("{count}deliveries")), "{planned:?}");
     }
 }
 
@@ -65,14 +75,13 @@ async fn receivers_that_share_an_error_keep_their_rows_until_they_are_many() {
     for shop in 1..=8 {
         page.trouble(&format!("shop-{shop}"), shop, "503", None).await;
     }
-    let rows: Vec<String> = (1..=8).rev().map(|shop| format!("shop-{shop} {shop} 0")).collect();
-    assert_eq!(tables(&page.get("").await), [&rows[..6], &rows[6..]]);
+    let rows: Vec<String> = (1..=8).rev().map(|shop| format!("shop-{shop}: {shop} waiting")).collect();
+    assert_eq!(tables(&page.get("").await), [&rows[..5], &rows[5..]]);
     for shop in 10..=30 {
         page.trouble(&format!("shop-{shop}"), 1, "503", None).await;
     }
     let overview = page.get("").await;
-    assert_eq!(tables(&overview), [["webhook 57 0"]]);
-    shows(&overview, &["29 receivers"], &[]);
+    assert_eq!(tables(&overview), [["29 customers: 57 waiting"]]);
 }
 
 #[tokio::test]
@@ -87,10 +96,64 @@ async fn a_button_retries_only_the_failures_of_its_row_beside_errors_that_many_s
     .await;
     let mut counts = Vec::new();
     for row in page.get("").await.split("<tr>").filter(|row| row.contains("act=retry-all")) {
-        let count = between(between(row, "data-label=\"Failed\">", "</td>"), "\">", "<");
+        let count = between(row, "aria-label=\"", " failed");
         let asked = page.get(&format!("/confirm{}", super::unescaped(between(row, "/admin/confirm", "\"")))).await;
         shows(&asked, &[&format!("Retry {count} deliveries?")], &[]);
         counts.push(count.to_owned());
     }
     assert_eq!(counts, ["40", "31", "7", "2"]);
+}
+
+/// Records `count` mails to as many people, which no sender takes, with the end of their last attempt.
+async fn mail(page: &Page, count: u32, status: &str, attempt: &str) {
+    page.sql(&format!(
+        "select postrider.send_mail(array[gen_random_uuid() || '@rcpt.example'], 'Reset', 'Text', delay => '50 minutes')
+           from generate_series(1, {count});
+         update postrider.deliveries
+            set status = '{status}', last_error = split_part('{attempt}', ' ', 3), attempt = ('{attempt}' not like 'deferred%')::integer,
+                history = array[concat_ws(' ', 1, (extract(epoch from now()) * 1000)::bigint - 60000, 5, '{attempt}')]
+          where channel = 'email' and status = 'pending' and last_error is null"
+    ))
+    .await;
+}
+
+#[tokio::test]
+async fn a_refused_login_is_critical_and_stands_above_a_customer_until_mail_gets_out() {
+    let page = with_endpoints(1).await;
+    mail(&page, 7, "failed", "failed a 550").await;
+    let overview = page.get("").await;
+    assert_eq!(tables(&overview), [["7 people: 7 failed"]]);
+    shows(
+        &overview,
+        &["headline notice\">Resets and logouts are getting out.", "Nothing is wrong now", "bounced"],
+        &["retry-all"],
+    );
+
+    page.trouble("shop-1", 300, "503", None).await;
+    mail(&page, 2, "pending", "retried a 535 smtp_login").await;
+    mail(&page, 30, "pending", "deferred a 535 smtp_login").await;
+    let overview = page.get("").await;
+    assert_eq!(tables(&overview), [["The mail relay: 32 waiting"], ["shop-1: 300 waiting"], ["7 people: 7 failed"]]);
+    let words = [
+        "critical\">Resets and other e-mails are not getting out. Logouts are",
+        "The mail relay refuses the login (535).",
+    ];
+    shows(&overview, &words, &["receivers<"]);
+
+    page.sql("select postrider.send_mail(array['ada@rcpt.example'], 'Reset', 'Text')").await;
+    let is_better = async || page.get("").await.contains("warning\">Some resets or other e-mails are not getting out.");
+    support::eventually(support::program::PATIENCE, "a mail gets out", is_better).await;
+}
+
+#[tokio::test]
+async fn recent_failures_are_counted_beside_more_old_ones_than_are_read() {
+    let page = Page::start().await;
+    page.sql(
+        "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status, last_error, status_since)
+         select gen_random_uuid(), gen_random_uuid(), 'other', 'shop', 'd', '{}', 'failed', '404',
+                now() - case when n > 10010 then interval '0' else '3 days' end
+           from generate_series(1, 10013) n",
+    )
+    .await;
+    assert_eq!(tables(&page.get("").await), [["shop: 3 failed"], ["shop: 10,000+ failed"]]);
 }
