@@ -1,4 +1,4 @@
-//! Keeps each channel's scheduler, and gives it the time.
+//! Keeps each channel's scheduler, and passes the current time to it, because a scheduler reads no clock.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};

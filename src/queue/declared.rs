@@ -1,5 +1,5 @@
-//! Channels as the processes that serve them declare them: maximum age and error kinds. An operator's command may run
-//! without the program that knows a channel, so each start writes this to the database.
+//! Stores each channel's maximum age and error kinds in the database. An operator's command may run without the program that
+//! defines a channel, so each process writes these values for its channels when it starts.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;

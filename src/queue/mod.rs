@@ -2,10 +2,10 @@
 //! [`PgQueue`]. Each folder has one kind of operation, each file one operation with its SQL. `README.md` here names the
 //! concepts. Functions that serve only the admin page and the command line are hidden from this documentation.
 //!
-//! Locks are taken in one order everywhere: first the delivery's row, then its key's row in `delivery_orderings`. Only
-//! [`Recorder::record`](crate::Recorder::record) waits for a key's row. All other code locks it with SKIP LOCKED,
-//! because the host that records may hold it for as long as its transaction is open. Only [`relocate`] and cleanup
-//! wait for such a host, half a second at a time.
+//! Locks are taken in one order everywhere: first the delivery's row, then its key's row in `delivery_orderings`. A host that
+//! records holds the key's row for as long as its transaction is open. So only [`Recorder::record`](crate::Recorder::record) simply
+//! waits for that row. [`relocate`], cleanup and the repair of keys wait half a second at a time, and all other code locks the row
+//! with SKIP LOCKED.
 //!
 //! If a host records to a key and then operates on that key's deliveries in the same transaction, it takes the locks in
 //! the opposite order. PostgreSQL may then end that transaction to resolve a deadlock, as with any rows.

@@ -1,5 +1,5 @@
-//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions. `claim.sql` and `go_on.sql`
-//! spell them out, and a test compares the two.
+//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions. `claim.sql` and `go_on.sql` contain
+//! copies of the rules, and a test compares the copies with these pieces.
 
 /// The condition of the index `deliveries_ready` for a delivery `d`: it is pending and waits behind no other. With an
 /// owner, it selects that owner's part of the index, which is in the order of `ready_at`.

@@ -1,5 +1,5 @@
-//! Watches for problems twice a minute: publishes them as metrics, and logs when a receiver turns bad and when it recovers.
-//! After a failed attempt it looks more often, until the receiver is logged.
+//! Watches for problems twice a minute: publishes them as metrics, and logs when a receiver begins to fail and when it recovers.
+//! After a failed attempt, the process checks more often for a short time, unless that receiver is already logged as failing.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,5 @@
-//! Lets a channel's claims bring the settings of receivers along, which saves its attempts a statement.
+//! Lets a channel's claim also return the settings of each delivery's receiver, so that the attempt needs no statement to read
+//! them.
 
 use std::time::Duration;
 

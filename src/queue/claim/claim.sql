@@ -5,9 +5,9 @@
 --
 -- The words in braces become true or false, so that PostgreSQL leaves the unused branches out of its plan.
 -- longest_due: $6, $7: the slots, and the cursor
--- shares: $8 to $11: the shares of owners, as columns   $16: the slots of all, if they are fewer than the shares
+-- shares: $8 to $11: the shares of owners, as columns   $16: the total of slots, if it is less than the sum of the shares
 -- listed: $13: deliveries that were chosen one by one, because their owners are held or paused
--- for_people: $14: the bytes above which a body is large   $15: a large one may begin
+-- for_people: $14: the bytes above which a body is large   $15: a large delivery may begin
 -- The channel can also give an expression for the `receiver`: see `Reads::bring_with_claims`.
 with channel as materialized (
     select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,

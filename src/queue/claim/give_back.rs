@@ -1,8 +1,9 @@
-//! Gives back leases whose attempt never began. If that fails, the channel's next claim does it first, because an
-//! ordering key would otherwise wait for the whole lease.
+//! Gives back leases whose attempt never began. Otherwise the delivery's ordering key would wait until the lease runs out. If
+//! giving back fails, the channel's next claim tries again before it claims anything.
 //!
-//! A claim or a handover may also commit while its answer is lost, as in a switchover. So the process chooses a *mark* for
-//! each such statement, which all its tokens begin with, and the next claim gives back the leases with that mark.
+//! A claim or a handover may also commit while its answer is lost, as in a switchover. The process then holds leases whose claim
+//! tokens it does not know. So before each such statement it chooses a *mark*: random bytes that begin every token of that
+//! statement. If the answer is lost, the next claim gives back the leases with that mark.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,6 +1,6 @@
-//! Claims the due deliveries of a channel for its senders. It runs the statements that the channel's
-//! [`Scheduler`] plans. Before that, it returns leases that are owed, asks the channel's rate, and unblocks the ordering keys that
-//! could not be unblocked earlier.
+//! Claims the due deliveries of a channel for its senders. A claim runs the statements that the channel's [`Scheduler`] plans.
+//! Before those, the claim gives back unused leases, asks how many attempts the channel's rate limit allows, and unblocks the
+//! ordering keys that could not be unblocked earlier.
 
 mod brought;
 pub(super) mod claimed_row;

@@ -1,4 +1,4 @@
-//! Promises hosts that this process looks for a busy channel's deliveries by itself, so that they need not notify.
+//! Writes to a busy channel's row that this process polls for new deliveries, so that hosts need not send `NOTIFY`.
 
 use postrider_actors::{ChannelName, QueueError};
 

@@ -1,4 +1,4 @@
-//! Tells a running attempt when its delivery expires, and renews its lease if it takes longer than usual.
+//! Tells a running attempt when its delivery expires, and renews the lease if the attempt takes longer than usual.
 
 use std::time::Duration;
 

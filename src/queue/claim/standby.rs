@@ -1,13 +1,13 @@
 //! Waits for a synchronous standby, once for all calls of this process.
 //!
-//! Postrider's own commits do not wait for a standby. If they did, each would keep its connection for as long as the
-//! standby is away, even after its caller has given up. Instead, one connection commits an empty message after a claim
-//! and before its sends. The server confirms this commit only when the standby has everything that was written before:
-//! the deliveries that were claimed, the claim itself, and the outcomes that let it take the next delivery of a key.
-//! Outcomes need not wait. If a failover loses one, the attempt is made again.
+//! A commit that waits for a standby keeps its connection for as long as the standby is away, even after the caller has given up.
+//! So Postrider's own commits do not wait. Instead, one connection commits an empty message between a claim and the sends of the
+//! claimed deliveries. The server confirms this commit only when the standby has everything that was written before: the deliveries
+//! that were claimed, the claim itself, and the outcomes that let the claim take the next delivery of a key. Outcomes need not
+//! wait. If a failover loses one, the attempt is made again.
 //!
-//! After a failover, the new primary would confirm the commit, but it may never have received the claim. So the claim
-//! and the confirmation each name their server by the time of its start, and the two must agree.
+//! After a failover, the new primary would confirm the commit, but it may never have received the claim. So the claim and the
+//! confirming commit each return their server's start time, and the two times must be equal.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

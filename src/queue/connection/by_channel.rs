@@ -1,8 +1,8 @@
-//! Keeps connections for the claims and recordings of each channel.
+//! Keeps connections on which each channel claims deliveries and records outcomes.
 //!
-//! A pool tests a connection before it lends it and after it has it back. These are two round trips for each statement,
-//! and a busy channel runs hundreds of statements a second. A connection that is kept here is tested only after it has
-//! been idle. It also keeps the plans of the few statements that it is for.
+//! A pool tests a connection twice: before lending it, and when it comes back. That costs two round trips for each statement, and a
+//! busy channel runs hundreds of statements a second. So each channel keeps its own connections, which are tested only after they
+//! have been idle. Such a connection also keeps the plans of the few statements that it runs.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};

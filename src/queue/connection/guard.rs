@@ -1,8 +1,8 @@
 //! Lends a connection for one call to the database.
 //!
-//! If a process gives up a call, the server does not notice at once, and a commit that waits for a disk or a standby
-//! never notices. A process that opened another connection after each such call would use up all connections of the
-//! server. So a connection keeps its place until the server has ended its call, for up to a minute.
+//! If a process gives up a call, the server does not notice at once, and a commit that waits for a disk or a standby never notices.
+//! A process that opened another connection after each such call would use up all connections of the server. So the connection of
+//! such a call still counts as in use, and is not replaced, until the server has ended the call or a minute has passed.
 
 use std::sync::Arc;
 use std::time::Duration;

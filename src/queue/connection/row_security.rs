@@ -1,4 +1,5 @@
-//! Tells rows that are gone from rows that row security hides. No delivery may end, and no account be deleted, for a hidden one.
+//! Checks whether row security hides rows from this role. A hidden row looks like a deleted row, but must not cause a delivery to
+//! end or an account to be deleted.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! The attempts of the last week for charts. Replicas add theirs twice a minute, in periods of five minutes.
+//! Counts of the last week's attempts, for charts. Each count covers five minutes, and each replica adds its attempts twice a
+//! minute.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Explains in words why a delivery is where it is.
+//! Explains in words why a delivery is in its present state.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::{ChannelPolicy, DeliveryId, Reason, Status};

@@ -1,4 +1,4 @@
-//! The acts of operators, and their words.
+//! Lists the recorded acts of operators, and describes each act in words.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
 //! Records the acts of operators.
 //!
-//! An act on many deliveries commits in batches, and each batch must be recorded in its own transaction. One row that all
-//! batches update would grow to megabytes, and could deadlock with a host that erases a person. So each batch adds a row. The
-//! rows of one entry in the history have consecutive ids, and name the first of them in the field `act`.
+//! An act on many deliveries commits in batches, and each batch must be recorded in the transaction that commits it. One row that
+//! all batches update would grow to megabytes, and could deadlock with a host that erases a person. So each batch adds a row. The
+//! rows that form one entry in the history have consecutive ids, and each row names the entry's first row in the field `act`.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};

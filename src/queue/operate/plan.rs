@@ -1,7 +1,7 @@
 //! The plan of a bulk retry or cancel, and its result. The admin page, the API and the command line share both.
 //!
-//! A plan lists the ids of its deliveries. Filters could not bound it: a delivery can come to match them later, or commit
-//! late with an older id and time.
+//! A filter cannot fix which deliveries a plan covers: a delivery may begin to match the filter later, or commit late with an older
+//! id and time. So a plan lists the ids of its deliveries.
 
 use std::collections::HashSet;
 use std::fmt;

@@ -1,8 +1,8 @@
-//! Completes the ends of ordered deliveries that found their key, or the next delivery, locked.
+//! Updates an ordering key later if another session had locked the key's row, or its next delivery, when a delivery ended.
 //!
-//! Each such end is a row in `delivery_releases`, and counts as unfinished until the key's row is free. Hosts whose
-//! transactions overlap never leave it free. So claims let such a key advance without its lock, and cleanup queues for
-//! the lock now and then.
+//! Such a *postponed end* is a row in `delivery_releases`. The key's row counts the ended delivery as unfinished until Postrider
+//! can lock that row. If the transactions of hosts overlap, the row may never be free. So claims make the key's next delivery
+//! claimable without the lock, and cleanup waits briefly for the lock now and then, to correct the count.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! Counts ordering keys anew whose rows disagree with their deliveries, and lets them go on.
+//! Repairs ordering keys whose rows disagree with their deliveries: recounts the deliveries, and makes the first one claimable.
 
 use serde_json::json;
 use sqlx::{Connection, PgConnection};

@@ -1,4 +1,4 @@
--- Follows `with written as (outcome.sql),` and lets the ordering keys go on. write.rs explains the handover.
+-- Follows `with written as (outcome.sql),` and unblocks the next delivery of each ordering key. write.rs explains the handover.
 --
 -- $10: the channel   $11: the lease of successors, or null for no handover   $12: attempts are counted over all replicas
 -- $13: owners that get no handover   $14: the mark of new tokens

@@ -1,5 +1,5 @@
-//! Records outcomes after attempts have ended. Those without an effect share one statement, and each with an effect has
-//! a transaction of its own.
+//! Records outcomes after attempts have ended. An outcome with an *effect*, a channel's own writes, has a transaction of its own.
+//! The other outcomes share one statement.
 //!
 //! If another session has locked a delivery's row, its outcome waits 100 ms at most and is then recorded later: see
 //! [`locked`].

@@ -1,14 +1,15 @@
 //! Runs `outcome.sql`, which writes outcomes. Each is written only if its claim token still holds the row.
 //!
-//! If an outcome has an ordering key, `go_on.sql` extends the statement. It lets the key's next delivery go one of three ways:
+//! If an outcome has an ordering key, `go_on.sql` extends the statement. The key's next delivery then takes one of three ways:
 //!
-//! - It is **handed over**: claimed here, for the slot of the delivery before it. This needs a claimer that asks for it,
-//!   and an owner that is not paced and has no other delivery that waits for a slot.
+//! - It is **handed over**: this statement claims it, for the slot of the delivery that has ended. The claimer must ask for the
+//!   handover. The owner must not be paced (held, paused or slowed down), and must have no other delivery that waits for a slot.
 //! - It becomes **claimable**, for the next claim.
 //! - It is left to a claim, if it was committed or changed after this statement began.
 //!
-//! A host that has locked the key holds none of this up, because it can only add deliveries behind those that are
-//! committed. The end is then [`postponed`](crate::queue::ordering::postponed): the key's row counts it later.
+//! The statement does not wait for a host that has locked the key, because the host can only add deliveries behind the committed
+//! ones. Only the update of the key's row is [`postponed`](crate::queue::ordering::postponed): the row counts the ended delivery
+//! later.
 //!
 //! The commit waits for the disk, so an outcome is durable before the next delivery of its key is sent.
 

@@ -1,7 +1,7 @@
 //! Bounds the backlog of an owner that keeps its own deliveries waiting, by a hold or a rate that no operator chose.
 //!
-//! Only a claim expires a delivery, and such an owner has few claims or none. So cleanup cancels what has waited for as long
-//! as failures are kept. An operator's hold has no such limit.
+//! A delivery expires only when it is claimed, and few or none of such an owner's deliveries are claimed. So cleanup cancels the
+//! deliveries that have waited for as long as failed deliveries are kept. An operator's hold has no such limit.
 
 use std::time::Duration;
 

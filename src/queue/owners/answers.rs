@@ -1,4 +1,4 @@
-//! Applies a receiver's answers to all deliveries that wait for its owner. This runs after outcomes are recorded.
+//! Applies a receiver's answers to all waiting deliveries of the same owner. This runs after outcomes are recorded.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;

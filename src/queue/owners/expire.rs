@@ -1,5 +1,5 @@
-//! Fails deliveries that are past MAX_AGE and wait for an owner whose hold is probed. The probes
-//! would take for ever to reach them.
+//! Fails a held owner's deliveries that are past MAX_AGE, if the hold lets *probes* through: single attempts that test the
+//! receiver. Probes are too rare to reach each of these deliveries, so the deliveries fail here without a send.
 
 use std::time::Duration;
 

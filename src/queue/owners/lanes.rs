@@ -1,4 +1,4 @@
-//! Reads and writes lanes: the rows that keep an owner's pace for all replicas.
+//! Reads and writes lanes: the rows that tell all replicas how fast an owner's attempts may begin.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;

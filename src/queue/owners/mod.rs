@@ -1,4 +1,5 @@
-//! The statements about owners: searches, lanes and holds. The [`scheduler`](super::scheduler) decides what they mean.
+//! The statements about owners: searches, lanes and holds. The [`scheduler`](super::scheduler) decides what to do with their
+//! results.
 //!
 //! Claims only read `delivery_holds` and skip locked lanes, so no claim ever waits for an operator.
 

@@ -1,4 +1,4 @@
-//! Chooses the deliveries that go although their owner is paused, or has a dead destination.
+//! Chooses the deliveries that are still attempted while their owner is paused, or while one of the owner's destinations is down.
 
 use std::time::Duration;
 

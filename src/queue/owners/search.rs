@@ -1,7 +1,7 @@
 //! Finds the owners that have due deliveries. Each search reads a bounded number of rows and writes none.
 //!
-//! The [`newest`] due deliveries usually are all that there are. Beside a backlog they are not, and then a [`sweep`] steps
-//! from owner to owner, at a cost that does not depend on the backlog's size.
+//! [`newest`] reads only the newest due deliveries, which usually are all the due deliveries. A backlog can hide other owners from
+//! that search. A [`sweep`] then steps from owner to owner, at a cost that does not depend on the backlog's size.
 
 use chrono::{DateTime, Utc};
 use postrider_actors::ChannelName;

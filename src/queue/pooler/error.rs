@@ -1,4 +1,4 @@
-//! The errors of the check for a session of one's own.
+//! The errors of the check that a connection has its own session.
 
 use std::time::Duration;
 

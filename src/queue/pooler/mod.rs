@@ -9,10 +9,10 @@
 //! The check uses two connections. The first one marks its backend.
 //! - A pool with one backend, or one that lends the last returned backend first, lends the marked backend to the second
 //!   connection while it is idle. The second connection then sees the mark.
-//! - A pool that lends its backends in turn gives the first connection another backend. Other clients cannot hide this
-//!   by their rhythm, because the check queries its two connections in a changing rhythm.
-//! - A pool under load also gives the first connection another backend, all the more while the second one holds a
-//!   backend in a transaction.
+//! - A pool that lends its backends in turn gives the first connection another backend. Regular queries of other clients could hide
+//!   this, so the check queries its two connections in a changing pattern.
+//! - A pool under load also gives the first connection another backend, especially while the second connection holds a backend in a
+//!   transaction.
 //!
 //! Response times do not count, so load never makes a session look shared.
 

@@ -1,7 +1,7 @@
-//! Turns a refusal into an error of sqlx, for the calls that return those.
+//! Turns a refusal into a `sqlx::Error`, for the calls that return that type.
 //!
-//! Hosts downcast such an error to `PgDatabaseError`, which only an answer of the server can make. So the server raises the
-//! refusal again, under a savepoint.
+//! Hosts downcast such an error to `PgDatabaseError`, and sqlx builds that type only from a server's answer. So this module has the
+//! server raise the refusal again, under a savepoint that keeps the host's transaction usable.
 
 use postrider_actors::DeliveryId;
 use sqlx::{AssertSqlSafe, PgConnection};

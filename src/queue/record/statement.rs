@@ -1,7 +1,7 @@
 //! A call of a recording function that any driver can run, and whose refusal does not abort the transaction.
 //!
-//! The call runs inside `postrider.try_call`. All arguments travel in one JSON object, because drivers agree only on text,
-//! and because PostgreSQL copies the whole array of `try_call` for each mention of it.
+//! The call runs inside `postrider.try_call`. Text is the only type that all drivers pass alike, and PostgreSQL copies the whole
+//! parameter array of `try_call` each time a statement refers to the array. So all arguments are passed as one JSON object.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};

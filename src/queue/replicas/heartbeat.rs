@@ -1,4 +1,4 @@
-//! Keeps this process in the list of replicas, and reads there which channels it must not claim.
+//! Keeps this process in the list of replicas, and learns from that list which channels the process must not claim.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,5 @@
-//! Decides how much an owner's lane allows now, and when to ask it again. Times are relative to the database's clock.
+//! Decides how many attempts an owner's lane allows now, and when to ask the lane again. Times are relative to the database's
+//! clock.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! Decides which deliveries of a channel go next. A [`Scheduler`] holds all that this process knows of one channel. It reads no
 //! clock and runs no SQL, so a seeded simulation can drive it.
 //!
-//! A claim repeats three steps: the scheduler [plans](Scheduler::plan) a statement, the caller runs it, and
-//! [reports](Scheduler::report) its result. Everything here may be lost: a search of everything finds the deliveries again.
+//! A claim repeats three steps: the scheduler [plans](Scheduler::plan) a statement, the caller runs the statement, and the caller
+//! [reports](Scheduler::report) the result. Losing the scheduler's state loses no delivery, because a full search finds the
+//! deliveries again.
 
 mod attention;
 mod lane;

@@ -1,12 +1,13 @@
-//! Learns from a receiver's answers when to spare it.
+//! Learns from a receiver's answers when to send less to that receiver.
 //!
-//! After many failures in a row, its owner is paused and gets one probe a second. If the answers may have been about the
-//! messages, only its retries are paused. Each process counts for itself, so a healthy receiver costs no statement. The pause is
-//! in the owner's lane, for all replicas. It lasts until the receiver deals with a message, or an operator makes the owner's
-//! deliveries due.
+//! After many failures in a row, the owner is paused and gets one *probe* a second: an attempt that tests the receiver. If the
+//! failures may be the fault of the individual messages, only the owner's retries are paused. Each process counts failures in
+//! memory, so a healthy receiver costs no statement. The pause is stored in the owner's lane, so it applies to all replicas. The
+//! pause lasts until the receiver accepts a message or refuses one for good, or until an operator makes the owner's deliveries due.
 //!
-//! All this is learned at a destination. If one is down and the owner has deliveries to another, such as a corrected URL, the
-//! first one counts as *dead*. It gets one probe at a time, and its answers say nothing about the owner.
+//! Each answer comes from one destination, and an owner may also have deliveries to another, such as a corrected URL. In that case
+//! a destination that is down counts as *dead*. A dead destination gets one probe at a time, and its failures do not count against
+//! the owner.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
 //! The search for deliveries. Lists, counts and operations on many deliveries all use it.
 //!
-//! Lists are sorted by id, the newest first. An id never changes, so a cursor neither skips nor repeats a delivery whose
-//! status changes. A page takes a few steps down the ids. Each step asks one [`Way`] how far down it can get with a
-//! bounded number of reads, and then finds all matches down to there in one statement.
+//! Lists are sorted by id, the newest first. An id never changes, so a cursor neither skips nor repeats a delivery whose status
+//! changes. A page is read in a few steps, each over a lower range of ids. A step asks one [`Way`] of walking the ids for the
+//! lowest id that a bounded number of reads can reach. One statement then finds all matches down to that id.
 
 mod ids;
 mod statement;

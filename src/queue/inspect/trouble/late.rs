@@ -1,4 +1,4 @@
-//! Counts the deliveries that have been due for too long, and finds what keeps them from their attempts.
+//! Counts the deliveries that have been due for too long, and finds out why they are not attempted.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,6 @@
-//! The one rule that says which trouble a pending delivery is in. The statements that count deliveries and the one that reads a
-//! single delivery all contain it, so each delivery is counted once, and under the reason that its own row shows.
+//! The one rule that says which trouble a pending delivery is in. The statements that count deliveries and the statement that reads
+//! a single delivery all contain this rule. So each delivery is counted once, under the same reason that is shown for that delivery
+//! alone.
 
 use sqlx::postgres::{PgArguments, PgRow};
 use sqlx::query::QueryAs;

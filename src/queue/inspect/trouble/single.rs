@@ -1,4 +1,4 @@
-//! Reads the reason of single deliveries, by the rule that also counts them.
+//! Reads why single deliveries are in trouble, by the same rule that the counts use.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,6 @@
-//! Checks order, progress and the comparison with the plain rule (guarantees 4, 7 and 10) in seeded worlds with many owners.
-//! The schedulers are real. The tables are a model of the statements, which tests/database checks on PostgreSQL.
+//! Checks order and progress in seeded worlds with many owners, and compares the result with the *plain rule* (guarantees 4, 7 and
+//! 10). The plain rule attempts every delivery that is due and not held, and retries after the backoff. The schedulers are real.
+//! The tables are a model of the statements, which tests/database checks on PostgreSQL.
 //!
 //! `SCHEDULER_SEEDS=0..100000` chooses other seeds.
 #![allow(clippy::unwrap_used, clippy::expect_used)]

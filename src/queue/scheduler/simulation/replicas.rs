@@ -1,4 +1,4 @@
-//! Runs a world: the claimers and senders of its replicas around their real schedulers, on a simulated clock.
+//! Runs a world on a simulated clock. Each replica has a simulated claimer and senders, and a real scheduler.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

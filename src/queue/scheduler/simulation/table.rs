@@ -1,4 +1,4 @@
-//! Does in memory what the statements of a claim and of a recording do in PostgreSQL.
+//! Does in memory what the statements that claim deliveries and record outcomes do in PostgreSQL.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;

@@ -1,7 +1,7 @@
 //! Audits the live database: looks for guarantees that are broken.
 //!
-//! An audit is one short transaction on one snapshot, which writes nothing and locks no row. So it judges what was true
-//! at one moment, however busy the queue is. Each check walks an index, and no more of it than the policy allows.
+//! An audit is one short transaction on one snapshot, which writes nothing and locks no row. So it judges what was true at one
+//! moment, however busy the queue is. Each check reads an index, and stops at the limit that the policy sets.
 
 mod checks;
 mod keys;
