@@ -1,7 +1,8 @@
 //! Finds the owners of one person's mail.
 //!
-//! The owner of a mail is a UUID: that of its account, or one made of its address if the host named no account. So one
-//! person's mail may have several, and neither her address nor the host's id of her account is among them.
+//! The owner of a mail is a UUID: the account's UUID, or a UUID derived from the address if the host named no account. So one
+//! person's mail may have several owners. Neither the person's address nor the host's id of the account is itself an owner, so this
+//! module looks the owners up.
 
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;

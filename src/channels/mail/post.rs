@@ -1,4 +1,4 @@
-//! One attempt of a mail channel: prepare a letter, then send it.
+//! One attempt of a mail channel: prepare a letter (the recipient and the content), then send it.
 
 use std::time::Duration;
 

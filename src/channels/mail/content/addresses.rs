@@ -1,4 +1,5 @@
-//! E-mails about the addresses of an account. They name no address: the page shows it to those who may see it.
+//! E-mails about the addresses of an account. These e-mails name no address. The linked page shows the address to those who may see
+//! it.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,8 @@
 //! Cleans text that people wrote, before it is shown to others.
 //!
-//! Names and devices may come from anyone, so they lose every control of direction. An administrator's text keeps those
-//! that Arabic and Hebrew need beside names and numbers, and that cannot reverse the text around it.
+//! Unicode's bidirectional controls can reverse the text around them. Names and device names may come from anyone, so all such
+//! controls are removed from them. An administrator's text keeps the controls that Arabic and Hebrew need beside names and numbers,
+//! and that cannot reverse the surrounding text.
 
 /// Cleans a text of one line. Controls and line breaks become spaces, runs of white space become one space, and
 /// bidirectional controls and invisible separators are removed. So a passkey's name can neither begin a header line

@@ -1,7 +1,7 @@
-//! The shape that an operator's templates need their fields to have.
+//! The shape that fields must have for an operator's templates: a single value, a list or an object.
 //!
-//! Replicas offer it as JSON, and `postrider.unfit_field` applies the same rule at the call. Null fits everywhere, and
-//! shows as nothing. Only the fields that a template uses have a shape, so other fields may have any value.
+//! Replicas publish the shape as JSON, so that `postrider.unfit_field` can apply the same rule when a host records a mail. Null
+//! fits every shape, and renders as nothing. Only the fields that a template uses have a shape, so other fields may have any value.
 
 use std::collections::BTreeMap;
 

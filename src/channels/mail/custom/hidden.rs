@@ -1,6 +1,7 @@
-//! The rules of `postrider.send_mail` for the values that a seal hides from it.
+//! Checks a mail before it is sealed. `postrider.send_mail` cannot read sealed values, so this module applies that function's rules
+//! to them.
 //!
-//! The sender applies only [`Parts::check`], because earlier releases have sealed mail without these.
+//! The sender applies only [`Parts::check`], because earlier releases sealed mail without checking the other rules.
 
 use chrono::{DateTime, Datelike, Utc};
 use serde::Deserialize;

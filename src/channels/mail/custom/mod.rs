@@ -1,4 +1,5 @@
-//! Mail whose content the host chooses: [`Mail`] and `postrider.send_mail` record it, and this file makes its message.
+//! Mail whose content the host chooses: [`Mail`] and `postrider.send_mail` record the mail, and this module builds the message from
+//! it.
 
 mod arguments;
 mod hidden;

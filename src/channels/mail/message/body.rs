@@ -1,4 +1,5 @@
-//! Writes the body as a text, as HTML, or as both, and then the files. A mail client shows one of the two (RFC 2046 5.1.4).
+//! Writes the body as a text, as HTML, or as both, and then the attachments. Given both, a mail client shows either the text or the
+//! HTML (RFC 2046 5.1.4).
 
 use encodify::base64::MIME;
 use encodify::qp;

@@ -1,5 +1,5 @@
-//! Makes a message of MIME that the host has finished. The content stays. Hidden recipients are removed, and the
-//! headers that every message needs are added. `postrider.sender_of_mime` refuses in SQL what this file refuses.
+//! Prepares a MIME message that the host has composed itself. The content is not changed. Headers that name hidden recipients are
+//! removed, and the headers that every message needs are added. `postrider.sender_of_mime` refuses in SQL what this file refuses.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! Ends connections to a relay that limits them. The relay counts each one until it has answered QUIT.
+//! Closes connections to a relay that limits their number. The relay counts a connection until the relay has answered QUIT.
 //!
-//! The attempt that opens the next connection waits for that answer. The one that used it last must not: its outcome
-//! would be lost if its sender died meanwhile, and an accepted message would be sent again.
+//! The attempt that last used the connection must not wait for that answer: if its sender died meanwhile, the outcome would be
+//! lost, and an accepted message would be sent again. So a separate task sends QUIT, and the attempt that opens the next connection
+//! waits for the answer.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,5 +1,5 @@
-//! Reads a hint from the enhanced status code of a reply (RFC 3463). A hint lets Postrider react at the first
-//! refusal. Without one, the step and the evidence decide.
+//! Reads a hint from the enhanced status code of a reply (RFC 3463). A hint lets Postrider react at the first refusal. Without a
+//! hint, Postrider judges a refusal by the SMTP step at which it came, and by the relay's replies to other mail.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,5 @@
-//! Decides whose a refusal is. The step says it, unless evidence shows that the relay refuses all mail.
+//! Decides whether a refusal is about the relay, the recipient or the message. The SMTP step at which the refusal came decides
+//! this, unless the replies to other recipients show that the relay refuses all mail.
 
 use mail_send::Error;
 use postrider_actors::{Outcome, Reason, ReplyCode};

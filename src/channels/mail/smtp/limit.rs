@@ -1,7 +1,8 @@
-//! Recognises a relay's limit at its first refusal. No guarantee depends on it: a wrong guess briefly pauses bulk mail.
+//! Recognises a relay's limit at its first refusal. No guarantee depends on this recognition: a wrong guess briefly pauses bulk
+//! mail.
 //!
-//! Codes cannot do that alone: SES answers 454 for its rate, its quota and a fault. So a reply's words are compared with
-//! known phrases, and then dropped. tests/data/smtp_limits.csv has the replies and their sources.
+//! A reply code alone does not identify a limit: SES answers 454 for its rate limit, for its quota and for a fault. So the text of
+//! a reply is compared with known phrases, and then discarded. tests/data/smtp_limits.csv has the replies and their sources.
 
 use postrider_actors::ErrorKind;
 

@@ -7,18 +7,20 @@
 //!
 //! Guarantees:
 //!
-//! - A relay accepts a message at most once in an attempt. The next relay gets it only if this one surely does not have
-//!   it. If that is unknown, the queue makes another attempt, with the same bytes and Message-ID. So a relay whose answer is
-//!   lost may get the message twice.
-//! - The step says whose a refusal is, and no wording does. A refusal of all mail does not fail the queue, and a refusal of one
-//!   recipient holds up no other. `simulation` checks this against a sender that only retries.
-//! - The e-mail channels give a relay up to ten minutes to answer the final dot (RFC 5321 4.5.3.2.6). Meanwhile, other
-//!   messages try it last.
+//! - A relay accepts a message at most once in an attempt. The next relay gets the message only if the previous relay surely does
+//!   not have it. If that is unknown, the queue makes another attempt, with the same bytes and Message-ID. So a relay whose answer
+//!   is lost may get the message twice.
+//! - The SMTP step, never the reply's wording, decides whether a refusal is about the relay, the recipient or the message. A relay
+//!   that refuses all mail does not make the waiting mail fail, and a refusal of one recipient delays no other recipient.
+//!   `simulation` checks this against a sender that only retries.
+//! - The e-mail channels give a relay up to ten minutes to answer the final dot (RFC 5321 4.5.3.2.6). Meanwhile, other messages try
+//!   that relay last.
 //! - A relay that is set up with TLS is used only with TLS: no fallback, no login and no message in clear.
 //! - A connection carries one transaction at a time, in two round trips if the relay offers PIPELINING. It is
 //!   not used again after a timeout, a protocol error or an unknown outcome. A kept connection that turns out to be closed
 //!   is replaced within the attempt if no part of the message was sent over it.
-//! - Only the codes of a reply and the kind of its limit are kept. No address, login or text is ever logged, stored or shown.
+//! - Only a reply's codes, and the kind of limit that the reply names, are kept. No address, login or text is ever logged, stored
+//!   or shown.
 //!
 //! Not guaranteed: outside a channel, an idle connection past its limits stays open until the next send.
 

@@ -1,4 +1,4 @@
-//! The times of one attempt: how urgent it is, how long a relay may take, and how late the next one comes.
+//! The timing of one attempt: how urgent the mail is, how long a relay may take, and how soon the next attempt may follow.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
-//! Passes requests between this replica and the others, and closes the connections that they need.
+//! Exchanges requests with the other replicas, for a connection or for priority at a relay. Closes connections of this replica if
+//! another replica needs them.
 //!
-//! A task does that, because a replica that sends nothing may still hold all of a relay's connections. It ends with the
-//! last connection or at an error. The next attempt starts it again, and no attempt waits for it.
+//! A replica that sends nothing may still hold all of a relay's connections, so a background task does this work. The task ends
+//! when the last connection closes, or at an error. The next attempt starts the task again, and no attempt waits for the task.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;

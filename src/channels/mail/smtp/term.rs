@@ -1,4 +1,4 @@
-//! The time that an attempt has. It grows while a slow relay needs it.
+//! The time limit of an attempt. The limit is extended while a slow relay needs more time.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

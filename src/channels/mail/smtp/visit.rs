@@ -1,4 +1,4 @@
-//! Offers a message to one relay, again and again while it meets limits that pass soon.
+//! Offers a message to one relay, and repeats the offer while the relay refuses it because of a short-lived limit.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -1,6 +1,5 @@
-//! Checks templates against their contents without rendering them. [`Renderer::new`](super::Renderer::new) calls it,
-//! because the template engine's strict mode finds neither a missing name inside a condition nor a field that is never
-//! shown.
+//! Checks each template against the fields of its content, without rendering it. The template engine's strict mode finds neither a
+//! missing name inside a condition nor a field that is never shown. So [`Renderer::new`](super::Renderer::new) runs this check.
 
 mod place;
 mod scope;

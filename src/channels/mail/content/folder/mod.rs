@@ -1,4 +1,4 @@
-//! Lays an operator's templates over the built-in ones, for each language, and checks the result.
+//! Overrides the built-in templates with an operator's templates, for each language, and checks the result.
 
 mod files;
 mod language;

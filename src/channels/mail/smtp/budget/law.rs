@@ -1,11 +1,13 @@
-//! Decides which attempt may use a relay next. It reads no clock and does no I/O.
+//! Decides which attempt may use a relay next. This module reads no clock and does no I/O.
 //!
-//! One attempt opens the first connection, and those that wait for it share its failure. From then on, the connections can
-//! double. If the relay refuses one beside others that work, messages queue for those. If it refuses the login, the
-//! next logins come ever more rarely, so that the account is not locked.
+//! Only one attempt opens the first connection. If that fails, the attempts that waited for the connection fail too. Once a
+//! connection works, the number of connections can keep doubling. If the relay refuses a new connection while others work, messages
+//! queue for the working connections. Repeated failed logins could lock the account, so the pause between logins grows while the
+//! relay refuses them.
 //!
-//! A refusal that looks like a limit may be one recipient's. So it stops only bulk mail, and the refused message is offered
-//! again: that proves the limit or refutes it.
+//! A refusal that looks like a limit may concern only one recipient. So such a refusal stops only bulk mail, unless the relay named
+//! the limit before it knew the recipient. The refused message is offered again, and the relay's answer proves or refutes the
+//! limit.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
-//! Shares what one relay allows among all mail, urgent mail first.
+//! Divides one relay's connections and sending rate among all mail, urgent mail first.
 //!
-//! `law` and `pacer` decide, this file lets attempts wait for their decisions, and `shared` has the part that replicas keep
-//! in the database.
+//! `law` decides which attempt goes next, and `pacer` decides when. This file lets attempts wait for those decisions. `shared` has
+//! the part of the budget that replicas keep in the database.
 
 mod law;
 mod pacer;

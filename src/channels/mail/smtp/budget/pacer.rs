@@ -1,8 +1,11 @@
 //! Learns from a relay's replies when the next message may begin. It reads no clock.
 //!
-//! A limit stops bulk mail: single messages probe the relay, ever more rarely. A refused message that is then accepted proves
-//! a rate, and mail goes on just below what the relay has lately accepted. The rate grows, slowly at first, as in TCP CUBIC
-//! (RFC 9438). So replicas find their shares without knowing of each other. It ends when no mail waits for it.
+//! When the relay reports a limit, bulk mail stops, and single messages probe the relay at growing intervals. Urgent mail stops too
+//! if the relay named the limit before it knew the recipient.
+//!
+//! If the relay later accepts a message that it had refused, the limit is a rate. Mail then resumes just below the rate at which
+//! the relay has lately accepted messages. The pacer raises that rate, slowly at first, as in TCP CUBIC (RFC 9438), so each replica
+//! finds its share without knowing of the others. The pacer forgets the rate when no mail has to wait for it.
 
 use std::collections::VecDeque;
 use std::time::Duration;

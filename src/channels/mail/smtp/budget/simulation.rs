@@ -1,4 +1,4 @@
-//! Drives the law of two replicas against relays with limits, on a simulated clock.
+//! Runs the decisions of `law` for two replicas against relays with limits, on a simulated clock.
 
 use std::collections::VecDeque;
 use std::time::Duration;

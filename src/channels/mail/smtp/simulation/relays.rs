@@ -1,4 +1,5 @@
-//! The relays of a world while it runs. Postrider speaks SMTP with them, and the plain rule asks them step by step.
+//! The simulated relays of a running world. Postrider speaks SMTP with them, and the plain rule asks them directly for the reply to
+//! each step.
 
 use std::cell::RefCell;
 use std::rc::Rc;
