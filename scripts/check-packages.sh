@@ -23,7 +23,7 @@ interfaces=$PWD/scripts/interfaces
     --module nodenext --allowJs --checkJs "$interfaces"/*.mjs
 
 # Single scripts.
-checks=(benches/*.py scripts/book-files.py scripts/check-queue.py scripts/check-statements.py scripts/oldest.py)
+checks=(benches/*.py scripts/book-files.py scripts/check-{imports,queue,statements}.py scripts/oldest.py)
 "$tools/bin/ruff" check --quiet --no-cache --config packaging/python/pyproject.toml "${checks[@]}"
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy --scripts-are-modules "${checks[@]}"
 

@@ -32,8 +32,3 @@ pub mod test_messages {
     pub use crate::channels::mail::{TEST_PAGE as PAGE, send_test as email, send_test_announcement as announcement};
     pub use crate::receivers::refusal;
 }
-
-/// Items that [`identity`](crate::identity) re-exports, although they now come from a module above it.
-pub(crate) mod in_identity {
-    pub use crate::channels::{name_receivers, receiver_names};
-}

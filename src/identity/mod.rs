@@ -34,8 +34,9 @@ mod stream_directory;
 mod streams;
 mod verification;
 
+// Released paths. No code in this module may use them, because `channels` imports `identity`.
 #[doc(hidden)]
-pub use crate::compat::in_identity::{name_receivers, receiver_names};
+pub use crate::channels::{name_receivers, receiver_names};
 pub use crate::identity::directory::events::{
     AccountChanged, AccountDisabled, AccountEnabled, AccountPurged, AnnouncementSent, CredentialChangeRequired,
     CredentialChanged, GroupChanged, Notified, RecoveryInformationChanged, RecoveryRequested, RevokedBy,
