@@ -261,6 +261,7 @@ api: prerequisites peers
 	@python3 scripts/interfaces/openapi.py target/api/lists/openapi.json >target/api/lists/now.openapi
 	@target/peers/bin/python scripts/interfaces/python_package.py packaging/python >target/api/lists/now.python
 	@node scripts/interfaces/node_package.mjs packaging/node >target/api/lists/now.node
+	@python3 scripts/interfaces/exhaustive.py target/api/lists $(RELEASES)
 	@for list in $(if $(KEEP),api $(LISTS)); do cp target/api/lists/now.$$list $(RELEASES)/$(KEEP).$$list || exit 1; done
 	@python3 scripts/api.py target/api $(RELEASES)/*.api
 	@python3 scripts/interfaces/compare.py target/api/lists $(addprefix $(RELEASES)/*.,$(LISTS))

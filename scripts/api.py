@@ -32,6 +32,8 @@ GAINS_NOTHING = {
     "matched-by": "an enum that others match has a new variant",
     "implemented-by": "a trait that others implement requires more",
 }
+# The workspace also has tests/support, which no release offers.
+PUBLISHED = ("postrider", "postrider_actors")
 HIDDEN = {"other": "#[doc(hidden)]"}
 PATH = re.compile(r"\w+(?:::\w+)+")
 AUTO_TRAITS = {"Send", "Sync", "Unpin"}
@@ -66,7 +68,7 @@ class Interface:
     """Every item that users of the crates can name."""
 
     def __init__(self, folder: Path) -> None:
-        crates = [Crate(file) for file in sorted(folder.glob("*.json"))]
+        crates = [Crate(file) for file in sorted(folder.glob("*.json")) if file.stem in PUBLISHED]
         if not crates:
             sys.exit(f"no interface in {folder}: run make api")
         self.crates = {crate.name: crate for crate in crates}
