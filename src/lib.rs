@@ -54,6 +54,8 @@
 //! [`Directory`](identity::directory::Directory). A [`Subsystem`] runs only the actors. Operators' commands are in [`queue`].
 //! [`actors`] is the supervised engine, without SQL and HTTP.
 
+#![warn(unreachable_pub)]
+
 pub mod channels;
 mod compat;
 pub mod host;
