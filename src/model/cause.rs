@@ -56,7 +56,7 @@ const ALL: [(Cause, &str, &str); 15] = [
         Cause::SlowGreeting,
         "smtp_slow_greeting",
         "the relay took the connection but did not greet in time; if it is slow, raise --send-timeout; otherwise check \
-         scheme and port in --smtp-url, because a port for smtps:// is silent to smtp://",
+         scheme and port in --smtp-url, because an smtps:// port sends no greeting to an smtp:// client",
     ),
     (
         Cause::SlowAnswer,
@@ -99,7 +99,7 @@ const ALL: [(Cause, &str, &str); 15] = [
     (
         Cause::Unanswered,
         "smtp_unanswered",
-        "the relay got the whole message and did not answer, so the next attempt may be a repeat",
+        "the relay got the whole message and did not answer, so the next attempt may deliver the message twice",
     ),
 ];
 

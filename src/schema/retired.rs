@@ -58,7 +58,8 @@ pub(super) async fn drop_indexes(connection: &mut PgConnection) -> Result<(), sq
     dropped?;
     if may_drop(connection).await?.is_some() {
         tracing::info!(
-            "the indexes of 0.3.0 stay, because one of its replicas runs or the table is in use; migrate again later to drop them"
+            "the indexes of 0.3.0 stay, because a replica of 0.3.0 is running or the table is in use; migrate again \
+             later to drop them"
         );
     }
     Ok(())

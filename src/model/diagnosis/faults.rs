@@ -87,7 +87,9 @@ impl Fault {
         let (text, party) = match (cause, self.error.parse::<Reason>(), code) {
             (Some(cause), ..) => (cause.words(), far_party),
             (None, _, Some(500..)) if is_mail => ("the mail relay refuses the address or the message", Party::Person),
-            (None, _, Some(_)) if is_mail => ("the mail relay puts off the address or the message", Party::Person),
+            (None, _, Some(_)) if is_mail => {
+                ("the mail relay temporarily refuses the address or the message", Party::Person)
+            }
             (None, Ok(reason), _) => (words(reason), party_of(&self.error).unwrap_or(far_party)),
             (None, Err(_), _) => {
                 let meaning = self.meaning.as_deref().or_else(|| not_sent::meaning(&self.error));
@@ -142,9 +144,11 @@ fn party_of(error: &str) -> Option<Party> {
 /// The next step for an error that a built-in channel declares without one.
 fn advice_for(error: &str) -> Option<&'static str> {
     Some(match error {
-        "relay_busy" | "too_many_logins" => "no action is needed unless resets wait too; then ask for a higher limit",
+        "relay_busy" | "too_many_logins" => {
+            "no action is needed unless password resets wait too; then ask the relay's provider for a higher limit"
+        }
         "sending_limit" => "have the limit of your account at the mail relay raised, or add a second --smtp-url",
-        "sender_refused" => "check at the mail relay that your account may send, and from this address",
+        "sender_refused" => "check that your account at the mail relay may send mail, and may use this From address",
         "bulk_limit" => "no action is needed, because the rest goes out as the limit allows",
         "no_relay" => "start `postrider serve` with --smtp-url",
         "missing_link_key" | "missing_mail_domain" | "missing_template" => "give every replica this setting",
@@ -169,12 +173,13 @@ fn words(reason: Reason) -> &'static str {
         Reason::InvalidAddress => "the e-mail address is not valid; correct it",
         Reason::InvalidMessage => "the message has a header or line that no mail system accepts; correct its text",
         Reason::Smtputf8 => "the e-mail address is not ASCII, and the relay does not support SMTPUTF8",
-        Reason::Database => "the tables that the send reads could not be read; the log says why",
+        Reason::Database => "the attempt could not read its data from the database; the log says why",
         Reason::UnreadablePayload => {
             "this release cannot read the payload; a newer release or another program wrote it"
         }
         Reason::Expired => {
-            "it reached its maximum age before it could be sent; its attempts show why, and a retry sends it all the same"
+            "it reached its maximum age before it could be sent; its attempts show why, and a retry sends it despite \
+             its age"
         }
         Reason::Abandoned => {
             "it waited for 30 days behind a failed delivery of its ordering key, or for a receiver that held it back"

@@ -234,8 +234,8 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
         (None, Party::Relay, _) => "check that the mail relay runs, and its URL in --smtp-url",
         (None, Party::Customer, false) => "tell the customer to fix the endpoint; Postrider keeps trying meanwhile",
         (None, Party::Customer, true) => "tell the customer to fix the endpoint, and retry afterwards",
-        (None, Party::Receiver, false) => "tell whoever runs it; Postrider keeps trying meanwhile",
-        (None, Party::Receiver, true) => "tell whoever runs it, and retry when it is fixed",
+        (None, Party::Receiver, false) => "tell the receiver's operator; Postrider keeps trying meanwhile",
+        (None, Party::Receiver, true) => "tell the receiver's operator, and retry when the receiver is fixed",
         (None, ..) => "read the log of your service, and fix the cause there",
     };
     let (label, remedy) = match (has_failed, is_paused) {
@@ -258,7 +258,7 @@ fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool,
                 .map_or_else(|| "the receiver is gone or keeps failing".to_owned(), |last| last.read(channel).clause);
             let step = match Party::far_end(channel) {
                 Party::Customer => "tell the customer to fix the endpoint, and release it afterwards",
-                _ => "tell whoever runs it, and release it when it is fixed",
+                _ => "tell the receiver's operator, and release the receiver when it is fixed",
             };
             let diagnosis = Diagnosis::new("held", format!("{why}, so it is {who}"));
             let diagnosis = diagnosis.of(Party::far_end(channel), Severity::Warning, step);
@@ -311,7 +311,7 @@ fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
         Obstacle::Failing(None) => waits(&format!("{noun} fails every attempt")).of(
             far_end,
             Severity::Warning,
-            "tell whoever runs it; Postrider keeps trying meanwhile",
+            "tell the receiver's operator; Postrider keeps trying meanwhile",
         ),
         Obstacle::AskedToWait => waits(&format!("{noun} has asked for a wait (Retry-After)")).of(
             far_end,
@@ -328,10 +328,13 @@ fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
             Severity::Notice,
             "raise the rate if the deliveries should go out faster",
         ),
-        Obstacle::Backlog if channel == names::ANNOUNCEMENT => waits(
-            "bulk mail goes out at the pace of the mail relay",
-        )
-        .of(Party::Service, Severity::Notice, "no action is needed, because resets and codes go first"),
+        Obstacle::Backlog if channel == names::ANNOUNCEMENT => {
+            waits("bulk mail goes out at the pace of the mail relay").of(
+                Party::Service,
+                Severity::Notice,
+                "no action is needed, because password resets and codes are sent first",
+            )
+        }
         Obstacle::Backlog => {
             Diagnosis::new("late", format!("deliveries come faster than {noun} or the replicas take them")).of(
                 Party::Service,

@@ -57,9 +57,10 @@ impl Diagnosis {
     pub(crate) fn mark_as_outage(&mut self) {
         self.severity = Severity::Critical;
         let (party, step) = match self.party {
-            Party::Person => {
-                (Party::Relay, "look into the log of the mail relay, because it accepts no mail for anybody")
-            }
+            Party::Person => (
+                Party::Relay,
+                "look into the log of the mail relay, because the relay refuses mail for every recipient",
+            ),
             Party::Customer | Party::Receiver => {
                 (Party::Service, "check your own network and name servers, because no receiver gets anything")
             }

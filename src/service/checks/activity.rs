@@ -70,7 +70,8 @@ async fn snapshots(connection: &mut PgConnection) -> Result<Check, sqlx::Error> 
         (None, None) if hidden > 0 => Check::pass(
             NAME,
             format!(
-                "none of this role is older than 5 minutes; without pg_monitor it may not see the age of {hidden} of other roles"
+                "no transaction of this role is older than 5 minutes; other roles have {hidden} whose age this role \
+                 cannot see without pg_monitor"
             ),
         ),
         (None, None) => Check::pass(NAME, "none is older than 5 minutes"),

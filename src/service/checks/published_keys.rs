@@ -11,7 +11,8 @@ use crate::service::plan;
 use crate::service::settings::Settings;
 
 const NAME: &str = "published keys";
-const COMPARE: &str = "let this machine reach it, or compare it yourself with the output of `postrider keys jwks FILE`";
+const COMPARE: &str = "make the URL reachable from this machine, or compare the issuer's key set yourself with the \
+                       output of `postrider keys jwks FILE`";
 const NAME_IT: &str = "name the URL of the key set with --jwks-uri (POSTRIDER_JWKS_URI)";
 
 /// Returns nothing if the settings lack an issuer or usable keys, because other checks report that.
@@ -99,13 +100,13 @@ fn problem(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str) -
             _ => return None,
         },
         (Some(_), _) => (
-            format!("{jwks_uri} has another key with the id {kid}: clients refuse what this one signs"),
-            format!("sign with the issuer's key, or give this one an id of its own (FILE#KID). Then {publish}"),
+            format!("{jwks_uri} has another key with the id {kid}: clients refuse the tokens that Postrider signs"),
+            format!("sign with the issuer's key, or give Postrider's key an id of its own (FILE#KID). Then {publish}"),
         ),
         (None, Some(same)) => match text(same, "kid") {
             Some(other) => (
                 format!("{jwks_uri} has the key {kid} under another id, {other:?}: clients do not find it"),
-                format!("name the id after the file, as --signing-key 'FILE#{}'", other.escape_default()),
+                format!("append the published id to the file name: --signing-key 'FILE#{}'", other.escape_default()),
             ),
             None => (format!("{jwks_uri} has the key {kid} without an id: some clients do not find it"), publish),
         },

@@ -88,7 +88,7 @@ fn writes<'a>(value: &impl Fn(&str) -> &'a str) -> Check {
         ("on", _) => Check::fail(
             NAME,
             "the server is a standby, so nothing can be sent from it",
-            "let --database-url (DATABASE_URL) lead to the primary, or list all servers in it (docs/failover.md)",
+            "point --database-url (DATABASE_URL) at the primary, or list all servers in it (docs/failover.md)",
         ),
         (_, "on") => Check::warn(
             NAME,

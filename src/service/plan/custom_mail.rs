@@ -23,7 +23,7 @@ impl Settings {
         let secrets = given_keys::secrets(&self.seal_keys).map_err(|error| {
             let (file, problem) = (error.path.display(), error.problem);
             Failure::new(Exit::Usage, format!("cannot use --seal-key (POSTRIDER_SEAL_KEYS): {file} {problem}"))
-                .advise("create one with `postrider keys generate-secret FILE`, and give the host the same")
+                .advise("create one with `postrider keys generate-secret FILE`, and give your application the same key")
         })?;
         secrets.iter().map(|secret| SealKey::new(secret).map_err(|error| Failure::of(Exit::Failed, &error))).collect()
     }

@@ -142,7 +142,7 @@ pub struct Settings {
     #[arg(help_heading = API)]
     pub api_per_second: NonZeroU32,
 
-    /// The number of endpoints at which a customer's token can add no more.
+    /// A customer's token cannot add an endpoint if the customer already has this many.
     #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = of_api::ENDPOINTS_PER_CUSTOMER)]
     #[arg(help_heading = API)]
     pub api_endpoints_per_customer: NonZeroU32,
@@ -152,7 +152,8 @@ pub struct Settings {
     /// %2C. The password can also be in a file: smtps://user@host?password-file=PATH. An access token
     /// (XOAUTH2, for Microsoft 365 and Google) is always in a file, which another program renews:
     /// smtp://user@host?token-file=PATH. Repeat it for relays to try next; in the environment, separate them by commas.
-    /// Without a relay, e-mail is left to other processes, or dropped if the database has never been served with one.
+    /// Without a relay, this process leaves e-mail to other processes. If no process on this database has ever had a
+    /// relay, e-mail is dropped.
     #[arg(
         long = "smtp-url",
         env = "POSTRIDER_SMTP_URLS",
@@ -163,7 +164,7 @@ pub struct Settings {
     #[arg(help_heading = MAIL)]
     pub smtp_urls: Vec<String>,
 
-    /// Without a relay, drop e-mail even if the database has been served with one.
+    /// Drop e-mail if --smtp-url is not set, even if a process on this database has had a relay before.
     #[arg(long, env = "POSTRIDER_DROP_MAIL", value_parser = BoolishValueParser::new())]
     #[arg(help_heading = MAIL)]
     pub drop_mail: bool,
@@ -175,8 +176,8 @@ pub struct Settings {
     pub mail_from: Option<String>,
 
     /// The address that gets bounces: the envelope's sender, which becomes Return-Path. Repeat it for other domains: a
-    /// mail gets the first one in or below the domain of its From, or else the first of all. In the environment, separate
-    /// them by commas. Default: the address in From.
+    /// mail uses the first bounce address in the domain of its From or in a subdomain. If there is none, the mail uses
+    /// the first address given. In the environment, separate them by commas. Default: the address in From.
     #[arg(long = "bounce-address", env = "POSTRIDER_BOUNCE_ADDRESSES", value_name = "ADDRESS", value_delimiter = ',')]
     #[arg(help_heading = MAIL)]
     pub bounce_addresses: Vec<String>,
@@ -242,8 +243,8 @@ pub struct Settings {
     #[arg(help_heading = MAIL)]
     pub allow_plain_smtp_to_any_host: bool,
 
-    /// The file with a secret that hosts seal mail with. Repeat it for other keys: each mail names its own. In the
-    /// environment, separate files by commas; POSTRIDER_SEAL_KEY may hold the key itself.
+    /// The file with the key that your application seals mail with. Repeat it for other keys: each mail names the key
+    /// that it needs. In the environment, separate files by commas; POSTRIDER_SEAL_KEY may hold the key itself.
     #[arg(long = "seal-key", env = "POSTRIDER_SEAL_KEYS", value_name = "FILE", value_delimiter = ',')]
     #[arg(help_heading = MAIL)]
     pub seal_keys: Vec<Key>,
@@ -306,8 +307,8 @@ pub struct Settings {
     #[arg(help_heading = SCIM)]
     pub scim: bool,
 
-    /// Let a name alone link an account that this destination has already. Without it, a verified address must match.
-    /// Use it only if people cannot choose their own handles. Repeatable.
+    /// Link an account to an existing user at this destination if only their names match. By default, a verified
+    /// address must match too. Use this only if people cannot choose their own handles. Repeatable.
     #[arg(long, env = "POSTRIDER_SCIM_LINK_BY_NAME", value_name = "ID", value_delimiter = ',')]
     #[arg(help_heading = SCIM)]
     pub scim_link_by_name: Vec<Uuid>,
@@ -320,8 +321,8 @@ pub struct Settings {
     #[arg(help_heading = WEBHOOKS)]
     pub webhook_key: Vec<Key>,
 
-    /// Hold an endpoint that has accepted nothing for this long. One that answers 410, or whose order is blocked, is held
-    /// sooner. 0s holds none.
+    /// Hold an endpoint that has accepted nothing for this long. An endpoint is held sooner if it answers 410, or if a
+    /// failed message blocks its ordered messages. 0s turns these holds off.
     #[arg(long, env = "POSTRIDER_WEBHOOK_HOLD_AFTER", value_name = "TIME", default_value = "3d", value_parser = duration::parse)]
     #[arg(help_heading = WEBHOOKS)]
     pub webhook_hold_after: Duration,
@@ -340,16 +341,16 @@ pub struct Settings {
     #[arg(help_heading = LIMITS)]
     pub owner_per_second: Vec<(Option<ChannelName>, NonZeroU32)>,
 
-    /// The most attempts of each channel in a second, over all replicas. A number alone leaves email and your own channels
-    /// unlimited. announcement=5 limits that channel alone. Repeat it for other channels; in the environment, separate them by
-    /// commas. Default: no limit.
+    /// The most attempts of each channel in a second, over all replicas. A number without a channel does not apply to
+    /// email or to your own channels. announcement=5 limits only that channel. Repeat it for other channels; in the
+    /// environment, separate them by commas. Default: no limit.
     #[arg(long, env = "POSTRIDER_CHANNEL_PER_SECOND", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = number::<NonZeroU32>)]
     #[arg(help_heading = LIMITS)]
     pub channel_per_second: Vec<(Option<ChannelName>, NonZeroU32)>,
 
-    /// Hold a receiver automatically after this many attempts in a row that end with a retry. It is released when a
-    /// test delivery succeeds. Default: never.
+    /// Hold a receiver automatically after this many attempts in a row have failed with a temporary error. The receiver
+    /// is released when a test delivery succeeds. Default: never.
     #[arg(long, env = "POSTRIDER_HOLD_AFTER", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = number::<NonZeroU32>)]
     #[arg(help_heading = LIMITS)]
@@ -369,8 +370,9 @@ pub struct Settings {
     #[arg(help_heading = EACH_CHANNEL)]
     pub max_age: Vec<(ChannelName, Duration)>,
 
-    /// The first and the largest upper limit of a channel's wait between attempts, such as email=30s..2h. Repeat it for
-    /// other channels; in the environment, separate them by commas. Default: --backoff-first and --backoff-cap.
+    /// A channel's backoff, such as email=30s..2h. The wait after the first attempt is at most FIRST. That limit
+    /// doubles with each attempt, up to CAP. Repeat it for other channels; in the environment, separate them by commas.
+    /// Default: --backoff-first and --backoff-cap.
     #[arg(long, env = "POSTRIDER_BACKOFF", value_name = "CHANNEL=FIRST..CAP", value_delimiter = ',', value_parser = backoff)]
     #[arg(help_heading = EACH_CHANNEL)]
     pub backoff: Vec<(ChannelName, Backoff)>,
@@ -422,7 +424,7 @@ pub struct Settings {
     #[arg(help_heading = TIMING)]
     pub backoff_first: Duration,
 
-    /// The largest upper limit of the wait between attempts.
+    /// The longest backoff between attempts. The doubling of --backoff-first stops here.
     #[arg(long, env = "POSTRIDER_BACKOFF_CAP", value_name = "TIME", default_value = "1h", value_parser = duration::parse)]
     #[arg(help_heading = TIMING)]
     pub backoff_cap: Duration,

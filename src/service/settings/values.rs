@@ -74,7 +74,7 @@ pub(super) fn backoff(text: &str) -> Result<(ChannelName, Backoff), String> {
             bounds.split_once("..").ok_or("expected the first and the largest limit, such as 30s..2h")?;
         let backoff = Backoff { first: time(first)?, cap: time(cap)? };
         if backoff.first.is_zero() || backoff.first > backoff.cap {
-            return Err("the first limit must be longer than zero and not longer than the largest".to_owned());
+            return Err("in FIRST..CAP, FIRST must be longer than zero and not longer than CAP".to_owned());
         }
         Ok(backoff)
     })

@@ -74,7 +74,7 @@ async fn a_hold_of_a_channel_that_was_never_served_fails_because_it_would_hold_n
     let database = support::granted_database().await;
     let url = database.url();
     let hold = ["deliveries", "hold", "--channel", "webhook", "--all", "--database-url", &url];
-    run(&hold).await.failed(3, &["channel webhook is not held", "nothing has served it yet"]);
+    run(&hold).await.failed(3, &["channel webhook is not held", "no replica has served it yet"]);
 }
 
 #[tokio::test]

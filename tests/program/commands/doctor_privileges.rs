@@ -83,7 +83,7 @@ async fn the_sessions_of_other_roles_count_and_their_transactions_are_said_to_be
     sqlx::query("select pg_current_xact_id()").execute(&mut *open).await.unwrap();
 
     let transactions = checked(&database.url(), "transactions").await;
-    assert!(transactions.starts_with("pass: ") && transactions.contains("may not see the age of 1"), "{transactions}");
+    assert!(transactions.starts_with("pass: ") && transactions.contains("other roles have 1 whose"), "{transactions}");
     let connections = checked(&database.url(), "connections").await;
     let used: u32 = connections.split(' ').nth(1).unwrap().parse().unwrap();
     assert!(used >= 4 && connections.contains("of 12 of database"), "{connections}");

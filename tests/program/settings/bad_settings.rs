@@ -92,7 +92,7 @@ async fn timing_that_cannot_hold_is_refused_with_both_settings() {
         (["--max-age", "12h"], ["--max-age", "email=12h"]),
         (["--max-age", "email=12"], ["--max-age", "write 12s"]),
         (["--backoff", "email=30s"], ["--backoff", "30s..2h"]),
-        (["--backoff", "email=2h..30s"], ["--backoff", "not longer than the largest"]),
+        (["--backoff", "email=2h..30s"], ["--backoff", "not longer than CAP"]),
         (["--backoff", "scim=0s..30s"], ["--backoff", "longer than zero"]),
         (["--allow-network-for-tests-and-demos", "loopback"], ["--allow-network-for-tests-and-demos", "loopback"]),
     ] {

@@ -41,7 +41,7 @@ const SETTINGS: [(&str, &[(&str, &str)]); 5] = [
     (
         "Webhooks",
         &[
-            ("webhook-key", "The key behind the endpoints' secrets"),
+            ("webhook-key", "The key that derives the endpoints' secrets"),
             ("private-network", "A private network that receivers may be in"),
         ],
     ),

@@ -36,7 +36,7 @@ pub(crate) struct AuditArguments {
     /// Print a JSON object instead of text. docs/cli.md lists its fields.
     #[arg(long)]
     json: bool,
-    /// First count the ordering keys anew that are miscounted or stuck, and let them go on.
+    /// Before the audit, recount the ordering keys that are miscounted or stuck, so that their deliveries can be sent.
     #[arg(long)]
     repair: bool,
     #[command(flatten)]

@@ -24,7 +24,8 @@ pub(crate) struct ClientFlags {
     /// The algorithm of its ID tokens, which also signs its logout tokens: RS256, ES256 or EdDSA. A new client gets ES256.
     #[arg(long, value_name = "NAME")]
     algorithm: Option<SigningAlgorithm>,
-    /// The token's jti is the delivery id in every attempt, or another one in each attempt.
+    /// The jti of a logout token: `delivery` uses the delivery's id in every attempt, `attempt` uses a new jti each
+    /// time.
     #[arg(long, value_name = "delivery|attempt", hide_possible_values = true)]
     jti: Option<Jti>,
     /// The typ in the token's header.

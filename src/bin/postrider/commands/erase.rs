@@ -23,16 +23,18 @@ pub(crate) struct EraseArguments {
     /// The person's handle, account id, address or owner id, as a list shows it. In a script, pass the flags instead.
     #[arg(group = "person", conflicts_with_all = ["account", "address"])]
     name: Option<String>,
-    /// Your id of the person's account, never her handle. Pass it if she has one, because a later call cannot find it by her address.
+    /// The id of the person's account in your service, not the handle. Pass it if the person has an account, because a
+    /// later run cannot find the account by the address.
     #[arg(long, value_name = "ID", group = "person")]
     account: Option<String>,
-    /// Her address, as ada@example.com.
+    /// The person's e-mail address, such as ada@example.com.
     #[arg(long, value_name = "ADDRESS", group = "person")]
     address: Option<String>,
-    /// Also erase in this channel of your own, whose subjects are accounts. Repeat it for several.
+    /// Also erase the person's deliveries in this channel of your own. The channel must use account ids as subjects.
+    /// Repeat it for several.
     #[arg(long = "channel", value_name = "NAME")]
     channels: Vec<String>,
-    /// Print who she is and how many deliveries it would erase, and change nothing.
+    /// Print who would be erased and the number of deliveries, and change nothing.
     #[arg(long)]
     dry_run: bool,
     /// Do not ask for confirmation.
@@ -203,10 +205,11 @@ fn has_code(error: &sqlx::Error, wanted: &str) -> bool {
 
 fn refused(error: sqlx::Error) -> Failure {
     match refusal(&error) {
-        _ if has_code(&error, "55P03") => {
-            Failure::new(Exit::Failed, "nothing was erased, because another session uses one of her rows")
-                .advise("run the command again")
-        }
+        _ if has_code(&error, "55P03") => Failure::new(
+            Exit::Failed,
+            "nothing was erased, because another database session has locked one of the person's rows",
+        )
+        .advise("run the command again"),
         Some((why, next)) => Failure::new(Exit::Usage, why).advise(next.unwrap_or("check the flags")),
         None => failed("erasing")(error),
     }

@@ -29,8 +29,8 @@ pub(crate) struct HistoryArguments {
     /// Only the acts of authors whose name has this text.
     #[arg(long, value_name = "TEXT")]
     author: Option<String>,
-    /// Only the acts on the receivers with this name, and those that have recorded this text, such as the id of a delivery
-    /// or an announcement.
+    /// Only the acts on a receiver with this name, and the acts whose record contains this text, such as the id of a
+    /// delivery or an announcement.
     #[arg(long, value_name = "TEXT")]
     about: Option<String>,
     #[command(flatten)]

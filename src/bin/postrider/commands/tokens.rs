@@ -39,7 +39,8 @@ pub(crate) enum TokensCommand {
         /// Also let the token record `events` or `mail`, or manage customers' `tokens`. Repeat it, or separate them by commas.
         #[arg(long, value_name = "PERMISSION", value_delimiter = ',')]
         allow: Vec<Permission>,
-        /// Let the token only record the `events` or `mail` of --allow. It reads and manages nothing.
+        /// Limit the token to recording `events` or `mail`, as named in --allow. The token cannot read or manage
+        /// anything.
         #[arg(long, requires = "allow")]
         send_only: bool,
         /// Let the token expire after this time, such as 12h or 90d. Default: never.
@@ -48,7 +49,7 @@ pub(crate) enum TokensCommand {
         #[command(flatten)]
         by: By,
     },
-    /// List the tokens that have not expired, without their texts.
+    /// List the tokens that have not expired. The secret values are not shown.
     List {
         /// Print a JSON array instead of a table. docs/cli.md lists its fields.
         #[arg(long)]
@@ -74,9 +75,15 @@ async fn perform(connection: &mut PgConnection, command: &TokensCommand) -> Resu
             (scope.customer, scope.is_read_only) = (customer.clone(), *read_only);
             (scope.permissions, scope.is_send_only, scope.expires_in) = (allow.clone(), *send_only, *expires_in);
             let text = tokens::add(connection, name, &scope, &by.or_user()?).await.map_err(refused)?;
-            tell("keep the token now, because only its digest is stored; `serve` takes it at /api/v1");
+            tell(
+                "save the token now, because only its digest is stored; use the token for requests to /api/v1 of \
+                 `serve`",
+            );
             if !allow.is_empty() && !allow.contains(&Permission::Tokens) && !send_only {
-                tell("this token can also read secrets and remove receivers; --send-only adds one that cannot");
+                tell(
+                    "this token can also read secrets and remove receivers; for a token that can only send, add one \
+                     with --send-only",
+                );
             }
             Ok(format!("{text}\n"))
         }

@@ -12,20 +12,22 @@ pub(super) async fn examine(connection: &mut PgConnection, given: &[String]) -> 
     let needed = needed_keys(connection).await?;
     let checks: Vec<Check> = needed.iter().filter_map(|key| judge(key, given.contains(&key.id))).collect();
     Ok(match checks.is_empty() && !needed.is_empty() {
-        true => vec![Check::pass(NAME, "no key of waiting mail is missing")],
+        true => vec![Check::pass(NAME, "no waiting mail needs a missing seal key")],
         false => checks,
     })
 }
 
 fn judge(NeededKey { id, channel, deliveries, is_at_hand, .. }: &NeededKey, is_given: bool) -> Option<Check> {
     const ADD: &str = "give `serve` the key that your application has or had in POSTRIDER_SEAL_KEY; separate several \
-                       by commas. If it is lost, the mail fails at its maximum age";
+                       by commas. If the key is lost, the mail fails at its maximum age";
     let found = |lack| format!("{channel} has at least {deliveries} waiting for the seal key {id}, which {lack}");
     match (is_at_hand, is_given) {
         (Some(true), _) | (None, true) => None,
-        (Some(false), true) => {
-            Some(Check::fail(NAME, found("no replica has"), "these settings have it: restart the replicas with them"))
-        }
+        (Some(false), true) => Some(Check::fail(
+            NAME,
+            found("no replica has"),
+            "the key is in this command's settings: restart the replicas with these settings",
+        )),
         (Some(false), false) => Some(Check::fail(NAME, found("no replica has"), ADD)),
         // This command may lack the settings of a `serve` that is about to start.
         (None, false) => Some(Check::warn(NAME, found("these settings lack; no replica is running"), ADD)),

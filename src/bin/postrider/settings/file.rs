@@ -124,7 +124,7 @@ fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<Settings, Pro
         } else if let Some(meant) = known.iter().find(|known| resembles(&name, known)) {
             warn(&format!("which is ignored; did you mean {meant}?"));
         } else if is_for_libraries(&name) && std::env::var_os(&name).is_none() {
-            warn("which counts only in the environment");
+            warn("which has no effect in this file; set it in the environment");
         }
     }
     Ok(settings)

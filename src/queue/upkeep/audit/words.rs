@@ -10,15 +10,20 @@ pub const fn meaning(kind: FindingKind) -> &'static str {
             "due and not claimed, and past its maximum age: the next claim fails it unsent"
         }
         FindingKind::ChannelNotRegistered => "due, but its channel is not registered in this program",
-        FindingKind::LeaseExpired => "its worker disappeared during an attempt, and no other has claimed it",
+        FindingKind::LeaseExpired => {
+            "the delivery's lease expired during an attempt, and no replica has claimed the delivery again"
+        }
         FindingKind::OutOfOrder => {
             "claimable or already sent, although an earlier delivery of its ordering key is unfinished"
         }
         FindingKind::DuplicateOrdinal => "two unfinished deliveries have the same place in their ordering key",
-        FindingKind::KeyWithoutHead => "the head of its ordering key, but it waits and nothing will unblock it",
+        FindingKind::KeyWithoutHead => "first in its ordering key, but still blocked, and nothing will unblock it",
         FindingKind::KeyMissing => "the row of its ordering key in delivery_orderings is missing",
         FindingKind::KeyMiscounted => "the row of an ordering key in delivery_orderings does not match its deliveries",
-        FindingKind::ReleasePostponed => "its turn has come, but a transaction locks it or no replica runs",
+        FindingKind::ReleasePostponed => {
+            "next in its ordering key but not yet unblocked, because a transaction holds a lock or no replica is \
+             running"
+        }
         FindingKind::RuleMissing => "a constraint or index that protects the queue is missing or not valid",
     }
 }
@@ -31,7 +36,8 @@ pub const fn next_step(kind: FindingKind) -> &'static str {
              but postrider_deliveries_pending grows, add replicas or raise --slots-per-sender CHANNEL=N."
         }
         FindingKind::OverduePastMaxAge => {
-            "Start a replica, as for overdue. If the deliveries that then fail are still of use, send them with \
+            "Check `postrider health`, and start a replica if none serves the channel. The replica will fail these \
+             deliveries as expired. If you still need them, send them with \
              `postrider deliveries retry --channel CHANNEL --error expired`."
         }
         FindingKind::ChannelNotRegistered => {
@@ -43,8 +49,8 @@ pub const fn next_step(kind: FindingKind) -> &'static str {
              delivery that must not be sent."
         }
         FindingKind::KeyWithoutHead | FindingKind::KeyMiscounted => {
-            "Run `postrider audit --repair`. Until then, deliveries of the key can wait for ever or overtake. If it comes \
-             back, another program writes to Postrider's tables: stop it."
+            "Run `postrider audit --repair`. Until then, deliveries of the key can wait for ever or be sent out of \
+             order. If this finding returns, another program writes to Postrider's tables: stop that program."
         }
         FindingKind::KeyMissing => {
             "Another program wrote to Postrider's tables: stop it. Insert the row with unfinished and last_ordinal at 0, \
@@ -54,6 +60,8 @@ pub const fn next_step(kind: FindingKind) -> &'static str {
             "Run `postrider doctor`, which names transactions that are open for long, and end that transaction. If there \
              is none, no replica runs: start one."
         }
-        FindingKind::RuleMissing => "Put it back: compare the schema with that of a newly migrated database.",
+        FindingKind::RuleMissing => {
+            "Compare the schema with that of a newly migrated database, and recreate the constraint or index."
+        }
     }
 }

@@ -43,11 +43,13 @@ pub(crate) struct BulkArguments {
 /// The choice about deliveries that a retry can send, but usually should not.
 #[derive(Debug, Default, Args)]
 pub(crate) struct DoubtfulArguments {
-    /// Also retry these kinds, which the question on a terminal leaves out: replaced (by a newer message), ended
-    /// (cancelled by Postrider), expired (past their own max_age), bounced (mail that was refused for good).
+    /// Also retry these kinds of deliveries: replaced (by a newer message), ended (cancelled by Postrider), expired
+    /// (past their own max_age), bounced (mail that was refused permanently). By default, a retry that asks for
+    /// confirmation leaves them out.
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     include: Vec<Doubtful>,
-    /// Leave out these kinds, which --yes and --dry-run include.
+    /// Do not retry these kinds of deliveries (see --include). By default, a retry with --yes or --dry-run includes
+    /// them.
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     leave_out: Vec<Doubtful>,
 }
@@ -159,7 +161,7 @@ fn describe(plan: &Plan, with_parts: bool) {
         }
     }
     if plan.more {
-        tell(format!("more deliveries match than the {} of one plan", Plan::MOST));
+        tell(format!("more deliveries may match; one run of this command changes at most {}", Plan::MOST));
     }
 }
 

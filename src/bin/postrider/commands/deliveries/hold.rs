@@ -175,7 +175,7 @@ async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: 
     } else {
         return Err(Failure::new(
             Exit::NotFound,
-            format!("channel {channel} is not held, because nothing has served it yet"),
+            format!("channel {channel} is not held, because no replica has served it yet"),
         )
         .advise("hold it once a replica has started, or hold each of its owners now"));
     }
@@ -219,7 +219,10 @@ pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &O
     }
     Err(Failure::new(Exit::NotFound, format!("{owner} is not held in {channel}"))
         .advise("see `postrider deliveries held`")
-        .advise("if its receiver asked for a wait, `postrider deliveries summary` has the command that ends it"))
+        .advise(
+            "if the receiver asked for a wait (Retry-After), `postrider deliveries summary` prints the command \
+                 that ends the wait",
+        ))
 }
 
 pub(super) async fn held(

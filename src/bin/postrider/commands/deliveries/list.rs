@@ -148,7 +148,8 @@ async fn search(connection: &mut PgConnection, criteria: &Criteria, limit: u32) 
     if let Some(back_to) = page.back_to {
         let back_to = back_to.to_rfc3339_opts(SecondsFormat::Secs, true);
         tell(format!(
-            "searched the deliveries recorded since {back_to}; older ones may match too; --until finds those whose status is as old"
+            "searched the deliveries recorded since {back_to}; older ones may match too; to search further back, \
+             pass --until, which selects by the time of the last status change"
         ));
     }
     Listed::read(connection, page.rows).await

@@ -75,9 +75,11 @@ pub(crate) enum DeliveriesCommand {
         #[command(flatten)]
         doubtful: DoubtfulArguments,
     },
-    /// Cancel pending or failed deliveries. Sealed mail and those with an ordering key cannot be retried afterwards.
+    /// Cancel pending or failed deliveries. Sealed mail and deliveries with an ordering key cannot be retried
+    /// afterwards.
     Cancel(BulkArguments),
-    /// Send deliveries now that wait for a retry, even after a Retry-After. With an owner and no error, also those that were delayed.
+    /// End the wait for a retry and send now, even if the receiver sent a Retry-After. With --owner and without
+    /// --error, also send deliveries that were recorded with a delay.
     MakeDue {
         /// The channel.
         #[arg(long, value_name = "NAME")]

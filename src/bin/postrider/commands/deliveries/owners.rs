@@ -110,7 +110,7 @@ pub(super) async fn make_due(
     });
     let made_due = making.await.map_err(failed("making deliveries due"))?;
     if runs > 1 {
-        tell("the count leaves out deliveries that were made due before the session ended");
+        tell("the count leaves out deliveries that were made due before the database ended the session");
     }
     Ok(format!("{made_due} due now\n"))
 }

@@ -96,8 +96,9 @@ async fn in_steps(
     }
     if so_far.keys_left > 0 {
         tell(format!(
-            "{} ordering keys stay in {from}: a delivery of each is being sent or changed, is newer than the question, or has \
-             failed while {to} has others of the key; run the command again later",
+            "{} ordering keys stay in {from}: each has a delivery that is being sent or changed, that was recorded \
+             after this command counted the deliveries, or that has failed while {to} has deliveries with the same \
+             key; run the command again later",
             so_far.keys_left
         ));
     }

@@ -45,7 +45,7 @@ pub(crate) struct FilterArguments {
     /// Only the e-mail with this Message-ID.
     #[arg(long, value_name = "ID")]
     message_id: Option<String>,
-    /// Only the e-mails of this announcement. A cancel of them withdraws it.
+    /// Only the e-mails of this announcement. Cancelling them withdraws the announcement.
     #[arg(long, value_name = "ID")]
     announcement: Option<uuid::Uuid>,
     /// Only this subject.

@@ -41,7 +41,11 @@ impl Report {
     pub(super) fn advice(&self) -> impl Iterator<Item = String> {
         let next = [
             (Action::Foreign, "of another provider", "--take-over with the destination's name links them"),
-            (Action::Conflict, "in conflict", "give each the account's verified address there, or rename it"),
+            (
+                Action::Conflict,
+                "in conflict",
+                "at the destination, give each user the account's verified address, or rename the user or group",
+            ),
         ];
         next.into_iter().filter_map(|(action, which, next)| {
             let count = self.comparison.count(action);

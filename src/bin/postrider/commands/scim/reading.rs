@@ -43,7 +43,8 @@ pub(super) struct Reading {
     #[arg(long, env = "POSTRIDER_OWNER_PER_SECOND", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = number::<NonZeroU32>)]
     owner_per_second: Vec<(Option<ChannelName>, NonZeroU32)>,
-    /// Let a name alone link an account at this destination. Without it, a verified address must match. Repeatable.
+    /// Link an account to an existing user at this destination if only their names match. By default, a verified
+    /// address must match too. Repeatable.
     #[arg(long, env = "POSTRIDER_SCIM_LINK_BY_NAME", value_name = "ID", value_delimiter = ',')]
     scim_link_by_name: Vec<Uuid>,
     #[command(flatten)]

@@ -45,7 +45,7 @@ pub(crate) enum WebhooksCommand {
         #[command(flatten)]
         by: By,
     },
-    /// Send the messages of a period again that have failed.
+    /// Resend an endpoint's failed messages from a period of time.
     Replay(ReplayArguments),
 }
 
@@ -71,7 +71,7 @@ impl KeyFiles {
     fn required(&self) -> Result<WebhookKey, Failure> {
         webhook_key(&self.webhook_key)?.ok_or_else(|| {
             Failure::new(Exit::Usage, "--webhook-key (POSTRIDER_WEBHOOK_KEY) is missing")
-                .advise("pass the file that `serve` has")
+                .advise("pass the same --webhook-key file as to `serve`")
         })
     }
 }
@@ -82,8 +82,8 @@ pub(crate) struct EndpointFlags {
     /// endpoint needs it.
     #[arg(long = "customer", alias = "owner", value_name = "NAME")]
     owner: Option<String>,
-    /// A type of events that it wants: invoice.paid, invoice.* for all that begin so, or * for all. Repeat it for several.
-    /// A new endpoint gets all.
+    /// An event type to send to the endpoint: invoice.paid, invoice.* for all types with that prefix, or * for all
+    /// types. Repeat it for several. A new endpoint gets all types.
     #[arg(long = "event", value_name = "TYPE")]
     events: Option<Vec<String>>,
     /// A text for people.

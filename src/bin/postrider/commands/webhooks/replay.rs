@@ -18,7 +18,7 @@ pub(crate) struct ReplayArguments {
     pub(super) id: String,
     #[command(flatten)]
     period: PeriodArguments,
-    /// Also send the messages that it did accept, with new ids, for a receiver that lost its data.
+    /// Also resend the messages that the endpoint accepted, with new ids. Use this if the receiver has lost its data.
     #[arg(long)]
     accepted: bool,
     /// Also send the messages that were cancelled, unless they are ordered.
@@ -35,7 +35,9 @@ pub(super) async fn replay(
 ) -> Result<String, Failure> {
     let by = arguments.by.operator()?;
     if arguments.period.since.is_none() {
-        return Err(Failure::new(Exit::Usage, "--since is missing").advise("pass the first time, such as --since 3h"));
+        return Err(
+            Failure::new(Exit::Usage, "--since is missing").advise("pass the start of the period, such as --since 3h")
+        );
     }
     let mut replay = Replay::of(arguments.period.resolve(&mut *connection, Purpose::Change).await?);
     (replay.accepted, replay.cancelled) = (arguments.accepted, arguments.cancelled);

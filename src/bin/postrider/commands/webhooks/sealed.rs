@@ -12,8 +12,9 @@ const STANDARD_INPUT: &str = "-";
 
 #[derive(Debug, Args)]
 pub(super) struct SealedFlags {
-    /// Send the headers in this file with each message: one `Name: value` in each line. Other headers stay. The file - is
-    /// standard input, in the next three flags too. All four need --webhook-key.
+    /// Send the headers in this file with each message: one `Name: value` in each line. The endpoint keeps its other
+    /// headers. This flag, --basic-file, --bearer-file and --secret-file need --webhook-key, and read standard input if
+    /// FILE is -.
     #[arg(long, value_name = "FILE")]
     headers_file: Option<PathBuf>,
     /// Log in with the `user:password` in this file.
