@@ -233,7 +233,7 @@ class Node(unittest.TestCase):
     def test_next_builds_the_quick_start_without_secrets_and_its_server_records(self) -> None:
         project = self.project
         project.saves("auth.mjs", block("node.md", "import { betterAuth }"))
-        project.saves("instrumentation.ts", block("node-mail.md", "export async function register"))
+        project.saves("instrumentation.ts", block("node.md", "export async function register"))
         project.variables |= {"BETTER_AUTH_URL": "http://127.0.0.1", "BETTER_AUTH_SECRET": secrets.token_hex(32)}
         tables = "const { auth } = await import('./auth.mjs'); await (await auth.\\$context).runMigrations()"
         project.types(f'node --input-type=module -e "{tables}; process.exit()"')

@@ -65,7 +65,7 @@ fn understand_each_other(one: &LinkKeys, other: &LinkKeys) -> bool {
     })
 }
 
-/// The rotation in docs/operations.md: the new key comes last on every replica, then first on every replica, then alone.
+/// The rotation in docs/keys.md: the new key comes last on every replica, then first on every replica, then alone.
 #[test]
 fn two_replicas_understand_each_others_links_at_every_moment_of_a_rotation() {
     let (old, new) = (1, 2);

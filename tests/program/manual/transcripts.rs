@@ -263,7 +263,7 @@ async fn mail_in_production_works_as_shown() {
 
 #[tokio::test]
 async fn logout_for_an_existing_provider_works_as_shown() {
-    follow_in_an_empty_database("existing-provider.md").await;
+    follow_in_an_empty_database("logout.md").await;
 }
 
 #[tokio::test]
@@ -278,17 +278,17 @@ async fn a_night_with_a_dead_receiver_goes_as_shown() {
 
 #[tokio::test]
 async fn a_failover_goes_as_shown() {
-    follow("through-a-failover.md", Scene::with_a_standby().await, Outside::new().await).await;
+    follow("failover.md", Scene::with_a_standby().await, Outside::new().await).await;
 }
 
 #[tokio::test]
 async fn an_upgrade_from_0_3_0_goes_as_shown() {
     let outside = Outside::new().await;
     let scene = Scene::of_0_3_0(&outside.with_ports("https://hooks.acme.example/in")).await;
-    follow("rolling-upgrade.md", scene, outside).await;
+    follow("upgrading.md", scene, outside).await;
 }
 
 #[tokio::test]
 async fn a_delivery_that_waits_is_explained_as_shown() {
-    follow_in_an_empty_database("troubleshooting.md").await;
+    follow_in_an_empty_database("waiting.md").await;
 }

@@ -34,7 +34,6 @@ from stage import (  # noqa: E402
     Postrider,
     build,
     make_seal_key,
-    printed,
     run,
     running,
 )
@@ -42,9 +41,9 @@ from stage import (  # noqa: E402
 postrider = Postrider(os.environ["DATABASE_URL"])
 
 
-def examples(page: str, heading: str, language: str = "ts") -> list[str]:
+def examples(heading: str, language: str = "ts") -> list[str]:
     """The blocks of code below one heading. Their recipients move to the domain for which the relay has a mailbox."""
-    section = (ROOT / "docs" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = (ROOT / "docs/node.md").read_text().split(f"## {heading}\n")[1].split("\n##")[0]
     section = re.sub(r"(?<!no-reply)@example\.com", "@club.test", section)
     return re.findall(rf"^```{language}\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
 
@@ -59,7 +58,7 @@ def setUpModule() -> None:
     os.chdir("shop")
     run("npm", "install", "--offline", "--no-audit", "--no-fund", "--cache", "cache", tarball)
 
-    settings, logouts = printed("docs/node.md", "ts")
+    [settings], [logouts] = examples("Quick start with better-auth"), examples("Logout with oidc-provider")
     assert len(settings.splitlines()) <= 15
     # With one connection, a hook that waited for a second one would hang.
     assert "DATABASE_URL })" in settings
@@ -71,14 +70,12 @@ def setUpModule() -> None:
     provider = Path("provider.ts")
     provider.write_text(provider.read_text().replace("// The manual's lines follow.\n", logouts))
     manual = Path("manual.ts")
-    manual.write_text(
-        re.sub("// The manual: (.*)", lambda place: examples("node-transactions.md", place[1])[0], manual.read_text())
-    )
+    manual.write_text(re.sub("// The manual: (.*)", lambda place: examples(place[1])[0], manual.read_text()))
     headings = ("Replace the transport", "Send in a transaction", "Newsletters and codes", "Auth.js")
-    blocks = [block for heading in headings for block in examples("nodemailer.md", heading)]
+    blocks = [block for heading in headings for block in examples(heading)]
     Path("manual-nodemailer.ts").write_text("".join(blocks) + "export const end = () => pool.end();\n")
     headings = ("The key", "Attachments", "Many recipients", "Codes", "Tests")
-    blocks = [examples("node-mail.md", heading)[0] for heading in headings]
+    blocks = [examples(heading)[0] for heading in headings]
     given = 'const [pdf, readers] = [Buffer.from("%PDF"), ["readers@club.test"]];\n'
     Path("manual-mail.ts").write_text(given + "".join(blocks) + "await pool.end();\n")
     run(modules / ".bin/tsc")
@@ -131,11 +128,11 @@ class Drivers(unittest.TestCase):
 
 class Libraries(unittest.TestCase):
     def test_each_library_keeps_the_contract_and_only_its_committed_mail_arrives(self) -> None:
-        [shown] = printed("docs/nodemailer.md", "text")
+        [shown] = examples("Replace the transport", "text")
         for file in ("contract", "nodemailer", "content"):
             cases = {"TEST_VERDICTS": str(VERDICTS), "TEST_REPLICA": REPLICA, "TEST_SHOWN": shown}
             run("node", f"{file}.test.js", POSTRIDER_SEAL_KEY=SEAL_KEY, **cases)
-        shown = "".join(printed("docs/node-mail.md", "text"))
+        shown = "".join(examples("Codes", "text") + examples("Tests", "text"))
         self.assertEqual(run("node", "manual-mail.js", POSTRIDER_SEAL_KEY=Path(SEAL_KEY).read_text()), shown.strip())
         # The manual's replaced codes. `deliver` expects every delivery to succeed.
         with psycopg.connect(postrider.url) as connection:
@@ -171,16 +168,16 @@ class Libraries(unittest.TestCase):
         def release(name: str) -> str:
             return ".".join(installed[name].rpartition("@")[2].split(".")[:2])
 
-        page = (ROOT / "docs/node-transactions.md").read_text()
+        page = (ROOT / "docs/node.md").read_text()
         rows = re.findall(r"`(\S+)` \| ([\d.]+) \| ([\d.]+) \|$", page, re.MULTILINE)
         self.assertEqual(len(rows), 7)
         for name, *claimed in rows:
             self.assertEqual(claimed, [release("oldest-" + name.strip("@").replace("/", "-")), release(name)], name)
         claim = f"nodemailer {release('oldest-nodemailer')} to {release('newest-nodemailer')}."
-        self.assertIn(claim, (ROOT / "docs/nodemailer.md").read_text())
+        self.assertIn(claim, page)
         for name in ("better-auth", "oidc-provider"):
             oldest = installed[f"oldest-{name}"].rpartition("@")[2]
-            self.assertIn(f"{name} {oldest} to {installed[name]}.", (ROOT / "docs/node.md").read_text())
+            self.assertIn(f"{name} {oldest} to {installed[name]}.", page)
 
     def test_pg_takes_the_database_url_of_the_production_guide(self) -> None:
         [url] = re.findall("DATABASE_URL='(.*)'", (ROOT / "docs/mail-in-production.md").read_text())
@@ -239,7 +236,7 @@ class BetterAuth(unittest.TestCase):
         self.assertEqual(subjects, {"ada@club.test": english})
 
     def test_the_lines_for_drizzle_mail_a_link_and_all_flows_work_on_one_connection(self) -> None:
-        [settings] = examples("node.md", "better-auth on Drizzle", "js")
+        [settings] = examples("better-auth on Drizzle", "js")
         Path("auth.mjs").write_text(settings)
         # The other tests have their own tables and users, whether they run before or after this one.
         self.addCleanup(drop_tables_of_better_auth)
