@@ -54,7 +54,8 @@
 //! [`Directory`](identity::directory::Directory). A [`Subsystem`] runs only the actors. Operators' commands are in [`queue`].
 //! [`actors`] is the supervised engine, without SQL and HTTP.
 
-#![warn(unreachable_pub)]
+// With fewer features, items of `internal` are unreachable too.
+#![cfg_attr(feature = "cli", warn(unreachable_pub))]
 
 pub mod channels;
 mod compat;

@@ -1,12 +1,12 @@
 //! The routes of a running Postrider, and its own listener.
 
 #[cfg(feature = "service")]
-pub mod admin;
+pub(crate) mod admin;
 #[cfg(feature = "service")]
 mod api;
 mod connections;
 #[cfg(feature = "service")]
-pub mod credentials;
+pub(crate) mod credentials;
 pub(super) mod health;
 #[cfg(feature = "service")]
 mod logins;
@@ -14,7 +14,7 @@ pub(super) mod metrics;
 #[cfg_attr(not(feature = "service"), path = "no_pages.rs")]
 pub(super) mod pages;
 pub(super) mod routes;
-pub mod server;
+pub(crate) mod server;
 #[cfg(feature = "service")]
 mod ssf;
 pub(super) mod switch;

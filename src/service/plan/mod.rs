@@ -1,13 +1,13 @@
 //! Checks the settings and builds the channels from them, before anything starts or is written.
 
-pub mod custom_mail;
+pub(crate) mod custom_mail;
 pub(super) mod engine;
 pub(super) mod mail;
 #[cfg(test)]
 mod released;
 mod scim;
 pub(super) mod ssf;
-pub mod webhooks;
+pub(crate) mod webhooks;
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 pub mod addresses;
 pub mod clean;
 pub mod doubts;
-pub mod given_keys;
+pub(crate) mod given_keys;
 pub mod guarded;
 pub mod key_variables;
 pub(super) mod naming;
