@@ -1,81 +1,140 @@
-// Brings what is shown up to date every few seconds. The page is whole without it. Nothing moves, no selection is lost, and
-// a part that the visitor is using stays as it is.
+// Brings what is shown up to date every few seconds. The page is whole without it. Open folds, the focus and the rows of a list
+// stay where they are, and the screen names whatever is not up to date.
 "use strict";
 (() => {
   const PAUSE = 5000;
-  const parts = () => document.querySelectorAll("[data-live]");
-  const table = document.querySelector("table[data-rows]");
+  const all = (selector, within = document) => [...within.querySelectorAll(selector)];
+  const make = (tag, properties) => Object.assign(document.createElement(tag), properties);
+  const [main, results] = [document.querySelector("main"), document.getElementById("results")];
   // Every page has the notices of held channels, also one that must not be asked for again.
-  if (![...parts()].some((part) => part.dataset.live !== "held")) return;
+  if (!document.querySelector("[data-live]:not([data-live=held])")) return;
 
-  const button = document.createElement("button");
-  button.type = "button";
-  button.className = "plain";
   let paused = false;
-  const label = () => { button.textContent = paused ? "Resume updates" : "Pause updates"; };
+  const button = make("button", { type: "button", className: "plain", textContent: "Pause updates" });
   button.addEventListener("click", () => {
     paused = !paused;
-    label();
+    button.textContent = paused ? "Resume updates" : "Pause updates";
     if (paused) showStale("Updates are paused."); else renew();
   });
-  label();
-  const behind = document.createElement("span");
-  document.querySelector("footer").append(behind, button);
+  document.querySelector("footer").append(button);
 
-  // A card that the visitor has opened or closed stays so.
-  const HEAD = "[data-live] details.card > summary";
-  const nameOf = (card) => card.id || card.closest("[data-live]").dataset.live;
-  const chosen = new Map();
+  // An update closes no fold, and opens none that the visitor has closed.
+  const nameOf = (fold) => fold.id || fold.querySelector("summary").textContent;
+  const closed = new Set();
   document.addEventListener("click", (event) => {
-    const card = event.target.closest?.(HEAD)?.parentElement;
-    // The card toggles after this event.
-    if (card) chosen.set(nameOf(card), !card.open);
+    const fold = event.target.closest?.("summary")?.parentElement;
+    // The fold toggles after this event.
+    if (fold?.open) closed.add(nameOf(fold)); else if (fold) closed.delete(nameOf(fold));
   });
 
-  // The head of a card keeps the focus after a click. That must not stop the card's updates.
-  const inUse = (part) =>
-    (part.contains(document.activeElement) && !document.activeElement.matches(HEAD)) ||
-    part.querySelector("details[open]:not(.card)") ||
-    !getSelection().isCollapsed;
+  function keepFolds(part, next) {
+    const open = new Set(all("details[open]", part).map(nameOf));
+    for (const fold of all("details", next)) fold.open = open.has(nameOf(fold)) || (fold.open && !closed.has(nameOf(fold)));
+  }
 
+  // Says what an element does. The focus never passes to one that does something else, such as the button of another customer.
+  function identity(element) {
+    const form = element.matches("form, button") ? element.closest("form") : null;
+    return JSON.stringify([
+      element.nodeName,
+      ["id", "name", "value"].map((name) => element.getAttribute(name)),
+      // The links of the overview have a time that moves on.
+      element.getAttribute("href")?.replace(/\b(since|until)=[^&]*/, ""),
+      element.matches("summary") && nameOf(element.parentElement),
+      form && [form.getAttribute("action"), all("[type=hidden]", form).map((field) => field.value)],
+    ]);
+  }
+
+  // Changes only what differs, so that a screen reader does not repeat the rest.
+  function patch(old, next) {
+    const [olds, nexts] = [[...old.childNodes], [...next.childNodes]];
+    if (olds.length !== nexts.length) return old.replaceChildren(...nexts);
+    olds.forEach((one, index) => {
+      const other = nexts[index];
+      if (one.isEqualNode(other)) return;
+      if (!one.tagName || !other.tagName || identity(one) !== identity(other)) return one.replaceWith(other);
+      for (const name of one.getAttributeNames()) if (!other.hasAttribute(name)) one.removeAttribute(name);
+      for (const { name, value } of other.attributes) one.setAttribute(name, value);
+      patch(one, other);
+    });
+  }
+
+  // Returns what the visitor must do before the part can change, if anything.
+  function obstacle(part) {
+    // An old headline would mislead most.
+    if (part.dataset.live === "headline") return null;
+    if (part.querySelector("details[name][open]")) return "Answer or close the question to update it.";
+    if (all("input[type=email]", part).some((input) => input.value)) return "Send or clear the address to update it.";
+    const selection = getSelection();
+    const isSelected = !selection.isCollapsed && selection.getRangeAt(0).intersectsNode(part);
+    return isSelected ? "Click beside the selected text to update it." : null;
+  }
+
+  // Returns the obstacle if the part stays behind.
   function renewPart(part, next) {
-    const cards = new Map([...next.querySelectorAll("details.card")].map((card) => [nameOf(card), card]));
-    for (const [name, isOpen] of chosen) cards.get(name)?.toggleAttribute("open", isOpen);
-    if (part.innerHTML === next.innerHTML) return;
-    const focused = part.contains(document.activeElement) && nameOf(document.activeElement.parentElement);
-    part.replaceChildren(...next.childNodes);
-    cards.get(focused)?.querySelector("summary").focus({ preventScroll: true });
+    keepFolds(part, next);
+    const isSame = part.innerHTML === next.innerHTML;
+    const remedy = isSame ? null : obstacle(part);
+    part.classList.toggle("behind", Boolean(remedy));
+    if (isSame || remedy) return remedy;
+    const focused = part.contains(document.activeElement) ? document.activeElement : null;
+    const wanted = focused && identity(focused);
+    patch(part, next);
+    if (focused && !focused.isConnected) {
+      const same = all(focused.localName, part).find((one) => identity(one) === wanted);
+      // Tab then goes on from the part, and not from the top of the page.
+      if (!same) part.tabIndex = -1;
+      (same ?? part).focus({ preventScroll: true });
+    }
+    return null;
   }
 
-  function renewRows(fresh) {
-    const known = new Map([...table.querySelectorAll("tr[data-row]")].map((row) => [row.dataset.row, row]));
-    let newer = 0;
-    for (const row of fresh.querySelectorAll("tr[data-row]")) {
-      const old = known.get(row.dataset.row);
-      if (!old) { newer += 1; continue; }
-      // The cell with the checkbox and the link stay: they may have the focus.
-      [...row.cells].forEach((cell, index) => {
-        const cellBefore = old.cells[index];
-        const isFree = !cell.classList.contains("pick") && !cellBefore.contains(document.activeElement);
-        if (cell.tagName === "TD" && isFree && cellBefore.innerHTML !== cell.innerHTML) {
-          cellBefore.replaceChildren(...cell.childNodes);
-        }
-      });
+  const rowsIn = (list) => (list ? all("tr[data-row]", list) : []);
+
+  // Rows are updated in their places, so that the visitor ticks the one that was meant. A link offers the new ones.
+  function renewList(fresh) {
+    if (!rowsIn(results).length) {
+      const remedy = renewPart(results, fresh);
+      offerSelectAll();
+      return remedy;
     }
-    let notice = document.querySelector(".newer");
-    if (newer && !notice) {
-      notice = document.createElement("a");
-      notice.className = "newer";
-      notice.href = location.href;
-      document.querySelector("[data-live=count]").after(notice);
+    // A list without rows has no count.
+    if (!rowsIn(fresh).length) results.querySelector("[data-live=count]").replaceChildren();
+    const unseen = new Map(rowsIn(fresh).map((row) => [row.dataset.row, row]));
+    const [body, next] = [results.querySelector("tbody"), make("tbody")];
+    for (const node of body.childNodes) {
+      const id = node.dataset?.row;
+      const row = next.appendChild(unseen.get(id) ?? node.cloneNode(true));
+      if (!id) continue;
+      const isDeleted = !unseen.delete(id);
+      if (!isDeleted && !fresh.dataset.left.includes(id)) continue;
+      row.classList.add("left");
+      if (isDeleted) row.querySelector(".mark").replaceChildren();
+      row.querySelector(".mark").append(make("span", { className: "sub", textContent: isDeleted ? "Deleted" : "Left the list" }));
     }
-    if (notice) notice.textContent = newer ? `${newer} changed meanwhile: show` : "";
+    const left = all(".left", next).length;
+    const changes = make("p");
+    if (left) changes.append(left === 1 ? "1 row no longer matches. " : `${left} rows no longer match. `);
+    if (unseen.size) changes.append("Some deliveries are new. ");
+    if (changes.firstChild) changes.append(make("a", { href: results.dataset.source, textContent: "Reload the list" }));
+    patch(results.querySelector(".changes"), changes);
+    return renewPart(body, next);
   }
 
-  // Shown while the page cannot update itself, so that an old page does not look like good news.
-  const silent = document.createElement("p");
-  silent.className = "attention silent";
-  silent.setAttribute("role", "alert");
+  function offerSelectAll() {
+    const head = results?.querySelector("th.pick");
+    if (!head || head.querySelector("input")) return;
+    const box = make("input", { type: "checkbox", ariaLabel: "Select all of this page" });
+    box.addEventListener("change", () => {
+      for (const one of all("td.pick input")) one.checked = box.checked;
+    });
+    head.replaceChildren(box);
+  }
+  offerSelectAll();
+
+  // `silent` is about the whole page, so that an old page does not look like good news. `partly` is about the marked parts.
+  const silent = make("p", { className: "attention silent", role: "alert" });
+  const partly = make("p", { className: "why held partly", role: "alert" });
   const inWords = (time) => `${time.toISOString().slice(0, 19).replace("T", " ")} UTC`;
   let renewedAt = new Date(performance.timeOrigin);
   let wholeAt = renewedAt;
@@ -83,59 +142,65 @@
   function showStale(why, remedy) {
     const since = inWords(renewedAt);
     const text = `${why} This page has not been updated since ${since}. `;
-    for (const well of document.querySelectorAll(".well")) well.textContent = `Nothing was wrong at ${since}.`;
+    for (const well of all(".well")) well.textContent = `Nothing was wrong at ${since}.`;
+    for (const headline of all(".headline")) {
+      Object.assign(headline, { className: "headline warning", textContent: "It is unknown whether resets and logouts are getting out." });
+    }
+    partly.remove();
     // A screen reader repeats an alert at each change.
     if (silent.isConnected && silent.firstChild.data === text) return;
     silent.replaceChildren(text);
-    if (remedy) silent.append(Object.assign(document.createElement("a"), { href: location.href.split("#")[0], textContent: remedy }));
-    document.querySelector("main").prepend(silent);
+    if (remedy) silent.append(make("a", { href: location.href.split("#")[0], textContent: remedy }));
+    main.prepend(silent);
   }
+
+  function showBehind(remedy) {
+    if (!remedy) {
+      wholeAt = renewedAt;
+      return partly.remove();
+    }
+    const text = `The marked part has not been updated since ${inWords(wholeAt)}. ${remedy}`;
+    if (partly.isConnected && partly.textContent === text) return;
+    partly.textContent = text;
+    main.append(partly);
+  }
+
+  // Answers can overtake each other.
+  let [asked, answered] = [0, 0];
 
   async function renew() {
     if (paused || document.hidden) return;
-    const askedAt = new Date();
+    const [askedAt, number] = [new Date(), ++asked];
+    const shown = rowsIn(results).map((row) => row.dataset.row).join("+");
+    const url = results ? `${results.dataset.source}&shown=${shown}` : location.href;
     let answer, fresh;
     try {
-      answer = await fetch(location.href, { headers: { accept: "text/html" }, signal: AbortSignal.timeout(20000) });
+      answer = await fetch(url, { headers: { accept: "text/html" }, signal: AbortSignal.timeout(20000) });
       fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
     } catch {
       // A redirect to a login on another site ends here too.
       return showStale("No answer from Postrider.", "Reload");
     }
-    if (paused) return;
+    if (paused || number < answered) return;
+    answered = number;
     if (answer.status >= 500) return showStale("No answer from Postrider or its database.", "Reload");
     if (!fresh.querySelector("header nav") && answer.status !== 404) return showStale("You are no longer signed in.", "Sign in again");
-    if (!answer.ok || answer.redirected) return showStale("Postrider no longer shows this page.", "Reload");
+    const list = fresh.getElementById("results");
+    if (!answer.ok || answer.redirected || (results && !list)) return showStale("Postrider no longer shows this page.", "Reload");
     renewedAt = askedAt;
     silent.remove();
-    let isWhole = true;
-    for (const part of parts()) {
+    const remedies = all("[data-live]").map((part) => {
       const next = fresh.querySelector(`[data-live="${part.dataset.live}"]`);
-      if (next && inUse(part)) isWhole = false;
-      else if (next) renewPart(part, next);
-    }
-    if (isWhole) wholeAt = renewedAt;
-    behind.textContent = isWhole ? "" : `The part that you are using has not been updated since ${inWords(wholeAt)}.`;
-    if (table) renewRows(fresh);
+      return next && renewPart(part, next);
+    });
+    if (results) remedies.push(renewList(list));
+    showBehind(remedies.find(Boolean));
   }
 
   const again = () => setTimeout(() => renew().finally(again), PAUSE);
   again();
   // A hidden tab is not updated.
   document.addEventListener("visibilitychange", renew);
-})();
-
-// One checkbox for all of the page.
-(() => {
-  const head = document.querySelector("table[data-rows] th.pick");
-  if (!head) return;
-  const all = document.createElement("input");
-  all.type = "checkbox";
-  all.setAttribute("aria-label", "Select all of this page");
-  all.addEventListener("change", () => {
-    for (const box of document.querySelectorAll("td.pick input")) box.checked = all.checked;
-  });
-  head.replaceChildren(all);
 })();
 
 // The page with a new secret answers a form. A reload leads to the receiver instead of sending the form again.

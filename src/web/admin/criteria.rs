@@ -1,8 +1,8 @@
-//! Reads the filters of the list from a query or a form.
+//! Reads the filters of the list from a query, a form or the search box.
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
-use super::fields::Fields;
+use super::fields::{FILTER, Fields};
 use super::problem::Problem;
 use crate::channels::search::{Criteria, Criterion};
 use crate::model::time::{EmptyRange, Moment};
@@ -19,6 +19,37 @@ const TEXTS: [Criterion; 8] = [
     Criterion::Announcement,
     Criterion::Text,
 ];
+
+/// Takes each `name:value` out of the text of the box. Returns those filters and the rest of the text.
+pub(super) fn named_filters(text: &str) -> (Vec<(&'static str, &str)>, String) {
+    let (mut named, mut others, mut rest) = (Vec::new(), String::new(), text.trim());
+    while !rest.is_empty() {
+        let (name, after) = rest.split_once(':').unwrap_or_default();
+        let name = FILTER.into_iter().find(|known| known.eq_ignore_ascii_case(name));
+        let (value, after) = first_value(after.trim_start());
+        if let Some(name) = name.filter(|_| !value.is_empty()) {
+            named.push((name, value));
+            rest = after;
+        } else {
+            let after = first_value(rest).1;
+            others.push_str(&rest[..rest.len() - after.len()]);
+            rest = after;
+        }
+    }
+    (named, others.trim_end().to_owned())
+}
+
+/// Splits off the first word, or the words in quotes.
+fn first_value(text: &str) -> (&str, &str) {
+    let quoted = [('"', '"'), ('“', '”')].into_iter().find_map(|(open, end)| text.strip_prefix(open)?.split_once(end));
+    let (value, rest) = quoted.or_else(|| text.split_once(char::is_whitespace)).unwrap_or((text, ""));
+    (value.trim(), rest.trim_start())
+}
+
+/// Writes a filter as [`named_filters`] reads it.
+pub(super) fn as_named(name: &str, value: &str) -> String {
+    if value.contains(char::is_whitespace) { format!("{name}:\"{value}\"") } else { format!("{name}:{value}") }
+}
 
 impl Fields {
     /// The filters. The text of the box must have been replaced by its reading: it can mean something else later, so an
@@ -59,5 +90,26 @@ impl From<EmptyRange> for Problem {
     fn from(empty: EmptyRange) -> Self {
         let is_of_end = matches!(empty, EmptyRange::OneDate(_) | EmptyRange::Reversed { .. });
         Self::Invalid(if is_of_end { "until" } else { "since" }, empty.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::named_filters;
+
+    #[test]
+    fn only_the_name_of_a_filter_with_a_value_is_taken_out_of_the_text() {
+        for (text, named, rest) in [
+            ("error:503 customer:acme", &[("error", "503"), ("customer", "acme")][..], ""),
+            ("invoice  7 Error: 503", &[("error", "503")], "invoice  7"),
+            ("customer:\"Bolt Works\" paid to:“a b”", &[("customer", "Bolt Works"), ("to", "a b")], "paid"),
+            ("since:2026-01-31T09:30 key:customer:42", &[("since", "2026-01-31T09:30"), ("key", "customer:42")], ""),
+            ("reference:\"open", &[("reference", "\"open")], ""),
+            ("\"an error:503\" “key:7”", &[], "\"an error:503\" “key:7”"),
+            ("tenant:4711 https://a.example/ error:", &[], "tenant:4711 https://a.example/ error:"),
+            ("Message-ID: <1@host> to:\"\"", &[], "Message-ID: <1@host> to:\"\""),
+        ] {
+            assert_eq!(named_filters(text), (named.to_vec(), rest.to_owned()), "{text}");
+        }
     }
 }

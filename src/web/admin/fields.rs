@@ -7,6 +7,7 @@ use serde::Serialize;
 use url::form_urlencoded::{Serializer, parse};
 
 use super::problem::Problem;
+use crate::model::time::duration::parse_age;
 use crate::queue::Filter;
 
 /// The fields that filter deliveries.
@@ -66,10 +67,10 @@ impl Fields {
         Self(self.0.iter().filter(|(name, _)| !names.contains(&name.as_str())).cloned().collect())
     }
 
-    /// Returns the fields with another value for `name`.
+    /// Returns the fields with another value for `name`. An empty value removes the field.
     pub(super) fn with(&self, name: &str, value: &str) -> Self {
         let mut fields = self.without(&[name]);
-        fields.0.push((name.to_owned(), value.to_owned()));
+        fields.0.extend((!value.is_empty()).then(|| (name.to_owned(), value.to_owned())));
         fields
     }
 
@@ -84,6 +85,8 @@ impl Fields {
 
     pub(super) fn filter(&self) -> Result<Filter, Problem> {
         let text = |name| self.get(name).map(str::to_owned);
+        // The links of earlier releases have a number of seconds.
+        let age = self.get("age").map(|age| age.parse().map(Duration::from_secs).or_else(|_| parse_age(age)));
         Ok(Filter {
             channel: self.read("channel")?,
             status: self.read("status")?,
@@ -91,7 +94,7 @@ impl Fields {
             subject: text("subject"),
             ordering_key: text("key"),
             error: self.get("error").map(Reason::stored).transpose().map_err(|_| Problem::Unreadable("error"))?,
-            older_than: self.read("age")?.map(Duration::from_secs),
+            older_than: age.transpose().map_err(|why| Problem::Invalid("age", why.to_string()))?,
         })
     }
 

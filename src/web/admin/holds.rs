@@ -12,6 +12,7 @@ use super::receiver::kind_of;
 use super::view::{time, upcoming};
 use super::visit::{Acting, Visit};
 use crate::channels::holds::{self, Notice};
+use crate::channels::status::role_in;
 use crate::channels::{owners_meant, release_owner};
 use crate::queue::{self, HeldChannel, Hold};
 
@@ -45,26 +46,26 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
 /// The message for a result of [`hold`] or [`release`], on any page.
 pub(super) fn done(word: &str) -> Option<&'static str> {
     match word {
-        "held" => Some("Receiver held. Deliveries that are being sent may still arrive."),
+        "held" => Some("The hold has begun. Deliveries that are being sent may still arrive."),
         "held_unknown" => Some(
             "Nothing was stopped, because nothing is stored for this name. Check its spelling. Later deliveries to it are held.",
         ),
         "held_mail" => Some("All mail is stopped. Mail that is being sent may still arrive."),
         "held_mail_already" => Some("Nothing was changed: all mail was already held."),
-        "released_mail" => Some("Mail is sent again, oldest first. Holds of single recipients stay."),
+        "released_mail" => Some("Mail is sent again, oldest first. Holds of single people stay."),
         "mail_not_held" => Some("Nothing was changed: no channel of mail was held."),
         "released_channel" => {
-            Some("Channel released. Its deliveries are sent again, oldest first. Holds of single receivers stay.")
+            Some("Channel released. Its deliveries are sent again, oldest first. Other holds in the channel stay.")
         }
         "held_channel" => Some("Channel held. Deliveries that are being sent may still arrive."),
         "held_channel_already" => Some("Nothing was changed: the channel was already held."),
         "channel_not_held" => Some("Nothing was changed: the channel was not held."),
         "channel_still_held" => {
-            Some("The receiver has no hold of its own now, but nothing is sent to it while its whole channel is held.")
+            Some("There is no separate hold now, but nothing is sent while the whole channel is held.")
         }
-        "held_already" => Some("This receiver is already held."),
-        "released" => Some("Receiver released. Its deliveries are sent again, oldest first."),
-        "not_held" => Some("This receiver was not held."),
+        "held_already" => Some("Nothing was changed: the hold had already begun."),
+        "released" => Some("The hold has ended. Waiting deliveries are sent, oldest first."),
+        "not_held" => Some("Nothing was changed: there was no such hold."),
         _ => None,
     }
 }
@@ -73,6 +74,7 @@ fn shown(visit: &Visit, hold: &Hold, names: &Names, now: DateTime<Utc>) -> Value
     let held = &hold.held;
     json!({
         "channel": held.channel,
+        "role": role_in(held.channel.as_str()),
         "name": visit.shown(names.get(&held.channel, &held.owner).unwrap_or(&held.owner)),
         "link": visit.of_receiver(&held.owner),
         // The form sends this value. There is none while the owner is masked.
@@ -138,7 +140,8 @@ async fn hold_by_name(
     if !is_known && kind_of(channel.as_str()).is_some() {
         let similar = holds::similar_names(connection, channel, name).await?.join("” or “");
         let hint = if similar.is_empty() { String::new() } else { format!("; did you mean “{similar}”?") };
-        return Err(Problem::Refused(acting.visit.shown(&format!("{channel} has no receiver “{name}”{hint}"))));
+        let role = role_in(channel.as_str());
+        return Err(Problem::Refused(acting.visit.shown(&format!("{channel} has no {role} “{name}”{hint}"))));
     }
     let mut is_new = false;
     for owner in &owners {

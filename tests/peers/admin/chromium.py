@@ -122,6 +122,8 @@ class Browser:
         assert cut_off == 0, f"{cut_off} cards of {page} are too wide at {width}"
 
     def picture(self, file, highest=2400):
+        # The picture shows fixed elements where the window is.
+        self.js("scrollTo(0, 0)")
         height = min(self.js("document.documentElement.scrollHeight"), highest)
         clip = {"x": 0, "y": 0, "width": self.js("innerWidth"), "height": height, "scale": 1}
         data = self.call("Page.captureScreenshot", format="png", clip=clip, captureBeyondViewport=True)["data"]

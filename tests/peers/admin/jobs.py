@@ -9,6 +9,7 @@ Pictures of each step, wide and narrow, go to FOLDER.
 import json
 import pathlib
 import sys
+from urllib.parse import quote
 
 from chromium import started
 
@@ -91,7 +92,7 @@ class Support:
         self.sees("1 delivery matches")
         self.check("2-acme-1-list", with_axe=False)
         self.click("tbody th a", row=["failed"])
-        self.sees("Acme-Bank (Production)", "the receiver answered 503", '"invoice": 7\n', "123456789012345678901")
+        self.sees("Acme-Bank (Production)", "503", '"invoice": 7\n', "123456789012345678901")
         self.check("2-acme-2-delivery")
         self.click("button", "Retry now")
         self.sees("Delivered")
@@ -107,8 +108,15 @@ class Support:
         self.click("button", "Retry 12 deliveries")
         self.sees("12 of 12 retried")
 
+    def narrow_the_list(self):
+        self.search("error:503 customer:initech")
+        self.sees("35 deliveries match")
+        self.check("list-two-filters", with_axe=False)
+        self.click("[aria-label='Remove the filter customer']")
+        self.sees("148 deliveries match")
+
     def retry_last_nights_failures(self):
-        self.click(".tiles a", "Failed, last 24 hours")
+        self.search("status:failed since:24h")
         self.sees("24 deliveries match")
         self.check("3-night-1-list")
         self.click("button", "Retry all")
@@ -122,12 +130,14 @@ class Support:
         self.check("5-stop-1-question", with_axe=False)
         self.click("button", "Stop all mail")
         self.sees("All mail is stopped", "All mail is held")
+        buttons = "[...document.querySelectorAll('[value^=release-]')].filter(one => one.checkVisibility()).length"
+        assert self.browser.js(buttons) == 0, "a second click cannot release the mail"
         self.check("5-stop-2-holds")
 
     def withdraw_a_newsletter(self):
         self.sees("All mail is held")
         self.check("6-withdraw-1-overview")
-        self.click("tbody th a", "Spring offers")
+        self.click(".announcement a", "Spring offers")
         self.check("6-withdraw-2-announcement")
         self.click("a", "Withdraw")
         self.sees("Spring offers")
@@ -137,14 +147,84 @@ class Support:
         self.sees("120 of 120 cancelled")
 
     def release_all_mail(self):
+        self.click("summary", "Release all mail", loads=False)
+        self.check("6-release-1-question")
         self.click("button", "Release all mail")
         self.sees("Mail is sent again")
         assert "All mail is held" not in self.text()
 
+    def update(self):
+        self.browser.js("document.dispatchEvent(new Event('visibilitychange'))")
+
+    def elsewhere(self, path, **fields):
+        """Sends a form as another operator would, and lets the open page update itself."""
+        form = f"{{ token: document.querySelector('[name=token]').value, ...{json.dumps(fields)} }}"
+        post = f"fetch({json.dumps(self.url + path)}, {{ method: 'POST', body: new URLSearchParams({form}) }})"
+        assert self.browser.js(f"{post}.then(answer => answer.ok)"), path
+        self.update()
+
+    def rows_begin_in_the_upper_half(self):
+        """Mail is held, and the text has two meanings."""
+        filters = "channel:webhook error:timeout since:30d until:1m age:1h event_type:order.*"
+        self.browser.open(f"{self.url}/deliveries?q={quote('shop-1 ' + filters)}")
+        self.sees("All mail is held", "It may also mean", "customer: shop-1")
+        self.check("list-filters")
+        top = self.browser.js("document.querySelector('tr[data-row]').getBoundingClientRect().top")
+        print(f"the rows begin at {top:.0f}")
+        assert top < 400, f"the rows begin at {top}"
+        self.click("summary", "Filters", loads=False)
+        self.check("list-help")
+
+    def list_marks_its_changes(self):
+        self.browser.open(f"{self.url}/deliveries?status=pending&customer=initech")
+        first, second = self.browser.js("[...document.querySelectorAll('[data-row]')].map(row => row.dataset.row)")[:2]
+        self.browser.js("window.box = document.querySelectorAll('td.pick input')[1]; box.click(); box.focus()")
+        self.elsewhere(f"/deliveries/{first}/cancel")
+        self.sees("1 row no longer matches", "34 deliveries match")
+        row = self.browser.js("document.querySelector('[data-row]').innerText")
+        assert "cancelled" in row and "Left the list" in row, row
+        assert self.browser.js("box.checked && document.activeElement === box")
+        self.check("list-changed")
+        self.browser.open(f"{self.url}/deliveries?status=cancelled&customer=initech")
+        self.elsewhere(f"/deliveries/{second}/cancel")
+        self.sees("Some deliveries are new", "2 deliveries match")
+        self.browser.open(f"{self.url}/deliveries?status=cancelled&customer=umbrella")
+        self.sees("No deliveries match")
+        pending = json.dumps(f"{self.url}/deliveries?status=pending&customer=umbrella")
+        other = self.browser.js(f"fetch({pending}).then(page => page.text())").split('data-row="')[1][:36]
+        self.elsewhere(f"/deliveries/{other}/cancel")
+        self.sees("1 delivery matches")
+
+    def overview_updates_around_the_visitor(self):
+        self.browser.open(self.url)
+        self.click("#further > summary", loads=False)
+        self.browser.js("window.link = [...document.querySelectorAll('#further .name')].at(-1); link.focus()")
+        self.elsewhere("/channels/scim", act="hold")
+        self.browser.until("document.querySelector('.wrong').innerText.includes('scim')", "the hold is shown")
+        assert self.browser.js("further.open && document.activeElement.href === link.href")
+
+        self.browser.js("getSelection().selectAllChildren(document.querySelector('.wrong strong'))")
+        self.elsewhere("/channels/scim", act="release")
+        self.sees("The marked part has not been updated since 20")
+        assert self.browser.js("document.querySelector('.partly').getBoundingClientRect().bottom <= innerHeight")
+        self.check("7-selection")
+        self.browser.js("getSelection().removeAllRanges()")
+        self.update()
+        self.browser.until("!document.querySelector('.partly, .behind')", "the part is updated")
+        assert "scim" not in self.browser.js("document.querySelector('.wrong').innerText")
+
+        headline = self.browser.js("document.querySelector('h1').innerText")
+        self.click("button", "Pause updates", loads=False)
+        self.sees("It is unknown whether resets and logouts are getting out")
+        assert headline not in self.text()
+        self.check("7-paused")
+        self.click("button", "Resume updates", loads=False)
+        self.sees(headline)
+
     def page_without_its_login_says_since_when(self):
         def update(headers):
             self.browser.call("Network.setExtraHTTPHeaders", headers=headers)
-            self.browser.js("document.dispatchEvent(new Event('visibilitychange'))")
+            self.update()
 
         self.browser.open(f"{self.url}/channels/scim")
         self.sees("Nothing is wrong now")
@@ -159,12 +239,11 @@ class Support:
 
     def overview_fits_the_screen(self):
         self.browser.open(self.url)
-        self.check("0-overview", with_axe=False)
-        lowest = "document.querySelector('.alarm > table').getBoundingClientRect().bottom"
-        chart = "document.querySelector('.chart').getBoundingClientRect().bottom"
-        assert self.browser.js(f"Math.max({lowest}, {chart})") <= 800, "the chart and the problems fit the screen"
-        names = self.browser.js("[...document.querySelectorAll('.alarm > table .name')].map(one => one.innerText)")
-        assert names[:2] == ["initech (Billing)", "globex (Orders)"] and len(set(names)) == len(names) == 6, names
+        self.check("0-overview")
+        bottom = "document.querySelector('.channels').getBoundingClientRect().bottom"
+        assert self.browser.js(bottom) <= 800, "the channels fit the screen"
+        names = self.browser.js("[...document.querySelectorAll('[data-live=wrong] .name')].map(one => one.textContent)")
+        assert names[:2] == ["initech (Billing)", "globex (Orders)"] and len(set(names)) == len(names), names
         self.unfold()
         self.check("overview-unfolded")
 
@@ -201,11 +280,16 @@ def main(url, receiver, axe, folder):
         browser.look(1280, "light")
         support = Support(browser, url, pathlib.Path(axe).read_text(encoding="utf-8"), folder)
         support.overview_fits_the_screen()
+        support.overview_updates_around_the_visitor()
+        support.job(support.narrow_the_list)
         support.job(support.did_ada_get_her_reset_mail)
         support.job(support.acme_did_not_get_invoice_7)
         support.job(support.correct_this_endpoint, receiver)
         support.job(support.retry_last_nights_failures)
-        for steps in (support.stop_all_mail, support.withdraw_a_newsletter, support.release_all_mail):
+        support.job(support.stop_all_mail, most=MOST_CLICKS_IN_AN_INCIDENT)
+        support.rows_begin_in_the_upper_half()
+        support.list_marks_its_changes()
+        for steps in (support.withdraw_a_newsletter, support.release_all_mail):
             support.job(steps, most=MOST_CLICKS_IN_AN_INCIDENT)
         support.page_without_its_login_says_since_when()
         support.other_pages()

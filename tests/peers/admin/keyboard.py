@@ -25,9 +25,10 @@ def pictures(browser, pages, folder):
 def fold_a_tree(browser, url):
     """The page goes on updating, and keeps the fold and the focus."""
     browser.open(f"{url}/replicas")
-    browser.js("window.before = document.querySelector('.replicas summary'); before.focus()")
+    browser.js("document.querySelector('.replicas summary').focus()")
     browser.key("Enter", 13, "\r")
-    browser.until("!before.isConnected", "the trees are updated")
+    browser.js("window.seen = () => document.querySelector('.replicas summary').innerHTML; window.before = seen()")
+    browser.until("seen() !== before", "the trees are updated")
     assert browser.js("document.activeElement.matches('.replicas details:not([open]) > summary')")
 
 
@@ -38,6 +39,7 @@ def main(url, delivery, hostile, owner, folder):
         pages = {
             "overview": url,
             "list": f"{url}/deliveries",
+            "filters": f"{url}/deliveries?q=subject:%22%3Cimg+src=x+onerror=window.hit=1%3E%22+error:410",
             "delivery": f"{url}/deliveries/{delivery}",
             "hostile": f"{url}/deliveries/{hostile}?addresses=shown",
             "confirm": f"{url}/confirm?act=retry-all&status=failed",
@@ -52,13 +54,11 @@ def main(url, delivery, hostile, owner, folder):
         pictures(browser, pages, folder)
         browser.call("Emulation.clearDeviceMetricsOverride")
         browser.open(url)
-        browser.tab_to("Channels")
-        browser.key("Enter", 13, "\r")
         browser.tab_to("backchannel_logout")
         browser.enter()
         browser.tab_to(delivery[-12:])
         browser.enter()
-        assert "the receiver answered 410" in browser.js("document.body.innerText")
+        assert "answered 410" in browser.js("document.body.innerText")
         browser.tab_to("Retry now")
         browser.enter()
         # The page updates itself, without being loaded again.

@@ -328,16 +328,12 @@ async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
 
     let held = post("backchannel_logout", "act=hold").await;
     let page = send(&serve, &format!("GET {}", header(&held, "location")), &cookie, "").await.2;
-    assert!(page.contains("Release the channel") && page.contains("held by "), "{page}");
+    assert!(page.contains("Release backchannel_logout") && page.contains("held by "), "{page}");
     let waits = sign_out(&mut database.connect().await, &receiving.uri()).await;
     post("backchannel_logout", "act=release").await;
     eventually(PATIENCE, "it is sent", async || status(&database, waits).await == "succeeded").await;
-    // An error appears at its field. The end of an id is enough.
-    for (field, words) in [
-        ("id=abcdef123456", "No deliveries match"),
-        ("error=Oops", "An error is a status code"),
-        ("to=ann", "No deliveries match"),
-    ] {
+    // The end of an id is enough.
+    for (field, words) in [("id=abcdef123456", "No deliveries match"), ("to=ann", "No deliveries match")] {
         let corrected = send(&serve, &format!("GET /admin/deliveries?{field}"), &cookie, "").await.2;
         let typed = field.split_once('=').unwrap().1;
         assert!(corrected.contains(words) && corrected.contains(&format!("value=\"{typed}\"")), "{corrected}");
@@ -420,7 +416,7 @@ async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_a
     eventually(PATIENCE, "the copy is sent", async || status(&database, copy).await == "succeeded").await;
     assert!(copy != id && receiving.receiver.seen().last().unwrap().request.contains("4711"));
     shows(&of_acme, &["2 succeeded, 1 retried, 0 failed", "up to date"], &[]).await;
-    let acts = ["added endpoint acme", &format!("sent delivery {id} at once"), &format!("sent delivery {id} again")];
+    let acts = ["added endpoint acme", &format!("made delivery {id} due"), &format!("sent delivery {id} again")];
     shows("GET /admin/history", &acts, &[]).await;
     run(&["webhooks", "remove", added.trim(), "--database-url", &url]).await.ok();
     shows("GET /admin/history", &["removed endpoint acme"], &[]).await;

@@ -49,6 +49,9 @@ async fn each_job_of_support_takes_at_most_four_clicks_and_axe_finds_nothing() {
         page.trouble(&format!("shop-{shop}"), 3, "timeout", Some("7 hours")).await;
         page.trouble(&format!("shop-{shop}"), 20, "timeout", Some("19 days")).await;
     }
+    // A text with two meanings.
+    page.sql("update postrider.deliveries set metadata = '{\"reference\": \"shop-1\"}' where subject = 'shop-296'")
+        .await;
     page.trouble("globex", 12, "404", Some("20 minutes")).await;
     page.trouble("initech", 35, "503", None).await;
     page.trouble("umbrella", 112, "503", None).await;

@@ -1,6 +1,7 @@
 //! The admin page at the work of support: repairs, the overview, and the four daily jobs in a browser.
 
 mod jobs;
+mod list;
 mod mail;
 mod overview;
 mod payloads;
