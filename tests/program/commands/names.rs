@@ -66,8 +66,15 @@ async fn a_terminal_gets_the_customers_name_and_a_pipe_keeps_the_id_in_its_place
     let shown = desk.on_a_terminal("webhooks list").await;
     assert!(shown.contains(&format!("{endpoint}  acme")) && shown.contains("https://hooks.acme.example/"), "{shown}");
 
-    desk.piped(&["webhooks", "remove", "acme"]).await.ok();
-    assert!(desk.on_a_terminal("deliveries list").await.contains(" acme "));
+    // `--owner acme` would now mean both endpoints.
+    let other = desk.add("acme", "shop").await;
+    for line in ["deliveries list", "deliveries held"] {
+        assert!(desk.on_a_terminal(line).await.contains(&endpoint), "{line}");
+    }
+    for id in [&endpoint, &other] {
+        desk.piped(&["webhooks", "remove", id]).await.ok();
+    }
+    assert!(desk.on_a_terminal("deliveries list").await.contains(" acme (removed)"));
 }
 
 #[tokio::test]

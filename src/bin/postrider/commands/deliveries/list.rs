@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, Utc};
+use postrider::channels::receiver_names;
 use postrider::channels::search::{Criteria, readings};
 use postrider::identity::owner_of_mail;
 use postrider::queue::{Counted, DeliverySearch, messages};
@@ -78,8 +79,12 @@ pub(super) async fn list(
 async fn for_people(connection: &mut PgConnection, rows: &[Listed], now: DateTime<Utc>) -> String {
     let (mut table, mut names) = (Table::new(FOR_PEOPLE), HashMap::new());
     for listed @ Listed { row, reason, .. } in rows {
-        if listed.receiver.is_some() && !names.contains_key(&(&row.channel, &row.owner)) {
-            names.insert((&row.channel, &row.owner), called(connection, &row.channel, &row.owner).await);
+        let place = (row.channel.as_str(), row.owner.as_str());
+        if let Some(name) = listed.receiver.as_ref().filter(|_| !names.contains_key(&place)) {
+            let is_removed = receiver_names(connection, &[place]).await.is_ok_and(|known| known.is_empty());
+            let shown =
+                if is_removed { format!("{name} (removed)") } else { called(connection, place.0, place.1).await };
+            names.insert(place, shown);
         }
         table.push([
             row.id.to_string(),
@@ -87,7 +92,7 @@ async fn for_people(connection: &mut PgConnection, rows: &[Listed], now: DateTim
             reason.error.as_ref().or(row.last_error.as_ref()).cloned().unwrap_or_default(),
             listed.when(now),
             row.attempts.to_string(),
-            names.get(&(&row.channel, &row.owner)).map_or(listed.owner(), String::as_str).to_owned(),
+            names.get(&place).map_or(listed.owner(), String::as_str).to_owned(),
             row.channel.clone(),
             listed.message(),
             listed.destination(),
