@@ -328,7 +328,7 @@ async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
 
     let held = post("backchannel_logout", "act=hold").await;
     let page = send(&serve, &format!("GET {}", header(&held, "location")), &cookie, "").await.2;
-    assert!(page.contains("Release backchannel_logout") && page.contains("held by "), "{page}");
+    assert!(page.contains("Release only backchannel_logout") && page.contains("held by "), "{page}");
     let waits = sign_out(&mut database.connect().await, &receiving.uri()).await;
     post("backchannel_logout", "act=release").await;
     eventually(PATIENCE, "it is sent", async || status(&database, waits).await == "succeeded").await;
