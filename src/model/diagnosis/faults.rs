@@ -86,10 +86,8 @@ impl Fault {
         });
         let (text, party) = match (cause, self.error.parse::<Reason>(), code) {
             (Some(cause), ..) => (cause.words(), far_party),
-            (None, _, Some(500..)) if is_mail => ("the mail relay refuses the address or the message", Party::Person),
-            (None, _, Some(_)) if is_mail => {
-                ("the mail relay temporarily refuses the address or the message", Party::Person)
-            }
+            (None, _, Some(500..)) if is_mail => ("the recipient or the message was refused for good", Party::Person),
+            (None, _, Some(_)) if is_mail => ("the recipient or the message was refused for now", Party::Person),
             (None, Ok(reason), _) => (words(reason), party_of(&self.error).unwrap_or(far_party)),
             (None, Err(_), _) => {
                 let meaning = self.meaning.as_deref().or_else(|| not_sent::meaning(&self.error));

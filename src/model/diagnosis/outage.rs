@@ -34,8 +34,8 @@ impl Spread {
         match fault.read(channel).party {
             _ if channel == names::ANNOUNCEMENT || fault.is_pause() => None,
             Party::Relay => (!are_few || is_of_the_session(fault)).then_some(self.last),
-            // Other mail has another template or sender.
-            _ if ["missing_template", "missing_mail_domain"].contains(&fault.error.as_str()) => None,
+            // Other mail has another template.
+            _ if fault.error == "missing_template" => None,
             Party::Service => (!are_few).then_some(for_long),
             Party::Operator => None,
             _ => self.owners.is_none().then_some(for_long),

@@ -88,7 +88,7 @@ fn counts(progress: &Progress) -> Value {
     let exactly = |least| Counted { least, more: false };
     // Without this number, an old announcement would look unsent.
     let deleted = progress.total.zip(progress.stored()).map_or(0, |(total, stored)| total.saturating_sub(stored));
-    let always = [("Have it", progress.sent), ("Wait for it", progress.waiting), ("Withdrawn", progress.withdrawn)];
+    let always = [("Have it", progress.sent), ("Waiting", progress.waiting), ("Withdrawn", progress.withdrawn)];
     let rare = [
         ("Failed", progress.failed),
         ("Opted out or disabled since", progress.needless),

@@ -173,13 +173,13 @@ async fn an_announcement_shows_its_id_how_far_it_is_and_who_withdrew_it() {
     ))
     .await;
     for path in ["", &path] {
-        let counts = [count("People to e-mail", "5"), count("Have it", "2"), count("Wait for it", "3")];
+        let counts = [count("People to e-mail", "5"), count("Have it", "2"), count("Waiting", "3")];
         shows(&page.get(path).await, &[&id, "mia", "its channel is held", &counts[0], &counts[1], &counts[2]], &[]);
     }
     shows(&page.run(&["history", "--topic", "announcements"]).await.ok(), &[&id], &[]);
 
     page.run(&["deliveries", "cancel", "--announcement", &id, "--yes", "--by", "nightshift"]).await.ok();
-    shows(&page.get(&path).await, &["were withdrawn", &count("Wait for it", "0"), &count("Withdrawn", "3")], &[]);
+    shows(&page.get(&path).await, &["were withdrawn", &count("Waiting", "0"), &count("Withdrawn", "3")], &[]);
     for flags in [["--about", &id], ["--topic", "announcements"]] {
         let history = page.run(&[&["history"], &flags[..]].concat()).await.ok();
         shows(&history, &["nightshift", "withdrew “Draft only”: cancelled 3 deliveries", "announced"], &[]);
@@ -193,7 +193,7 @@ async fn an_announcement_shows_its_id_how_far_it_is_and_who_withdrew_it() {
            from generate_series(1, 10001) n"
     ))
     .await;
-    shows(&page.get(&path).await, &[&count("Wait for it", "10,000+"), &count("Withdrawn", "3")], &["Deleted by"]);
+    shows(&page.get(&path).await, &[&count("Waiting", "10,000+"), &count("Withdrawn", "3")], &["Deleted by"]);
 }
 
 #[tokio::test]
