@@ -116,7 +116,7 @@ test-postgres test-postgres-18: prerequisites peers
 ## or conda.
 test-install: prerequisites test-dist test-libraries test-released-packages
 	scripts/with-postgres.sh python3 tests/install/run.py
-## Test an installation: Deliver with each file of `make dist`, and follow the quick starts.
+## Test an installation: Deliver with each file of `make dist`, and follow the quick starts. It needs micromamba or conda.
 test-dist: prerequisites peers dist
 	@scripts/install-old-glibc.sh
 	scripts/with-postgres.sh python3 -B tests/install/files.py target/dist
@@ -192,7 +192,7 @@ upgrades: prerequisites
 
 .PHONY: rolling-upgrade
 rolling-upgrade: FROM = 5d12e26c
-## Test an upgrade: Replace two replicas of the commit FROM under load. Takes a minute after the builds. OLD=FILE and
+## Test an upgrade: Replace two replicas of the commit FROM, by default 0.4.0, under load. Takes a minute after the builds. OLD=FILE and
 ## NEW=FILE take built programs.
 rolling-upgrade: prerequisites
 	$(if $(NEW),,$(BUILD_PROGRAM))
@@ -339,7 +339,7 @@ BUILT_PROGRAM = $(if $(PROGRAM),echo "$(PROGRAM)",scripts/build-program.sh)
 dist:
 	@program=$$($(BUILT_PROGRAM)) && rm -rf target/dist && scripts/dist.sh "$$program" target/dist
 
-## Pack: Build only the Debian package, the OCI image, or the wheels and npm tarballs, in target/package.
+## Pack: Build only the Debian package, the OCI image, or the wheels and npm tarballs, in target/package. PROGRAM=FILE packs a built program.
 deb image packages:
 	@program=$$($(BUILT_PROGRAM)) && scripts/dist.sh "$$program" target/package $(subst packages,python node,$@)
 

@@ -45,6 +45,7 @@ struct Relay<'a, 'b> {
 ///
 /// # Panics
 /// If a message does not end as the relay says, or if the client breaks a rule of SMTP.
+#[allow(unreachable_pub)] // only a build for fuzzing exports it
 pub async fn check_matching(choices: &[u8]) {
     let mut choices = choices.iter();
     let (current, fate) = (Cell::new(0), Cell::new(Fate::default()));
