@@ -263,7 +263,7 @@ async fn mail_in_production_works_as_shown() {
 
 #[tokio::test]
 async fn logout_for_an_existing_provider_works_as_shown() {
-    follow_in_an_empty_database("logout.md").await;
+    follow_in_an_empty_database("existing-provider.md").await;
 }
 
 #[tokio::test]
