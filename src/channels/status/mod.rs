@@ -27,7 +27,7 @@ const RECENT: TimeDelta = TimeDelta::days(1);
 /// A receiver counts as failing now if a delivery failed within this time.
 const NOW: TimeDelta = TimeDelta::hours(1);
 
-/// What is wrong now.
+/// The present trouble, arranged for an operator.
 #[derive(Debug)]
 pub struct Status {
     /// The database's time.
@@ -56,11 +56,11 @@ pub struct Incident {
     pub channel: String,
     /// The owner, if there is only one and the trouble is its own.
     pub owner: Option<String>,
-    /// Its name, such as `acme`, or else words such as `The mail relay` or `7 people`.
+    /// The owner's name, such as `acme`, or else words such as `The mail relay` or `7 people`.
     pub whom: String,
-    /// What `whom` is, such as `customer`, if it is a name.
+    /// The kind of owner, such as `customer`, if `whom` is a name.
     pub role: Option<&'static str>,
-    /// That of the first reason.
+    /// The severity of the first reason.
     pub severity: Severity,
     /// The most urgent first.
     pub reasons: Vec<Reason>,
@@ -69,11 +69,11 @@ pub struct Incident {
 /// The deliveries of an incident that wait or have failed for the same reason.
 #[derive(Debug)]
 pub struct Reason {
-    /// Their sum. It has an error only if every one of them has it.
+    /// The sum of the deliveries. It has an error only if every delivery has that error.
     pub problem: Problem,
     /// The reason in words.
     pub diagnosis: Diagnosis,
-    /// Their number in words, such as "200 e-mails are waiting."
+    /// The number of deliveries in words, such as "200 e-mails are waiting."
     pub tally: String,
 }
 

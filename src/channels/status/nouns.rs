@@ -1,10 +1,10 @@
-//! What operators call the messages and the receivers of each channel.
+//! The operators' words for the messages and the receivers of each channel.
 
 use crate::model::diagnosis::Party;
 use crate::model::names;
 use crate::queue::{Counted, Problem, ProblemState};
 
-/// What operators call one receiver of `channel`, such as `customer`.
+/// The operators' word for one receiver of `channel`, such as `customer`.
 #[cfg(feature = "http")]
 pub(crate) fn role_in(channel: &str) -> &'static str {
     Nouns::of(channel).owner[0]

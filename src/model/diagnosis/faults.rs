@@ -8,7 +8,7 @@ use super::Party;
 use crate::model::cause::Cause;
 use crate::model::{names, not_sent};
 
-/// The deferrals by which a built-in channel waits for its turn. Any other deferral of a built-in channel is trouble.
+/// With these deferrals, a built-in channel only waits for its turn. Any other deferral of a built-in channel is trouble.
 pub(crate) const ORDINARY_DEFERRALS: &[&str] =
     &["timeout", "unfetched", "earlier_event", "waiting_for_members", "waiting_for_name"];
 

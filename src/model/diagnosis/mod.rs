@@ -18,7 +18,7 @@ use super::hold::HoldKind;
 use super::names;
 pub(crate) use super::names::BUILT_IN;
 
-/// Whose problem it is.
+/// The party that has the problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
@@ -36,7 +36,7 @@ pub enum Party {
     Person,
     /// The customer who has the webhook endpoint.
     Customer,
-    /// Whoever runs the client, stream or destination.
+    /// The people who run the client, stream or destination.
     Receiver,
 }
 
@@ -113,7 +113,7 @@ pub(crate) enum Situation {
     Disagreeing(String),
 }
 
-/// What keeps a due delivery from its attempt.
+/// The reason why a due delivery gets no attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Obstacle {
     /// No replica sends in the channel, for this reason.
@@ -123,7 +123,7 @@ pub(crate) enum Obstacle {
     /// Other deliveries to its receiver fail, so the receiver gets few.
     Failing(Option<Fault>),
     AskedToWait,
-    /// Its URL is down, and its receiver has a new one.
+    /// The delivery's URL is down, and its receiver has a new one.
     OldUrl,
     /// An operator or a customer has set a rate.
     Rate,
@@ -141,11 +141,11 @@ pub struct Diagnosis {
     pub label: &'static str,
     /// The reason, such as "The mail relay refuses the login (535)."
     pub sentence: String,
-    /// Whose problem it is.
+    /// The party that has the problem.
     pub party: Party,
     /// How urgent it is. The fault of a single delivery is at most a `warning`, because it shows no outage.
     pub severity: Severity,
-    /// What an operator should do, if anything.
+    /// The next step for an operator, if there is one.
     #[cfg_attr(feature = "http", schema(required))]
     pub next_step: Option<String>,
     /// The act that helps once the cause is gone.

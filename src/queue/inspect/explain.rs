@@ -174,7 +174,7 @@ impl Why {
         }
     }
 
-    /// What the reason adds to a diagnosis that already names the trouble: times, counts and other deliveries.
+    /// The details that the reason adds to a diagnosis that already names the trouble: times, counts and other deliveries.
     fn detail(&self, now: DateTime<Utc>) -> Option<String> {
         let when = |time: &DateTime<Utc>| format!("{} ({})", ago(*time, now), at(*time));
         Some(match self {

@@ -80,7 +80,7 @@ struct DeliveryProblem {
     error: Option<String>,
     /// The cause in words.
     cause: String,
-    /// Whose problem it is, and what to do.
+    /// The reason in words, the party that has the problem, and the next step.
     reason: Diagnosis,
     deliveries: u64,
     /// How many more wait behind these, because they share an ordering key.

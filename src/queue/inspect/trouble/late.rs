@@ -13,7 +13,7 @@ use crate::queue::inspect::bounded_count::COUNTED;
 use crate::queue::replicas::report::{ChannelActors, ReplicaReport, replica_reports};
 use crate::queue::sql::{cause, was_asked_to_wait};
 
-/// Due deliveries of one owner, and what the owner's lane does to them.
+/// Due deliveries of one owner, and the way that the owner's lane slows them down.
 #[derive(Debug, sqlx::FromRow)]
 pub(super) struct Due {
     pub(super) channel: String,

@@ -77,7 +77,7 @@ macro_rules! head_of_key {
 }
 pub(super) use head_of_key;
 
-/// What the lane of its owner does to a due delivery `d`: `asked_to_wait`, `failing`, `old_url`, `rate`, or null.
+/// How the lane of its owner slows down a due delivery `d`: `asked_to_wait`, `failing`, `old_url`, `rate`, or null.
 macro_rules! pacing {
     () => {
         concat! {

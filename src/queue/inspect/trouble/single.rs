@@ -19,7 +19,7 @@ struct Row {
     due: Due,
     /// A status other than `pending`, a trouble, or the step that a delivery without trouble has reached.
     state: String,
-    /// Its own fault, or that of the head of its key if that blocks it.
+    /// The delivery's own fault, or the fault of the head that blocks its key.
     #[sqlx(flatten)]
     fault: Fault,
     head_has_failed: Option<bool>,
