@@ -127,20 +127,20 @@ pub(crate) async fn progress(
         "select d.status, d.subject, d.payload, d.last_error
            from postrider.deliveries d
           cross join lateral (
-                select postrider.index_key(d.id, case when d.channel = any ('{email,announcement}')
+                select postrider.index_key(id => d.id, key => case when d.channel = any ('{email,announcement}')
                                                            and d.payload #> '{message,recipients,1}' is not null then ''
                                                       else d.subject end)) as k (key)
           where case when d.channel = any ('{email,announcement}')
                      then d.subject <> d.owner or d.payload #> '{message,recipients,1}' is not null
                      else d.channel <> 'webhook' and d.subject is not null end
-            and k.key = any (array(select postrider.index_key(p.id, $1) from postrider.periods() as p (id)))
+            and k.key = any (array(select postrider.index_key(id => p.id, key => $1) from postrider.periods() as p (id)))
           order by k.key, d.id
           limit $2"
     ));
     let mut rows: Vec<OfStatus> = all.bind(&id).bind(read).persistent(false).fetch_all(&mut *connection).await?;
     if rows.iter().map(|(_, seen, ..)| seen).sum::<i64>() == read {
         let of_each_status = sqlx::query_as(counted!(
-            "select n.*
+            "select n.status, n.subject, n.payload, n.last_error
                from pg_catalog.unnest(array['pending', 'succeeded', 'failed', 'cancelled']) as s (status)
               cross join lateral (
                     select d.status, d.subject, d.payload, d.last_error

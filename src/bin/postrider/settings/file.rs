@@ -208,7 +208,7 @@ mod tests {
             ("POSTRIDER_NAME=a\nPOSTRIDER_NAME=b", "[b] line 2 sets POSTRIDER_NAME, which replaces"),
             ("--name=hunter2", "[unset] line 1 sets NAME, which is ignored; did you mean POSTRIDER_NAME?"),
             ("POSTRIDR_NAME=hunter2", "[unset] line 1 sets POSTRIDR_NAME, which is ignored"),
-            ("PGSSLPASSWORD=hunter2", "[unset] line 1 sets PGSSLPASSWORD, which counts only"),
+            ("PGSSLPASSWORD=hunter2", "[unset] line 1 sets PGSSLPASSWORD, which has no effect"),
             ("OTHER=a\\\nb\nPOSTRIDER_NAME", "line 3 is not NAME=value"),
             ("POSTRIDER_NAME: https://a/?b=hunter2", "line 1 is not NAME=value"),
             ("postrider_nam=hunter2", "line 1 sets POSTRIDER_NAM, which is no setting"),

@@ -51,6 +51,13 @@ macro_rules! sample {
     };
 }
 
+/// The columns of a `sample!` `d`.
+macro_rules! sampled {
+    () => {
+        "d.channel, d.has_failed, d.error, d.cause, d.owner, d.due_at, d.counts, d.is_old, d.blocked, d.since"
+    };
+}
+
 /// The deliveries that are counted.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Among {
@@ -96,34 +103,35 @@ pub(super) async fn with_errors(
                       order by d.channel, d.status, d.last_error, d.owner
                       limit 1)) n
               where g.total < $5),
-         wanted as (select g.* from groups g where g.status = 'pending' or $10),
+         wanted as (select g.channel, g.status, g.last_error, g.owner, g.nth from groups g where g.status = 'pending' or $10),
          shared as (select g.channel, g.status, g.last_error from wanted g where g.nth > $4),
          by_error as (
-             select d.*, false as is_shared from wanted g
-              cross join lateral (select d.*, pg_catalog.count(*) over () >= $6 as is_cut from (", sample!(), "
+             select ", sampled!(), ", d.is_cut, false as is_shared from wanted g
+              cross join lateral (select ", sampled!(), ", pg_catalog.count(*) over () >= $6 as is_cut from (", sample!(), "
                     where d.last_error is not null and d.status in ('pending', 'failed')
                       and d.channel = g.channel and d.status = g.status and d.last_error = g.last_error and d.owner = g.owner
                     limit $6) d) d
               where (g.channel, g.status, g.last_error) not in (select s.channel, s.status, s.last_error from shared s)
               union all
-             select d.*, true from shared g
-              cross join lateral (select d.*, pg_catalog.count(*) over () >= $6 from (", sample!(), "
+             select ", sampled!(), ", d.is_cut, true from shared g
+              cross join lateral (select ", sampled!(), ", pg_catalog.count(*) over () >= $6 as is_cut from (", sample!(), "
                     where d.last_error is not null and d.status in ('pending', 'failed')
                       and d.channel = g.channel and d.status = g.status and d.last_error = g.last_error
                     limit $6) d) d),
          -- A month of failures can fill a sample, so the recent ones are read by their time.
          by_time as (
-             select d.*, false from (select distinct e.channel from by_error e where e.has_failed and e.is_cut and $8 is not null) c
-              cross join lateral (select d.*, pg_catalog.count(*) over () >= $6 as is_cut from (", sample!(), "
+             select ", sampled!(), ", d.is_cut
+               from (select distinct e.channel from by_error e where e.has_failed and e.is_cut and $8 is not null) c
+              cross join lateral (select ", sampled!(), ", pg_catalog.count(*) over () >= $6 as is_cut from (", sample!(), "
                     where d.channel = c.channel and d.status = 'failed' and d.status_since >= $8
                     order by d.status_since desc, d.id desc
                     limit $6) d) d
               where not d.is_cut and d.error is not null),
          found as (
-             select e.* from by_error e
-              where not (e.has_failed and not e.is_old and e.channel in (select t.channel from by_time t))
+             select ", sampled!(), ", d.is_cut, d.is_shared from by_error d
+              where not (d.has_failed and not d.is_old and d.channel in (select t.channel from by_time t))
               union all
-             select t.* from by_time t),
+             select ", sampled!(), ", d.is_cut, false from by_time d),
          by_owner as (
              select f.channel, f.has_failed, f.error, f.is_old, f.owner,
                     -- The cause of an owner's latest error stands for all of them.
@@ -227,7 +235,7 @@ pub(super) async fn last_faults(
                order by d.channel, d.status, d.last_error
                limit 1)
               union all
-             select n.* from errors e
+             select n.channel, n.status, n.last_error from errors e
               cross join lateral (
                     select d.channel, d.status, d.last_error from postrider.deliveries d
                      where d.last_error is not null and d.status in ('pending', 'failed')

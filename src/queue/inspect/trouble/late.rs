@@ -39,7 +39,8 @@ pub(super) async fn late(
 ) -> Result<Vec<Problem>, sqlx::Error> {
     let late = scene.query(concat!(
         "with sample as (
-             select d.* from pg_catalog.unnest($4::text[]) as c (name)
+             select d.channel, d.owner, d.ordering_key, d.is_head, d.trouble, d.since, d.destination
+               from pg_catalog.unnest($4::text[]) as c (name)
               cross join lateral (
                     (select d.id, d.channel, d.owner, d.ordering_key, ", is_head!(), " as is_head, ", trouble!(), " as trouble,
                             least(d.due_at, ", late_since!(), ") as since, d.destination
@@ -61,7 +62,7 @@ pub(super) async fn late(
               where s.trouble = 'late'
               group by 1, 2, 3, 4),
          unblocked as (
-             select w.* from alike w
+             select w.channel, w.owner, w.destination, w.deliveries, w.since from alike w
               where w.ordering_key is null
                  or (select d.status = 'failed' or ", trouble!(), " = 'error' from ", head_of_key!(), " d) is not true)
          select d.channel, d.owner, ", pacing!(), " as pacing, pg_catalog.sum(d.deliveries)::bigint as deliveries,

@@ -69,7 +69,9 @@ pub(super) use trouble;
 /// A subquery for the first unfinished delivery `d` of the ordering key of `w`.
 macro_rules! head_of_key {
     () => {
-        "(select d.* from postrider.deliveries d
+        "(select d.channel, d.owner, d.status, d.status_since, d.due_at, d.claimable, d.parked, d.claim_token, d.attempt,
+                 d.attempts_at_retry, d.last_error, d.history
+            from postrider.deliveries d
            where d.channel = w.channel and d.ordering_key = w.ordering_key and d.status in ('pending', 'failed')
            order by d.ordinal
            limit 1)"

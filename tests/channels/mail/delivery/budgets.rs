@@ -120,7 +120,8 @@ async fn the_summary_names_one_person_at_a_limit_and_has_one_entry_for_more() {
     let world = World::new(Arc::new(ReferenceDirectory)).await;
     for people in 1..=3 {
         record(&world, 1, false).await;
-        let defer = "update postrider.deliveries set last_error = 'sending_limit', due_at = now() + '1 hour'";
+        let defer = "update postrider.deliveries
+                        set last_error = 'sending_limit', history = '{1 1700000000000 5 deferred a sending_limit}', due_at = now() + '1 hour'";
         sqlx::query(defer).execute(world.database.pool()).await.unwrap();
         let problems = queue::problems(&mut *world.pooled().await).await.unwrap();
         let entries: Vec<_> = problems.iter().map(|problem| (problem.deliveries, problem.owner.is_some())).collect();
