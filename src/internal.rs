@@ -5,17 +5,23 @@ pub use crate::channels::search::selection::retry_warning;
 pub use crate::service::http::admin::is_local;
 #[cfg(feature = "service")]
 pub use crate::service::http::credentials::{CredentialRole, hash_password};
+#[cfg(feature = "embed")]
 pub use crate::service::http::server::bind;
+#[cfg(feature = "embed")]
 pub use crate::service::plan::custom_mail::renderer;
+#[cfg(feature = "embed")]
 pub use crate::service::plan::webhooks::key as webhook_key;
+#[cfg(feature = "embed")]
 pub use crate::service::plan::{https_client, local_secrets};
 
 /// The checks of `postrider doctor`.
+#[cfg(feature = "embed")]
 pub mod checks {
     pub use crate::service::checks::{activity, check, queue, receivers, server, settings};
 }
 
 /// Connects and migrates, with failures that name the setting to change.
+#[cfg(feature = "embed")]
 pub mod database {
     pub use crate::service::database::*;
 }
@@ -31,11 +37,13 @@ pub mod diagnosis {
 }
 
 /// Failures and exit codes.
+#[cfg(feature = "embed")]
 pub mod failure {
     pub use crate::service::failure::*;
 }
 
 /// Reads flags and variables.
+#[cfg(feature = "embed")]
 pub mod settings {
     pub use crate::service::settings::{
         addresses, clean, doubts, guarded, key_variables, max_age, networks, number, refusal, secrecy,

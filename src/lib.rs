@@ -61,7 +61,6 @@ pub mod channels;
 mod compat;
 pub mod host;
 pub mod identity;
-#[cfg(feature = "embed")]
 #[doc(hidden)]
 pub mod internal;
 pub mod keys;

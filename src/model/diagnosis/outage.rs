@@ -89,7 +89,7 @@ mod tests {
         assert!(!is_down("email", ("535", "smtp_login"), Some(1), 0, 1));
         assert!(!is_down("email", ("missing_template", ""), None, 0, -3600));
         assert!(!is_down("announcement", ("535", "smtp_login"), None, 0, -1));
-        for fault in [("connection", "smtp_unanswered"), ("sender_refused", ""), ("missing_seal_key", "")] {
+        for fault in [("connection", "smtp_unanswered"), ("sender_refused", ""), ("missing_mail_domain", "")] {
             assert!(!is_down("email", fault, Some(2), 0, -3600), "{fault:?}");
             assert!(is_down("email", fault, Some(3), 0, -3600), "{fault:?}");
         }

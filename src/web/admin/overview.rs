@@ -50,7 +50,7 @@ fn channel((state, counts): (&ChannelState, &ChannelOverview)) -> Value {
     };
     let (actors, are_well) = match state.actors {
         ChannelActors::Running => ("Its actors are running.", true),
-        ChannelActors::Troubled => ("Some of its actors have died. Others still send.", false),
+        ChannelActors::Troubled => ("Some of its actors have died. Others are running.", false),
         ChannelActors::Stopped => ("Its actors are down.", false),
         ChannelActors::Absent => ("No replica sends here.", counts.pending.least == 0),
     };

@@ -298,9 +298,9 @@ async fn counting_and_cleanup_go_through_an_index() {
     assert_eq!(counts.iter().map(|count| count.pending).sum::<u64>(), 42_500);
     let has = |plan: &Value, text: &str| plan["Query Text"].as_str().unwrap().contains(text);
     let of_deliveries = large.plans.take().into_iter().filter(|plan| has(plan, "postrider.deliveries"));
-    let (late, others): (Vec<_>, Vec<_>) = of_deliveries.partition(|plan| has(plan, " as behind"));
+    let (late, others): (Vec<_>, Vec<_>) = of_deliveries.partition(|plan| has(plan, " as is_cut"));
     walks_only_what_it_needs(&others);
-    // The search for late deliveries may sort its two samples.
+    // The counts of errors and of late deliveries may sort their samples.
     assert!(!late.is_empty());
     for node in late.iter().flat_map(|plan| nodes(&plan["Plan"])).filter(|node| node["Relation Name"] == "deliveries") {
         let read = node["Actual Rows"].as_f64().unwrap() + node["Rows Removed by Filter"].as_f64().unwrap_or(0.0);

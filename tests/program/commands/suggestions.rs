@@ -230,6 +230,9 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
     operator.adapt("tokens add NAME --allow mail", &[("NAME", "portal")]).await;
     operator.type_with_flag(&format!("clients add other --url {}", uri(refusing.port()))).await.ok();
     operator.follow("clients test other").await;
+    let account = sqlx::query("select postrider.put_account('42', 'zoe', 'zoe@rcpt.example')");
+    account.execute(operator.database.pool()).await.unwrap();
+    operator.follow("erase --account zoe").await;
     failed
 }
 

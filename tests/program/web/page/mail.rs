@@ -55,6 +55,12 @@ async fn one_act_stops_all_mail_and_one_releases_it() {
     let half = page.run(&["deliveries", "hold", "--channel", "email", "--all", "--by", "kim"]).await;
     assert!(half.stderr.contains("announcements and bulk mail still go out"), "{half:?}");
     assert_eq!(page.sql(HELD).await, ["email"]);
+
+    // Resets can go on while a newsletter stays held.
+    change(2, "hold").await;
+    shows(&page.get("/channels/email").await, &["Release only email"], &[]);
+    page.follow(&page.post("/channels/email", &[("act", "release")]).await).await;
+    assert_eq!(page.sql(HELD).await, ["announcement"]);
 }
 
 #[tokio::test]
