@@ -149,9 +149,13 @@ async fn an_observer_that_is_too_slow_misses_what_does_not_fit_and_holds_up_nobo
     let good = Arc::new(Noting::default());
     let subsystem = observed(&postgres, &script, vec![bad, good.clone()]).await;
     let began = Instant::now();
-    let ids = postgres.record(wishes(2 * WAITING, None)).await;
-    eventually(SOON, "all is delivered", async || succeeded(&postgres, &ids).await).await;
-    eventually(SOON, "the other hears of all", async || good.heard().len() == ids.len()).await;
+    let mut ids = Vec::new();
+    // One burst of all could fill the other observer's queue too, before its task has had the thread.
+    for _ in 0..2 {
+        ids.extend(postgres.record(wishes(WAITING, None)).await);
+        eventually(SOON, "all is delivered", async || succeeded(&postgres, &ids).await).await;
+        eventually(SOON, "the other hears of all", async || good.heard().len() == ids.len()).await;
+    }
     let counted = |observer: &str, outcome: &str| {
         let counter = format!("postrider_observers_heard_total{{observer=\"{observer}\",outcome=\"{outcome}\"}} ");
         let shown = shown.render();

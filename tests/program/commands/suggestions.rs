@@ -232,7 +232,11 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
     operator.follow("clients test other").await;
     let account = sqlx::query("select postrider.put_account('42', 'zoe', 'zoe@rcpt.example')");
     account.execute(operator.database.pool()).await.unwrap();
-    operator.follow("erase --account zoe").await;
+    // An erasure suggests itself until its own messages are sent, so this follows only the first step.
+    for suggested in commands(&operator.type_with_flag("erase --account zoe").await.stderr) {
+        operator.enter(&suggested).await.ok();
+        operator.followed.insert(suggested);
+    }
     failed
 }
 
