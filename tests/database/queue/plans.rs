@@ -301,10 +301,14 @@ async fn counting_and_cleanup_go_through_an_index() {
     let (late, others): (Vec<_>, Vec<_>) = of_deliveries.partition(|plan| has(plan, " as is_cut"));
     walks_only_what_it_needs(&others);
     // The counts of errors and of late deliveries may sort their samples.
-    assert!(!late.is_empty());
+    assert!(["by_error", "unblocked"].iter().all(|part| late.iter().any(|plan| has(plan, part))));
     for node in late.iter().flat_map(|plan| nodes(&plan["Plan"])).filter(|node| node["Relation Name"] == "deliveries") {
         let read = node["Actual Rows"].as_f64().unwrap() + node["Rows Removed by Filter"].as_f64().unwrap_or(0.0);
-        assert!(read <= 10_001.0, "{node:#}");
+        assert!(read <= 10_001.0 && node["Node Type"] != "Seq Scan", "{node:#}");
+    }
+    let counts_of_errors = late.iter().filter(|plan| has(plan, "by_error")).flat_map(|plan| nodes(&plan["Plan"]));
+    for node in counts_of_errors.filter(|node| node["Relation Name"] == "deliveries") {
+        assert_eq!(node["Rows Removed by Filter"].as_f64().unwrap_or(0.0), 0.0, "{node:#}");
     }
     let cleaned = large.queue.clean_up(&Retention::default()).await.unwrap();
     assert_eq!(cleaned.deleted, 0);
