@@ -1,4 +1,4 @@
-//! Says why a delivery waits or has ended, whose problem that is, and what to do.
+//! Gives the reason why a delivery waits or has ended, the party that has the problem, and the next step.
 //!
 //! The queue reads a [`Situation`] for one delivery or for a group of them, and this module gives it its words. The admin page,
 //! the command line, the API and the metrics all read the result, so they cannot disagree. There is no clock and no SQL here.

@@ -85,7 +85,7 @@ impl<T> Drop for Owed<'_, T> {
     }
 }
 
-/// The channels in which deliveries have come back to their old place: those of a dead sender, and those given back. That place
+/// The channels whose deliveries have come back to their old place: those of a dead sender, and those given back. That place
 /// lies behind the cursors of all replicas. The others are told, because this one may be shutting down or have no sender left.
 #[derive(Debug, Default)]
 pub(crate) struct Returned {

@@ -63,7 +63,7 @@ impl fmt::Display for Remark {
 pub struct PlanPart {
     /// Their channel.
     pub channel: String,
-    /// Their status before the act.
+    /// The status of these deliveries before the act.
     pub status: Status,
     /// Never zero.
     pub count: usize,
@@ -87,7 +87,7 @@ pub struct Plan {
     pub at: DateTime<Utc>,
     /// The plan reached its limit of size or time, so more deliveries may match.
     pub more: bool,
-    /// Their numbers by channel and status.
+    /// The numbers of the planned deliveries, by channel and status.
     pub parts: Vec<PlanPart>,
     /// The deliveries of the plan for which the act does harm or is final. One can count in several.
     pub warnings: Vec<Remark>,
@@ -114,7 +114,7 @@ impl PlanResult {
         self.seen - self.done
     }
 
-    /// Sentences about the ways in which the result differs from the plan.
+    /// Sentences that say how the result differs from the plan.
     pub fn notes(&self) -> Vec<String> {
         let (skipped, under_way) = (self.skipped(), self.under_way);
         let notes = [

@@ -157,7 +157,7 @@ fn tell_found(person: &Person, account: Option<&Account>, confusable: Option<&Ac
     confusable.iter().for_each(|other| tell(of_handle(other, person)));
 }
 
-/// A second erasure finds nobody, and must succeed. But a handle together with its own address is a mistake.
+/// A second erasure finds no person, and must succeed. But a handle together with its own address is a mistake.
 fn tell_of_nobody(person: &Person, confusable: Option<&Account>) -> Result<(), Failure> {
     let nobody = format!("found nobody by {}, so nothing was erased or recorded", names(person));
     let mailbox = |address: &Option<String>| address.as_ref().map(|address| address.trim().to_lowercase());

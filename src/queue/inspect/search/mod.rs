@@ -77,7 +77,7 @@ impl DeliverySearch {
         self
     }
 
-    /// The same search in another status.
+    /// Returns this search with another status.
     pub(crate) fn in_status(&self, status: Status) -> Self {
         let filter = Filter { status: Some(status), ..self.filter.clone() };
         Self { filter, patience: Duration::ZERO, ..self.clone() }

@@ -69,7 +69,7 @@ fn is_uuid(owner: &str) -> bool {
     owner.parse::<Uuid>().is_ok()
 }
 
-/// The word for exactly this owner in a message or a suggested command: its name if possible, and otherwise its id.
+/// The word for exactly this owner in a message or a suggested command: the owner's name if possible, or else the id.
 pub(crate) async fn called(connection: &mut PgConnection, channel: &str, owner: &str) -> String {
     // A person's handle also stands for the owners of her addresses.
     if !is_uuid(owner) || is_mail(channel) {
