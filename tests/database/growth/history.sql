@@ -65,3 +65,7 @@ select d.channel, d.ordering_key, max(d.ordinal), 0 from postrider.deliveries d 
 select public.messages_of(person) from unnest('{ada0,ada1,bob0,bob1}'::text[]) person;
 select postrider.send_webhook('customer20', 'user.refused', '{}') from generate_series(1, 10);
 update postrider.deliveries set status = 'failed', last_error = '500', attempt = 1 where payload::text like '%user.refused%';
+-- Deliveries that are late cost more to count. These are late from the start, so that a slow run compares with a fast one.
+update postrider.deliveries
+   set status_since = now() - interval '1 minute', due_at = now() - interval '1 minute', ready_at = now() - interval '1 minute'
+ where status = 'pending';

@@ -32,6 +32,9 @@ struct Late {
 
 /// Looks at the longest ready and at the oldest deliveries of each channel. The first miss those behind the head of a key, and
 /// the second can all be delayed on purpose.
+///
+/// The planner must not read and sort a whole backlog that it takes for small. So `concat` rules out the partial indexes, which have
+/// another order, and a limit that the planner cannot see makes it choose the plan that starts fastest.
 pub(super) async fn late(
     connection: &mut PgConnection,
     scene: &Scene,
@@ -47,14 +50,14 @@ pub(super) async fn late(
                        from postrider.deliveries d
                       where d.channel = c.name and d.status = 'pending' and d.claimable and d.ready_at < ", late_since!(), "
                       order by d.ready_at
-                      limit $5)
+                      limit (select $5))
                      union
                     (select d.id, d.channel, d.owner, d.ordering_key, ", is_head!(), ", ", trouble!(), ",
                             least(d.due_at, ", late_since!(), "), d.destination
                        from postrider.deliveries d
-                      where d.channel = c.name and d.status = 'pending' and d.status_since < ", late_since!(), "
+                      where d.channel = c.name and d.status = pg_catalog.concat('pending') and d.status_since < ", late_since!(), "
                       order by d.status_since
-                      limit $5)) d),
+                      limit (select $5))) d),
          alike as (
              select s.channel, s.owner, s.destination, case when not s.is_head then s.ordering_key end as ordering_key,
                     pg_catalog.count(*) as deliveries, pg_catalog.min(s.since) as since
