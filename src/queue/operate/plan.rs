@@ -90,6 +90,7 @@ pub struct Plan {
     /// The numbers of the planned deliveries, by channel and status.
     pub parts: Vec<PlanPart>,
     /// The deliveries of the plan for which the act does harm or is final. One can count in several.
+    /// If the time was up, a warning counts only the deliveries that were checked by then.
     pub warnings: Vec<Remark>,
     /// The matches that are not in the plan. Each counts for the first reason that it has.
     pub left_out: Vec<Remark>,
@@ -162,25 +163,22 @@ impl Plan {
         self.act.clone().with(json!({ "planned": self.ids.len(), "left_out": left_out }))
     }
 
-    /// Adds a match unless it is left out. `marks` has a bit for each remark, first for those of `left_out`.
-    fn add(&mut self, channel: &str, status: Status, id: Uuid, marks: i32) {
-        let is_marked = |bit: usize| marks & (1 << bit) != 0;
-        if let Some(bit) = (0..self.left_out.len()).find(|bit| is_marked(*bit)) {
+    /// Adds a match and returns `true`, unless it is left out. The first bits of `marks` are those of `left_out`.
+    fn add(&mut self, channel: &str, status: Status, id: Uuid, marks: i32) -> bool {
+        if let Some(bit) = (0..self.left_out.len()).find(|bit| marks & (1 << bit) != 0) {
             self.left_out[bit].count += 1;
-            return;
+            return false;
         }
         if self.ids.len() == Self::MOST {
             self.more = true;
-            return;
+            return false;
         }
         self.ids.push(DeliveryId::from_uuid(id));
-        for (warning, bit) in self.warnings.iter_mut().zip(self.left_out.len()..) {
-            warning.count += usize::from(is_marked(bit));
-        }
         match self.parts.last_mut().filter(|part| part.status == status && part.channel == channel) {
             Some(part) => part.count += 1,
             None => self.parts.push(PlanPart { channel: channel.to_owned(), status, count: 1 }),
         }
+        true
     }
 }
 
@@ -217,14 +215,20 @@ impl Planner {
             self.rules().map(|(rule, bit)| format!(" + case when {} then {bit} else 0 end", rule.condition)).collect();
         let marks = format!("0{marks}");
         let statements = search.statements(connection).await?;
+        let mut planned_marks = Vec::new();
         for (channel, status) in statements.pairs(&self.statuses) {
             let (mut after, mut step) = (None, FIRST_STEP);
             while !plan.more {
                 let (ids, mut marked, last) =
                     statements.marked(connection, (channel, status), (after, plan.at), &marks, step).await?;
                 after = last.zip(ids.last().copied());
-                let checked = self.check(connection, &ids, &mut marked, began).await?;
-                ids[..checked].iter().zip(marked).for_each(|(id, marks)| plan.add(channel, status, *id, marks));
+                let mut checked = ids.len();
+                for rule in self.rules().take(self.leaves_out.len()) {
+                    checked = self.check(connection, rule, &ids[..checked], &mut marked, began).await?;
+                }
+                for (id, marks) in ids[..checked].iter().zip(marked) {
+                    planned_marks.extend(plan.add(channel, status, *id, marks).then_some(marks));
+                }
                 plan.more |= checked < ids.len();
                 if ids.len() < step as usize {
                     break;
@@ -232,6 +236,12 @@ impl Planner {
                 plan.more |= began.elapsed() >= self.within;
                 step = (step * 8).min(LONGEST_STEP);
             }
+        }
+        // Warnings get only the time that is left, so that they never shorten a plan.
+        let planned: Vec<Uuid> = plan.ids.iter().map(|id| id.as_uuid()).collect();
+        for (warning, (rule, bit)) in plan.warnings.iter_mut().zip(self.rules().skip(self.leaves_out.len())) {
+            let checked = self.check(connection, (rule, bit), &planned, &mut planned_marks, began).await?;
+            warning.count = planned_marks[..checked].iter().filter(|marks| *marks & bit != 0).count();
         }
         plan.warnings.retain(|remark| remark.count > 0);
         plan.left_out.retain(|remark| remark.count > 0);
@@ -243,32 +253,26 @@ impl Planner {
         self.leaves_out.iter().chain(&self.warns_of).enumerate().map(|(nth, rule)| (rule, 1 << nth))
     }
 
-    /// Clears the marks that a [`Rule::check`] does not confirm. Returns how many of `ids` it has checked before the time was up.
+    /// Clears the marks that [`Rule::check`] does not confirm. Returns how many of `ids` it has checked before the time was up.
     async fn check(
         &self,
         connection: &mut PgConnection,
+        (rule, bit): (&Rule, i32),
         ids: &[Uuid],
         marks: &mut [i32],
         began: Instant,
     ) -> Result<usize, sqlx::Error> {
-        let checks: Vec<_> = self.rules().filter_map(|(rule, bit)| Some((rule.check?, bit))).collect();
-        let mut checked = ids.len();
-        for (statement, bit) in checks {
-            let places: Vec<usize> = (0..checked).filter(|place| marks[*place] & bit != 0).collect();
-            for (nth, places) in places.chunks(CHECKED).enumerate() {
-                if nth > 0 && began.elapsed() >= self.within {
-                    checked = places[0];
-                    break;
-                }
-                let asked: Vec<Uuid> = places.iter().map(|place| ids[*place]).collect();
-                let confirmed = sqlx::query_scalar(statement).bind(asked).persistent(false);
-                let confirmed: HashSet<Uuid> = confirmed.fetch_all(&mut *connection).await?.into_iter().collect();
-                places
-                    .iter()
-                    .filter(|place| !confirmed.contains(&ids[**place]))
-                    .for_each(|place| marks[*place] &= !bit);
+        let Some(statement) = rule.check else { return Ok(ids.len()) };
+        let places: Vec<usize> = (0..ids.len()).filter(|place| marks[*place] & bit != 0).collect();
+        for (nth, places) in places.chunks(CHECKED).enumerate() {
+            if nth > 0 && began.elapsed() >= self.within {
+                return Ok(places[0]);
             }
+            let asked: Vec<Uuid> = places.iter().map(|place| ids[*place]).collect();
+            let confirmed = sqlx::query_scalar(statement).bind(asked).persistent(false);
+            let confirmed: HashSet<Uuid> = confirmed.fetch_all(&mut *connection).await?.into_iter().collect();
+            places.iter().filter(|place| !confirmed.contains(&ids[**place])).for_each(|place| marks[*place] &= !bit);
         }
-        Ok(checked)
+        Ok(ids.len())
     }
 }
