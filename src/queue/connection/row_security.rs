@@ -20,6 +20,12 @@ pub(crate) async fn hidden(
     connection: &mut PgConnection,
     tables: &[&str],
 ) -> Result<Option<MissingRights>, sqlx::Error> {
+    // Each SCIM attempt asks twice, and the statement that reads policies takes long to plan.
+    let has_policies =
+        "select exists (select from pg_catalog.pg_class c where c.relname = any ($1::name[]) and c.relrowsecurity)";
+    if !sqlx::query_scalar::<_, bool>(has_policies).bind(tables).fetch_one(&mut *connection).await? {
+        return Ok(None);
+    }
     for (table, cause) in uncertain(&mut *connection, tables).await? {
         // No query can count hidden rows, but its plan does. `tablesample` rules out indexes, which would skip them uncounted.
         let scan = format!("explain (analyze, timing off, format json) select from {table} tablesample system (100)");
