@@ -21,9 +21,12 @@ OTHER_BUILDS = target/other
 NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 ifdef NEXTEST
 RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
-# Without the tests of third-party programs that another release of PostgreSQL cannot change. The statements behind them
-# are in the other suites.
-ON_POSTGRES = -E 'not test(/^(interop|patroni|manual::(hosts|packages)|web::page::jobs)::|::(in_a_browser|a_prometheus_that)/)'
+# Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
+# The statements behind the latter all run in other tests too, which STATEMENTS=yes checks.
+SIMULATED = kind(lib) & test(/::simulation::/)
+OF_THIRD_PARTIES = test(/^(interop|patroni|manual::(hosts|packages)|web::(page::jobs|api::clients))::/) \
+	| test(/^scim::(django|interruptions|provisioning|scimmy)::|::(in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
+ON_POSTGRES = -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))'
 else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --no-fail-fast
 endif
