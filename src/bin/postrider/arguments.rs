@@ -128,7 +128,7 @@ pub(super) enum Command {
     Deliveries(Box<DeliveriesCommand>),
     /// Send an announcement to every account. It goes to its inbox and by e-mail.
     Announce(AnnounceArguments),
-    /// List who did what, and what it changed.
+    /// List the acts of operators, with the changes of each.
     History(HistoryArguments),
     /// Erase a person's account, mail and address.
     Erase(EraseArguments),

@@ -33,7 +33,7 @@ macro_rules! is_current {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "text", rename_all = "lowercase")]
 pub(crate) enum PlanState {
-    /// Nobody has confirmed it.
+    /// The plan waits for a confirmation.
     Planned,
     Running,
     Stopped,
@@ -48,7 +48,7 @@ pub(crate) struct StoredPlan {
     /// The number of its deliveries.
     pub(crate) planned: usize,
     pub(crate) state: PlanState,
-    /// It is running, but no batch has ended lately. Its process has probably ended or lost the database.
+    /// The plan is running, but no batch has ended lately. The process that runs the plan has probably ended or lost the database.
     pub(crate) is_stalled: bool,
     pub(crate) run_by: Option<String>,
     pub(crate) result: PlanResult,

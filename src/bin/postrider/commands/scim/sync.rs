@@ -43,7 +43,7 @@ pub(crate) struct SyncArguments {
     /// The destination's id or name. Default: all destinations.
     id: Option<String>,
     /// Read the destination's users and groups, to find what was changed there. It needs the secret and the network of
-    /// `serve`. Without it, the command compares with what was last sent.
+    /// `serve`. Without this flag, the command compares with the state that Postrider last sent.
     #[arg(long, group = "reads")]
     read: bool,
     /// Read the destination, list the differences, and change nothing.
