@@ -3037,7 +3037,7 @@ CREATE TABLE postrider.bodies (
     deliveries uuid[] NOT NULL,
     content bytea NOT NULL
 );
-ALTER TABLE ONLY postrider.bodies ALTER COLUMN content SET COMPRESSION lz4;
+DO $$ BEGIN ALTER TABLE ONLY postrider.bodies ALTER COLUMN content SET COMPRESSION lz4; EXCEPTION WHEN feature_not_supported THEN NULL; END $$;
 COMMENT ON TABLE postrider.bodies IS 'Content that is stored apart, by the event_id of its deliveries. It is deleted when all of them are deleted or erased.';
 CREATE TABLE postrider.channel_activity (
     channel text NOT NULL,

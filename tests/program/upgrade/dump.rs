@@ -34,9 +34,10 @@ pub async fn write(database: &TestDatabase, receivers: u16, tokens: &Tokens) -> 
     assert!(dump.status.success(), "{}", String::from_utf8_lossy(&dump.stderr));
     let text = String::from_utf8(dump.stdout).unwrap().replace(&format!("127.0.0.1:{receivers}"), RECEIVERS);
     // Some servers are built without lz4.
-    let lz4 = "ALTER TABLE ONLY postrider.deliveries ALTER COLUMN payload SET COMPRESSION lz4;";
-    let text = text.replace(lz4, &format!("DO $$ BEGIN {lz4} EXCEPTION WHEN feature_not_supported THEN NULL; END $$;"));
-    // Comments name the server, and lines with a backslash are psql's own.
+    let text = ["deliveries ALTER COLUMN payload", "bodies ALTER COLUMN content"].iter().fold(text, |text, column| {
+        let lz4 = format!("ALTER TABLE ONLY postrider.{column} SET COMPRESSION lz4;");
+        text.replace(&lz4, &format!("DO $$ BEGIN {lz4} EXCEPTION WHEN feature_not_supported THEN NULL; END $$;"))
+    });
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with("--") && !line.starts_with('\\'));
     let taken_at = taken_at.to_rfc3339_opts(SecondsFormat::Micros, true);
     let mut head = vec![format!("{TAKEN_AT}{taken_at}")];
