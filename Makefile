@@ -26,7 +26,7 @@ RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
 SIMULATED = kind(lib) & test(/::simulation::/)
 OF_THIRD_PARTIES = test(/^(interop|patroni|manual::(hosts|packages)|web::(page::jobs|api::clients))::/) \
 	| test(/^scim::(django|interruptions|provisioning|scimmy)::|::(in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
-ON_POSTGRES = -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))'
+ON_POSTGRES = -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))' -- $(addprefix --skip ,$(REPETITIONS))
 else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --no-fail-fast
 endif
@@ -34,7 +34,7 @@ endif
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX = $(CURDIR)/target/pycache
 
-.PHONY: test-docs test-long test-on-server lint-source lint-workspace lint-features lint-packages build-benches other-builds
+.PHONY: build-tests test-docs test-long test-on-server lint-source lint-workspace lint-features lint-packages build-benches other-builds
 .PHONY: demo deb image packages test test-peers test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 ## Start: Show deliveries being made, on a PostgreSQL of its own. The first build takes a few minutes. A bare `make` does
@@ -50,14 +50,18 @@ help:
 
 PEER_TESTS = $(shell grep '^[a-z]' tests/peers/tests.txt)
 LONG_TESTS = $(shell grep '^[a-z]' tests/long.txt)
+REPETITIONS = $(shell sed -n '/^\# ON ONE RELEASE/,$$p' tests/long.txt | grep '^[a-z]')
 WITHOUT_PEERS = -- $(addprefix --skip ,$(PEER_TESTS))
 
 test test-long: export POSTRIDER_TEST_WITHOUT_PEERS = yes
 ## Test: Test every feature with PostgreSQL alone. SIZE=full has full volumes and timers, and adds test-long's tests.
 ## STATEMENTS=yes names the SQL that no test has run.
-test: prerequisites
-	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
+test: build-tests
 	@POSTRIDER_PG_STATEMENTS=$(filter yes,$(STATEMENTS)) scripts/with-postgres.sh $(MAKE) --no-print-directory test-on-server
+
+## Part of test.
+build-tests: prerequisites
+	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
 
 ## Part of test-long.
 test-docs:
@@ -74,8 +78,7 @@ test-on-server:
 
 # The examples in the documentation compile while these tests wait for their timers.
 ## Test: Run tests/long.txt and the examples in the documentation.
-test-long: prerequisites
-	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
+test-long: build-tests
 	@scripts/with-postgres.sh scripts/meanwhile.sh 0 test-docs $(RUN_TESTS) $(WITHOUT_PEERS) $(LONG_TESTS)
 
 ## Test: Run the tests that need third-party servers, frameworks or a browser, and install those.
@@ -327,11 +330,10 @@ lint-features: export CARGO_TARGET_DIR = $(CURDIR)/$(OTHER_BUILDS)
 lint-features: prerequisites
 	scripts/oldest.py . target/oldest
 	$(ON_OLDEST) -- -D warnings
-	$(ON_OLDEST) --features embed -- -D warnings
+	$(ON_OLDEST) --features embed,ractor-async-trait -- -D warnings
 	$(ON_OLDEST) --features http,ractor-cluster -- -D warnings
-	$(ON_OLDEST) --features service,ractor-async-trait -- -D warnings
 	$(ON_OLDEST) --features cli,ractor-async-trait,ractor-cluster,ractor/monitors,ractor/output-port-v2 -- -D warnings
-	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
+	@# Nothing else here compiles the fuzz targets, or the feature service without cli. This needs no nightly compiler.
 	RUSTC_WRAPPER="$(CURDIR)/scripts/rustc-fuzzing.sh" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
 
 # docs/install.md describes the files.
