@@ -324,7 +324,9 @@ build-benches: prerequisites
 other-builds: build-drivers lint-features
 
 # lint-features takes the oldest dependencies that Cargo.toml allows. The other targets use those of Cargo.lock.
-ON_OLDEST = $(CARGO) clippy --locked --manifest-path target/oldest/Cargo.toml -p postrider --no-default-features
+# sqlx's macros need these crates compiled, and no test runs them.
+UNOPTIMIZED = $(foreach crate,tokio sqlx-core sqlx-postgres,--config profile.dev.package.$(crate).opt-level=0)
+ON_OLDEST = $(CARGO) clippy $(UNOPTIMIZED) --locked --manifest-path target/oldest/Cargo.toml -p postrider --no-default-features
 lint-features: export CARGO_TARGET_DIR = $(CURDIR)/$(OTHER_BUILDS)
 ## Check: Compile each feature against the oldest dependencies.
 lint-features: prerequisites
