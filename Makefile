@@ -24,8 +24,8 @@ RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
 # Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
 # The statements behind the latter all run in other tests too, which STATEMENTS=yes checks.
 SIMULATED = kind(lib) & test(/::simulation::/)
-OF_THIRD_PARTIES = test(/^(interop|patroni|manual::(hosts|packages)|web::(page::jobs|api::clients))::/) \
-	| test(/^scim::(django|interruptions|provisioning|scimmy)::|::(in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
+OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(page::jobs|api::clients))::/) \
+	| test(/^scim::(django|interruptions|provisioning|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
 ON_POSTGRES = -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))' -- $(addprefix --skip ,$(REPETITIONS))
 else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --no-fail-fast
@@ -332,10 +332,11 @@ lint-features: export CARGO_TARGET_DIR = $(CURDIR)/$(OTHER_BUILDS)
 lint-features: prerequisites
 	scripts/oldest.py . target/oldest
 	$(ON_OLDEST) -- -D warnings
-	$(ON_OLDEST) --features embed,ractor-async-trait -- -D warnings
+	$(ON_OLDEST) --features embed -- -D warnings
 	$(ON_OLDEST) --features http,ractor-cluster -- -D warnings
+	$(ON_OLDEST) --features service,ractor-async-trait -- -D warnings
 	$(ON_OLDEST) --features cli,ractor-async-trait,ractor-cluster,ractor/monitors,ractor/output-port-v2 -- -D warnings
-	@# Nothing else here compiles the fuzz targets, or the feature service without cli. This needs no nightly compiler.
+	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
 	RUSTC_WRAPPER="$(CURDIR)/scripts/rustc-fuzzing.sh" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
 
 # docs/install.md describes the files.

@@ -38,6 +38,7 @@ pub async fn write(database: &TestDatabase, receivers: u16, tokens: &Tokens) -> 
         let lz4 = format!("ALTER TABLE ONLY postrider.{column} SET COMPRESSION lz4;");
         text.replace(&lz4, &format!("DO $$ BEGIN {lz4} EXCEPTION WHEN feature_not_supported THEN NULL; END $$;"))
     });
+    // Comments name the server, and lines with a backslash are psql's own.
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with("--") && !line.starts_with('\\'));
     let taken_at = taken_at.to_rfc3339_opts(SecondsFormat::Micros, true);
     let mut head = vec![format!("{TAKEN_AT}{taken_at}")];
