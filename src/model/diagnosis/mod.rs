@@ -131,7 +131,7 @@ pub(crate) enum Obstacle {
     Backlog,
 }
 
-/// Why a delivery waits or has ended, whose problem that is, and what to do. The words may change.
+/// The reason for the state of a delivery, with the responsible party and the next step. The words may change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[non_exhaustive]

@@ -320,7 +320,7 @@ impl Desk {
         self.site.sql(&format!("{names} where status = 'pending'")).await
     }
 
-    /// Leaves four cancelled deliveries, of which an operator has cancelled `new` and `by-hand`.
+    /// Leaves four cancelled deliveries. An operator has cancelled `new` and `by-hand`, and Postrider the others.
     async fn cancel_in_every_way(&self) {
         self.site.sql("delete from postrider.deliveries").await;
         self.code("ada", "old", "pending").await;
