@@ -58,8 +58,10 @@ def pip_brings_the_program(system, folder):
     pip = [ROOT / "target/peers/bin/python", "-m", "pip", "install", "--quiet", "--root-user-action", "ignore"]
     run(*pip, *choice, "--target", folder / system, "postrider-client")
     assert (folder / system / "postrider/django/schema.sql").exists(), system
-    # Without the program, the command is a script that looks for it on the PATH.
-    return (folder / system / "bin/postrider").read_bytes().startswith(b"\x7fELF")
+    command = folder / system / "bin/postrider"
+    # pip would write a script of this name over an installed program.
+    assert not command.exists() or command.read_bytes().startswith(b"\x7fELF"), system
+    return command.exists()
 
 
 def main():
