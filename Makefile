@@ -5,6 +5,10 @@ CARGO ?= cargo
 CARGO_FLAGS ?=
 # A first build is a sixth faster without it. If you edit the code, export CARGO_INCREMENTAL=1 or call cargo yourself.
 export CARGO_INCREMENTAL ?= 0
+# The compiler's allocator reads this. Huge pages make a build faster, where the kernel has them.
+ifneq ($(wildcard /sys/kernel/mm/transparent_hugepage),)
+export MALLOC_CONF ?= thp:always,metadata_thp:always
+endif
 # SIZE=full runs the tests with their full volumes, seeds and timers: tests/README.md.
 SIZE := $(or $(SIZE),$(POSTRIDER_TEST_SIZE),small)
 export POSTRIDER_TEST_SIZE = $(SIZE)
@@ -336,8 +340,9 @@ lint-features: prerequisites
 	$(ON_OLDEST) --features http,ractor-cluster -- -D warnings
 	$(ON_OLDEST) --features service,ractor-async-trait -- -D warnings
 	$(ON_OLDEST) --features cli,ractor-async-trait,ractor-cluster,ractor/monitors,ractor/output-port-v2 -- -D warnings
-	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler.
-	RUSTC_WRAPPER="$(CURDIR)/scripts/rustc-fuzzing.sh" $(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
+	@# Nothing else here compiles the fuzz targets. This needs no nightly compiler, and no libFuzzer, because it links nothing.
+	CUSTOM_LIBFUZZER_PATH=/dev/null RUSTC_WRAPPER="$(CURDIR)/scripts/rustc-fuzzing.sh" \
+		$(CARGO) clippy $(CARGO_FLAGS) --manifest-path fuzz/Cargo.toml -- -D warnings
 
 # docs/install.md describes the files.
 .PHONY: dist
