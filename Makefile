@@ -5,7 +5,7 @@ CARGO ?= cargo
 CARGO_FLAGS ?=
 # A first build is a sixth faster without it. If you edit the code, export CARGO_INCREMENTAL=1 or call cargo yourself.
 export CARGO_INCREMENTAL ?= 0
-# The compiler's allocator reads this. Huge pages make a build faster, where the kernel has them.
+# With huge pages the compiler is faster, and needs more memory. `make MALLOC_CONF= test` turns them off.
 ifneq ($(wildcard /sys/kernel/mm/transparent_hugepage),)
 export MALLOC_CONF ?= thp:always,metadata_thp:always
 endif
@@ -224,7 +224,7 @@ bench: prerequisites
 # The other benchmarks of benches/README.md measure the release program. PROGRAM=FILE measures one that is already built.
 .PHONY: measured-program capacity history large-mail limited-relay scim-sync search
 MEASURED = $(or $(PROGRAM),target/release/postrider)
-WITH_POSTGRES = PATH="$$(scripts/find-postgres.sh):$$PATH" scripts/with-postgres.sh
+WITH_POSTGRES = GLIBC_TUNABLES="$${GLIBC_TUNABLES:-}" PATH="$$(scripts/find-postgres.sh):$$PATH" scripts/with-postgres.sh
 ## Part of capacity.
 measured-program: prerequisites
 	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)

@@ -59,7 +59,7 @@ def pip_brings_the_program(system, folder):
     run(*pip, *choice, "--target", folder / system, "postrider-client")
     assert (folder / system / "postrider/django/schema.sql").exists(), system
     command = folder / system / "bin/postrider"
-    # pip would write a script of this name over an installed program.
+    # A wheel without the program must have no command, because pip would overwrite an installed program.
     assert not command.exists() or command.read_bytes().startswith(b"\x7fELF"), system
     return command.exists()
 

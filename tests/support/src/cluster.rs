@@ -84,7 +84,7 @@ async fn make_template(connection: &mut PgConnection, name: &str, preparation: &
     // would change their statistics, and so their plans.
     execute(&mut inside, format!("vacuum (freeze) {CATALOGS}")).await;
     inside.close().await.unwrap();
-    // The first session after a change of the catalogs writes their cache file. Otherwise each copy would do that.
+    // The first session after a change of the catalogs writes their cache file. Open one now, so the copies get the file.
     administration().database(&unfinished).connect().await.unwrap().close().await.unwrap();
     execute(connection, format!("alter database {unfinished} with allow_connections false")).await;
     execute(connection, format!("alter database {unfinished} rename to {name}")).await;
