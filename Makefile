@@ -25,12 +25,11 @@ OTHER_BUILDS = target/other
 NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 ifdef NEXTEST
 RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
-# Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
-# The statements behind the latter all run in other tests too, which STATEMENTS=yes checks.
-SIMULATED = kind(lib) & test(/::simulation::/)
+# Another release of PostgreSQL cannot change the tests of third-party programs. The statements behind them all run in other
+# tests too, which STATEMENTS=yes checks.
 OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(page::jobs|api::clients))::/) \
 	| test(/^scim::(django|interruptions|provisioning|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
-ON_POSTGRES = -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))' -- $(addprefix --skip ,$(REPETITIONS))
+ON_POSTGRES = -E 'not ($(OF_THIRD_PARTIES))' -- $(addprefix --skip ,$(REPETITIONS))
 else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --no-fail-fast
 endif

@@ -203,7 +203,7 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
 
 #[test]
 fn no_world_starves_an_owner_or_loses_a_message() {
-    let mut broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..100), None);
+    let mut broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..support::sized(10, 100)), None);
     // Here retries to a dead URL hide the only delivery to the new one.
     broken.extend(check(67_915..67_916, None));
     let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
@@ -214,13 +214,14 @@ fn no_world_starves_an_owner_or_loses_a_message() {
 
 #[test]
 fn the_checks_find_each_planted_defect() {
-    for (defect, promise) in [
-        (Defect::EveryPauseIsOfAll, "a first attempt is late"),
-        (Defect::NoNewUrlIsSeen, "a first attempt is late"),
-        (Defect::LapsNeverStartOver, "a message is lost"),
-        (Defect::NoPause, "a dead receiver is not spared"),
+    // Each search starts at a seed that has found the defect. It goes on from there if the worlds have changed.
+    for (defect, promise, first) in [
+        (Defect::EveryPauseIsOfAll, "a first attempt is late", 0),
+        (Defect::NoNewUrlIsSeen, "a first attempt is late", 15),
+        (Defect::LapsNeverStartOver, "a message is lost", 38),
+        (Defect::NoPause, "a dead receiver is not spared", 20),
     ] {
-        let seed = (0..1000).find(|seed| check(*seed..seed + 1, Some(defect)).contains_key(promise));
+        let seed = (first..1000).find(|seed| check(*seed..seed + 1, Some(defect)).contains_key(promise));
         println!("{defect:?}: {seed:?}");
         assert!(seed.is_some(), "{defect:?}");
     }

@@ -183,7 +183,7 @@ fn check(worlds: impl Iterator<Item = World>) {
 
 #[test]
 fn no_world_makes_postrider_worse_than_the_plain_rule() {
-    check(Dice::seeds("RELAY_SEEDS", 0..60).map(World::of));
+    check(Dice::seeds("RELAY_SEEDS", 0..support::sized(10, 60)).map(World::of));
 }
 
 /// A code meets a relay that hangs up before it answers, and one that is short of disk space for a moment.
