@@ -80,7 +80,7 @@ else
     # committed data survives that.
     settings+=(-c fsync=off -c synchronous_commit=off -c full_page_writes=off)
     # The tests open thousands of short sessions. With huge pages, each uses a quarter less CPU time. That needs glibc 2.35,
-    # and a heap that grows in large steps. An empty GLIBC_TUNABLES turns this off.
+    # and a heap that grows in large steps. Your own GLIBC_TUNABLES replaces these settings, even an empty one.
     heap=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=8388608:glibc.malloc.mmap_threshold=33554432
     as_server+=(env "GLIBC_TUNABLES=${GLIBC_TUNABLES-$heap}")
     # Otherwise each session loads the language of Postrider's functions.
