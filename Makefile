@@ -25,11 +25,13 @@ OTHER_BUILDS = target/other
 NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 ifdef NEXTEST
 RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
-# Another release of PostgreSQL cannot change the tests of third-party programs. The statements behind them all run in other
-# tests too, which STATEMENTS=yes checks.
+# Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
+# The statements behind the latter all run in other tests too, which STATEMENTS=yes checks.
+# The no_world_ tests stay, because .ci/run has no other run of their full size.
+SIMULATED = kind(lib) & test(/::simulation::/) & not test(/::no_world_/)
 OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(page::jobs|api::clients))::/) \
 	| test(/^scim::(django|interruptions|provisioning|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
-ON_POSTGRES = -E 'not ($(OF_THIRD_PARTIES))' -- $(addprefix --skip ,$(REPETITIONS))
+ON_POSTGRES = -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))' -- $(addprefix --skip ,$(REPETITIONS))
 else
 RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --no-fail-fast
 endif
@@ -112,7 +114,7 @@ build-both-drivers:
 	@cp $(OTHER_BUILDS)/debug/postrider-drivers $(OTHER_BUILDS)/postrider-drivers-oldest
 
 test-postgres-18: VERSION = 18
-## Test: Run the suites that use a database on another release of PostgreSQL, such as VERSION=14.
+## Test: Run the tests on another release of PostgreSQL, such as VERSION=14.
 test-postgres test-postgres-18: prerequisites peers
 	$(if $(NEXTEST),,$(CARGO) build $(CARGO_FLAGS) --workspace --examples)
 	binaries=$$(scripts/postgres-of-version.sh $(VERSION)) && \

@@ -204,8 +204,10 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
 #[test]
 fn no_world_starves_an_owner_or_loses_a_message() {
     let mut broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..support::sized(10, 100)), None);
-    // Here retries to a dead URL hide the only delivery to the new one.
-    broken.extend(check(67_915..67_916, None));
+    // The first three find planted defects. In the last, retries to a dead URL hide the only delivery to the new one.
+    for seed in [15, 20, 38, 67_915] {
+        broken.extend(check(seed..seed + 1, None));
+    }
     let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
         format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(12)])
     };
