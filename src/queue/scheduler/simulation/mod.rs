@@ -204,7 +204,8 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
 #[test]
 fn no_world_starves_an_owner_or_loses_a_message() {
     let mut broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..support::sized(10, 100)), None);
-    // The first three find planted defects. In the last, retries to a dead URL hide the only delivery to the new one.
+    // The next test finds its planted defects in the worlds 15, 20 and 38. In 67,915, retries to a dead URL hide the only
+    // delivery to the new one.
     for seed in [15, 20, 38, 67_915] {
         broken.extend(check(seed..seed + 1, None));
     }
