@@ -20,14 +20,14 @@ export NEXTEST_TEST_THREADS ?= $(THREADS)
 export RUST_TEST_THREADS ?= $(THREADS)
 # With --workspace, the dependencies get the features that the tests need, so the tests compile none of them again.
 BUILD_PROGRAM = $(CARGO) build $(CARGO_FLAGS) --workspace --bin postrider
-# Builds with other features than the tests' have a folder of their own, so that they need not wait for Cargo's lock.
+# The lints with other features than the tests' have a folder of their own, so that they need not wait for Cargo's lock.
 OTHER_BUILDS = target/other
 NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 ifdef NEXTEST
 RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
 # Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
-# The statements behind the latter all run in other tests too, which STATEMENTS=yes checks.
-# The no_world_ tests stay, because .ci/run has no other run of their full size.
+# The statements behind those programs all run in other tests too, which STATEMENTS=yes checks.
+# The no_world_ tests stay, because .ci/run runs them in the full size only here.
 SIMULATED = kind(lib) & test(/::simulation::/) & not test(/::no_world_/)
 OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(page::jobs|api::clients))::/) \
 	| test(/^scim::(django|interruptions|provisioning|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
@@ -39,7 +39,7 @@ endif
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX = $(CURDIR)/target/pycache
 
-.PHONY: build-tests test-docs test-long test-on-server lint-source lint-workspace lint-features lint-packages build-benches other-builds
+.PHONY: build-tests test-docs test-long test-on-server lint-source lint-workspace lint-features lint-packages build-benches
 .PHONY: demo deb image packages test test-peers test-postgres test-postgres-18 test-install interop chaos progress upgrades fuzz simulate api bench lint clean prerequisites peers
 
 ## Start: Show deliveries being made, on a PostgreSQL of its own. The first build takes a few minutes. A bare `make` does
@@ -92,26 +92,16 @@ test-peers: prerequisites peers patroni
 
 # test-drivers prints the table of drivers and rules of docs/rust-drivers.md. It builds the library once more, with a host's
 # features.
-.PHONY: test-drivers build-drivers build-both-drivers
-# .ci/run may still be building them in the background, and both builds write the same file.
-DRIVERS_LOCK = flock target/drivers.lock
+.PHONY: test-drivers
 DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml
+RUN_DRIVERS = scripts/with-postgres.sh $(CARGO) run --target-dir "$$(scripts/target-folder.sh)"
 ## Test: Run the manual's lines for each Rust driver, in its oldest and newest release, and for lettre, actix and Rocket.
-test-drivers: build-drivers
-	@$(DRIVERS_LOCK) scripts/with-postgres.sh $(OTHER_BUILDS)/postrider-drivers-newest
-	@$(DRIVERS_LOCK) scripts/with-postgres.sh $(OTHER_BUILDS)/postrider-drivers-oldest
-## Part of test-drivers.
-build-drivers: prerequisites
-	@mkdir -p target && $(DRIVERS_LOCK) $(MAKE) --no-print-directory build-both-drivers
-## Part of build-drivers.
-build-both-drivers:
+test-drivers: prerequisites
 	@scripts/install-libpq.sh
-	$(CARGO) build $(DRIVERS) --target-dir $(OTHER_BUILDS)
-	@cp $(OTHER_BUILDS)/debug/postrider-drivers $(OTHER_BUILDS)/postrider-drivers-newest
+	$(RUN_DRIVERS) $(DRIVERS)
 	@# The copy lies as deep as the original, so that its relative paths hold.
 	scripts/oldest.py tests/drivers target/oldest-drivers sqlx08 tokio-postgres diesel diesel-async sea-orm
-	$(CARGO) build --locked --manifest-path target/oldest-drivers/Cargo.toml --target-dir $(OTHER_BUILDS)
-	@cp $(OTHER_BUILDS)/debug/postrider-drivers $(OTHER_BUILDS)/postrider-drivers-oldest
+	$(RUN_DRIVERS) --locked --manifest-path target/oldest-drivers/Cargo.toml
 
 test-postgres-18: VERSION = 18
 ## Test: Run the tests on another release of PostgreSQL, such as VERSION=14.
@@ -324,9 +314,6 @@ lint-workspace: prerequisites
 ## Check: Compile the benchmarks, which no test does.
 build-benches: prerequisites
 	$(CARGO) build $(CARGO_FLAGS) --workspace --bench figures
-
-## Check: Compile for test-drivers, and run lint-features.
-other-builds: build-drivers lint-features
 
 # lint-features takes the oldest dependencies that Cargo.toml allows. The other targets use those of Cargo.lock.
 # sqlx's macros need these crates compiled, and no test runs them.
