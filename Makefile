@@ -192,8 +192,8 @@ upgrades: prerequisites
 		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test program -- no_login_notices_an_upgrade --nocapture
 
 .PHONY: rolling-upgrade
-rolling-upgrade: FROM = 5d12e26c
-## Test an upgrade: Replace two replicas of the commit FROM, by default 0.4.0, under load. Takes a minute after the builds. OLD=FILE and
+rolling-upgrade: FROM = 2618819d
+## Test an upgrade: Replace two replicas of the commit FROM, by default 0.5.0, under load. Takes a minute after the builds. OLD=FILE and
 ## NEW=FILE take built programs.
 rolling-upgrade: prerequisites
 	$(if $(NEW),,$(BUILD_PROGRAM))
@@ -246,11 +246,11 @@ search: measured-program
 	@POSTRIDER_PG_STATEMENTS=yes $(WITH_POSTGRES) benches/search/run.sh $(MEASURED) $(ROWS)
 
 # api also fails on a public item that no list names, and on a new exhaustive type. It runs rustdoc once, on the crates that
-# `make test` built.
+# `make test` built. KEEP replaces the lists only after the comparisons have passed, so it loses no promise.
 RELEASES = tests/data/releases
 LISTS = openapi python node
 ## Check: Compare the crates, the HTTP API and the packages with earlier releases. RENEW=yes promises new public items, and
-## KEEP=NAME writes the lists of a new release.
+## KEEP=NAME adds a new release to the lists.
 api: prerequisites peers
 	@rm -rf target/api && mkdir -p target/api/lists
 	@POSTRIDER_API_FOLDER="$(CURDIR)/target/api" RUSTDOC="$(CURDIR)/scripts/rustdoc-json.sh" \
@@ -262,9 +262,10 @@ api: prerequisites peers
 	@target/peers/bin/python scripts/interfaces/python_package.py packaging/python >target/api/lists/now.python
 	@node scripts/interfaces/node_package.mjs packaging/node >target/api/lists/now.node
 	@python3 scripts/interfaces/exhaustive.py target/api/lists $(RELEASES)
-	@for list in $(if $(KEEP),api $(LISTS)); do cp target/api/lists/now.$$list $(RELEASES)/$(KEEP).$$list || exit 1; done
 	@python3 scripts/api.py target/api $(RELEASES)/*.api
-	@python3 scripts/interfaces/compare.py target/api/lists $(addprefix $(RELEASES)/*.,$(LISTS))
+	@python3 scripts/interfaces/compare.py target/api/lists $(addprefix $(RELEASES)/all.,$(LISTS))
+	@$(if $(KEEP),cp target/api/lists/now.api $(RELEASES)/$(KEEP).api)
+	@for list in $(if $(KEEP),$(LISTS)); do cp target/api/lists/now.$$list $(RELEASES)/all.$$list || exit 1; done
 	@python3 scripts/interfaces/unreleased.py target/api/lists $(RELEASES) tests/data/unreleased $(if $(KEEP)$(RENEW),--renew)
 
 .PHONY: openapi

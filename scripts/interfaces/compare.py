@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the HTTP API and the packages with the lists of what releases promised.
 
-usage: compare.py FOLDER RELEASE.KIND...
+usage: compare.py FOLDER LIST.KIND...
 
 FOLDER has today's lists, as `now.openapi`, `now.python` and `now.node`. The other scripts here print them. A line is a
 path such as `POST /endpoints > body > url`, and a part in brackets is a fact about the part before it.
