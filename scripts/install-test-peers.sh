@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the programs that the tests check Postrider against. target/peers is a Python environment with independent
-# implementations, such as scim2-server, and tools. It also has packages of Node.js, and Exim. The tests start the
+# implementations, such as scim2-server, and tools. It also has Exim, OpenSMTPD and packages of Node.js. The tests start the
 # servers themselves: PgBouncer, Apache with mod_auth_openidc, Postfix with Cyrus SASL, Prometheus. Chromium opens the
 # admin page. Does nothing, quickly, if all are there.
 set -euo pipefail
@@ -56,25 +56,40 @@ install_curl() { install curl; }
 have_node() { have node && have npm; }
 install_node() { install nodejs npm; }
 
-# Exim's package conflicts with Postfix's. Only its program is taken, without the setuid bit that it has there, and the
-# libraries that it needs. It looks up its own user at the start, which libnss-wrapper provides.
-have_wrapper() { compgen -G '/usr/lib/*/libnss_wrapper.so' >/dev/null; }
+# The packages of Exim and OpenSMTPD conflict with Postfix's. So they are only unpacked, without their setuid bits, and the
+# libraries that they need are installed.
+servers=$folder/mail-servers
 # Not `grep -q`: it ends at the first match, and pipefail then reports the SIGPIPE of ldd.
-lacks_library() { [[ $(ldd "$1") == *"not found"* ]]; }
-have_exim() { [ -x "$folder/bin/exim4" ] && ! lacks_library "$folder/bin/exim4" && have_wrapper; }
-install_exim() {
-    have_wrapper || install libnss-wrapper || return 1
-    local unpacked=$folder/exim program=$folder/exim/usr/sbin/exim4 libraries
-    rm -rf "$unpacked" && mkdir "$unpacked"
-    download() { (cd "$unpacked" && apt-get download -qq -o APT::Sandbox::User=root exim4-daemon-light); }
-    download || { apt_get update -qq && download; } || return 1
-    dpkg -x "$unpacked"/*.deb "$unpacked" && chmod 755 "$program" || return 1
-    if lacks_library "$program"; then
-        mapfile -t libraries < <(dpkg -f "$unpacked"/*.deb Depends | tr ',' '\n' | sed -n 's/^ *\(lib[^ ]*\).*/\1/p')
+can_run() { [ -x "$1" ] && [[ $(ldd "$1") != *"not found"* ]]; }
+unpack_server() { # name, program, the program's package, other packages
+    local unpacked=$servers/$1.new package libraries
+    rm -rf "$unpacked" "${servers:?}/$1" && mkdir -p "$unpacked"
+    download() { (cd "$unpacked" && apt-get download -qq -o APT::Sandbox::User=root "$@"); }
+    download "${@:3}" || { apt_get update -qq && download "${@:3}"; } || return 1
+    for package in "$unpacked"/*.deb; do
+        dpkg -x "$package" "$unpacked" && chmod -R ug-s "$unpacked" || return 1
+    done
+    if ! can_run "$unpacked/usr/sbin/$2"; then
+        mapfile -t libraries < <(dpkg -f "$unpacked/$3"_*.deb Depends | tr ',' '\n' | sed -n 's/^ *\(lib[^ ]*\).*/\1/p')
         install --no-upgrade "${libraries[@]}" || return 1
     fi
-    mv "$program" "$folder/bin/exim4"
-    rm -rf "$unpacked"
+    rm "$unpacked"/*.deb && mv "$unpacked" "$servers/$1"
+}
+
+# Exim looks up its own user at the start. libnss-wrapper provides that user to the tests that run Exim without root.
+have_wrapper() { compgen -G '/usr/lib/*/libnss_wrapper.so' >/dev/null; }
+have_exim() { can_run "$servers/exim/usr/sbin/exim4" && have_wrapper; }
+install_exim() {
+    have_wrapper || install libnss-wrapper || return 1
+    unpack_server exim exim4 exim4-daemon-light exim4-config
+}
+
+# OpenSMTPD reads the root certificates at its start.
+have_roots() { [ -e /etc/ssl/certs/ca-certificates.crt ]; }
+have_opensmtpd() { can_run "$servers/opensmtpd/usr/sbin/smtpd" && have_roots; }
+install_opensmtpd() {
+    have_roots || install ca-certificates || return 1
+    unpack_server opensmtpd smtpd opensmtpd
 }
 
 ensure() { # function suffix, name for people, packages
@@ -128,4 +143,5 @@ if ! cmp --silent "$list" "$folder/node_modules/installed.json"; then
     cp "$list" "$folder/node_modules/installed.json"
 fi
 
-ensure exim Exim "libnss-wrapper, and unpack exim4-daemon-light"
+ensure exim Exim "libnss-wrapper, and unpack exim4-daemon-light and exim4-config"
+ensure opensmtpd OpenSMTPD "ca-certificates, and unpack opensmtpd"
