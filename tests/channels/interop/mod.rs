@@ -17,3 +17,4 @@ mod provider;
 mod relay;
 mod relying_party;
 mod site;
+mod stock;

@@ -3,13 +3,13 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::interop::host::{Folder, common_user, free_port, has_ended, is_root};
+use crate::interop::host::{Folder, as_root, common_user, free_port, has_ended};
 use support::eventually;
 use support::outbound::Ca;
 
@@ -184,7 +184,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Whether a server at `port` answers with 220. The system alone may accept a connection before the server does.
-async fn greets(port: u16) -> bool {
+pub async fn greets(port: u16) -> bool {
     let Ok(mut stream) = TcpStream::connect(("127.0.0.1", port)).await else { return false };
     let mut code = [0; 3];
     stream.read_exact(&mut code).await.is_ok() && &code == b"220"
@@ -282,10 +282,7 @@ proxymap unix - - n - - proxymap
 /// Starts postfix.sh as root.
 fn spawn(folder: &Folder) -> Child {
     let script = [env!("CARGO_MANIFEST_DIR"), "tests", "channels", "interop", "postfix.sh"].iter().collect::<PathBuf>();
-    let mut command = Command::new(if is_root() { "sh" } else { "sudo" });
-    if !is_root() {
-        command.args(["-n", "sh"]);
-    }
+    let mut command = as_root("sh");
     command.arg(script).arg(folder.path()).args([USER, PASSWORD, "relay.test", &common_user().to_string()]);
     let stderr = fs::File::create(folder.path().join("stderr")).unwrap();
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);
