@@ -145,9 +145,18 @@ test-chart: prerequisites peers
 	$(if $(PROGRAM),,$(BUILD_PROGRAM))
 	scripts/with-postgres.sh python3 -B tests/chart/run.py $(or $(PROGRAM),target/debug/postrider)
 
-## Test: Test with Apache and mod_auth_openidc, Postfix, Exim, scim2-server and applications in Node.js.
+## Test: Test with Apache and mod_auth_openidc, Postfix, Exim, OpenSMTPD, scim2-server and applications in Node.js.
 interop: prerequisites peers
 	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test channels -- interop:: scim::
+
+.PHONY: mail-servers
+mail-servers: export POSTRIDER_MAIL_SERVERS_TABLE = $(CURDIR)/target/mail-servers.md
+## Test: Send mail through Debian's Postfix, Exim and OpenSMTPD, wait out their rate limits, and print the delays. Takes some
+## minutes, and needs root or sudo.
+mail-servers: prerequisites peers
+	@: >"$$POSTRIDER_MAIL_SERVERS_TABLE"
+	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test channels -- interop::stock:: --test-threads=1; \
+		status=$$?; cat "$$POSTRIDER_MAIL_SERVERS_TABLE"; exit $$status
 
 ## Test under faults: Fuzz the parsers of peers' input. SECONDS=600 runs longer. Needs a nightly compiler.
 fuzz:
@@ -282,6 +291,7 @@ schema: prerequisites
 ## Check: Run the four targets that start with lint-.
 lint: lint-source lint-workspace lint-features lint-packages
 
+SHELL_SCRIPTS = scripts/*.sh tests/channels/interop/*.sh tests/channels/interop/stock/*.sh .ci/run
 ## Check: Format, imports, links, scripts and licences.
 lint-source: prerequisites
 	$(CARGO) fmt --all --check
@@ -296,8 +306,8 @@ lint-source: prerequisites
 	@python3 scripts/check-imports.py
 	@python3 scripts/check-queue.py
 	@python3 scripts/check-docs.py
-	@for script in scripts/*.sh tests/channels/interop/*.sh .ci/run; do bash -n "$$script" || exit 1; done
-	@if command -v shellcheck >/dev/null; then shellcheck scripts/*.sh tests/channels/interop/*.sh .ci/run; fi
+	@for script in $(SHELL_SCRIPTS); do bash -n "$$script" || exit 1; done
+	@if command -v shellcheck >/dev/null; then shellcheck $(SHELL_SCRIPTS); fi
 	scripts/cargo-deny.sh $(CARGO_FLAGS) check --hide-inclusion-graph bans licenses sources
 
 ## Check: The book, the packages for Python and Node.js, and the scripts in those languages.
