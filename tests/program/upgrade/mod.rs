@@ -7,22 +7,27 @@
 //!   large, bulk and replaced [`mail`] from bf0734d on,
 //! * `NAME.statements.sql`, its central statements, which must run beside the newer schema ([`rolling`]),
 //! * `NAME.hosts.sql`, its grants, its manual's calls and a host's objects, for `tests/database/schema/released.rs`,
-//! * `NAME.names`, what its users may have written into scripts, rules and dashboards ([`names`]),
-//! * `NAME.api`, the public interface of both crates, without hidden items, which `make api` compares,
-//! * `NAME.openapi`, `NAME.python` and `NAME.node`, the HTTP API ([`openapi`]) and the public names of the packages, if it
-//!   has them. `make api` compares these too,
+//! * `NAME.api`, the public interface of both crates, without hidden items, which `make api` compares. A later list may spell
+//!   the same promise differently, so delete an older list only if a later one has all its lines,
 //! * `NAME.values.yaml`, the defaults of its Helm chart, if it has one, for `tests/chart/released.py`.
 //!
-//! `tests/data/unreleased` lists the public items that no release has yet. A release adds its own files with the code
-//! that it is made of:
+//! All releases share these lists:
+//!
+//! * `all.names`, the names that users may have written into scripts, rules and dashboards ([`names`]),
+//! * `all.openapi`, `all.python` and `all.node`, the HTTP API ([`openapi`]) and the public names of the packages, which
+//!   `make api` compares.
+//!
+//! `tests/data/unreleased` lists the public items that no release has yet. Run these commands on the code of a new release.
+//! They write its files and extend the shared lists:
 //!
 //! ```sh
 //! make api KEEP=NAME
-//! POSTRIDER_KEEP_RELEASE=NAME scripts/with-postgres.sh cargo test --bin postrider --test program -- a_database_in_use the_names_of
+//! POSTRIDER_KEEP_RELEASE=NAME scripts/with-postgres.sh cargo test --workspace --bin postrider --test program -- a_database_in_use the_names_of
 //! ```
 //!
 //! The statements and the chart's defaults are copied from the source and the manual by hand. Each new flag of `serve` needs a
-//! row with its effect in `src/service/plan/released.rs`.
+//! row with its effect in `src/service/plan/released.rs`. Name the release in `tests/install/released_packages.py`, and as the
+//! default `FROM` of `make rolling-upgrade`.
 
 mod carried_over;
 mod dump;

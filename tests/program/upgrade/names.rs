@@ -71,7 +71,7 @@ async fn the_names_of_earlier_releases_are_still_there() {
     }
     subsystem.shut_down().await;
     assert_eq!(missing, [""; 0], "names of an earlier release are gone: keep each beside its new one");
-    keep_names(Part::Served, names);
+    keep_names(&names);
 }
 
 /// Installs a metrics recorder like that of `serve`, for a subsystem of this process.

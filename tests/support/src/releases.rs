@@ -31,7 +31,7 @@ pub fn keep(ending: &str, text: &str) {
     }
 }
 
-/// The two parts of a release's names. Each is checked, and written, by a test of its own.
+/// The two parts of the released names. Each is checked, and written, by a test of its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Part {
     /// Commands, flags, the words that they take, and variables.
@@ -48,21 +48,21 @@ impl Part {
     }
 }
 
+const NAMES: &str = "all.names";
+
+fn names() -> BTreeSet<String> {
+    std::fs::read_to_string(folder().join(NAMES)).unwrap().lines().map(str::to_owned).collect()
+}
+
 /// This part of the names that earlier releases have.
 pub fn promised(part: Part) -> BTreeSet<String> {
-    let texts = released(".names").into_iter().map(|(_, file)| std::fs::read_to_string(file).unwrap());
-    texts.flat_map(|text| names(&text, part)).collect()
+    names().into_iter().filter(|name| Part::of(name) == part).collect()
 }
 
-fn names(text: &str, part: Part) -> Vec<String> {
-    text.lines().filter(|name| Part::of(name) == part).map(str::to_owned).collect()
-}
-
-/// Writes this part of the names of the release whose files are being written, if any, and leaves the other part as it is.
-pub fn keep_names(part: Part, mut all: BTreeSet<String>) {
-    let Some(release) = kept() else { return };
-    let other = if part == Part::CommandLine { Part::Served } else { Part::CommandLine };
-    let written = std::fs::read_to_string(folder().join(release + ".names")).unwrap_or_default();
-    all.extend(names(&written, other));
-    keep(".names", &all.iter().flat_map(|name| [name, "\n"]).collect::<String>());
+/// Adds today's names to the list if a release's files are being written.
+pub fn keep_names(today: &BTreeSet<String>) {
+    if kept().is_some() {
+        let text: String = names().union(today).flat_map(|name| [name, "\n"]).collect();
+        std::fs::write(folder().join(NAMES), text).unwrap();
+    }
 }

@@ -25,7 +25,7 @@ fn the_names_of_earlier_releases_are_still_there() {
     let names = of_command_line();
     let missing: Vec<_> = promised(Part::CommandLine).difference(&names).cloned().collect();
     assert_eq!(missing, [""; 0], "names of an earlier release are gone: keep each beside its new one");
-    keep_names(Part::CommandLine, names);
+    keep_names(&names);
 }
 
 /// All commands, flags, flag values and environment variables of this release.
