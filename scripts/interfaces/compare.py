@@ -15,10 +15,6 @@ from pathlib import Path
 
 STEP = " > "
 REQUIRED = f"{STEP}(required)"
-# The name on PyPI belongs to another project, so no release could be published under it. `import postrider` stays.
-RENAMED = {"distribution postrider": "distribution postrider-client"}
-# pip wrote this command over an installed program. All it did was to run the program on the PATH.
-WITHDRAWN = {"entry point scripts postrider"}
 
 
 def parent(line: str) -> str:
@@ -38,7 +34,7 @@ def breaks(released: set[str], now: set[str]) -> list[str]:
 def main(folder: str, *lists: str) -> None:
     is_broken = False
     for file in map(Path, lists):
-        released = {RENAMED.get(line, line) for line in file.read_text().splitlines()} - WITHDRAWN
+        released = set(file.read_text().splitlines())
         found = breaks(released, set(Path(folder, f"now{file.suffix}").read_text().splitlines()))
         is_broken |= bool(found)
         print(f"{file.name}: {len(released)} promises, {len(found)} broken", *found, sep="\n  ")

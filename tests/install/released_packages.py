@@ -21,7 +21,11 @@ from run import ROOT, new_database
 PEERS = ROOT / "target/peers"
 PATIENCE = 900
 # The folder of each release's tests.
-RELEASES = {"5d12e26c": "tests/channels/interop/packages", "bf0734d": "tests/interop/packages"}
+RELEASES = {
+    "2618819d": "tests/channels/interop/packages",
+    "5d12e26c": "tests/channels/interop/packages",
+    "bf0734d": "tests/interop/packages",
+}
 
 
 @dataclass
@@ -116,7 +120,7 @@ def unpack(commit: str, folder: Path) -> None:
     # The build of bf0734d takes its version from the program. It takes Django's SQL from there too, so that is today's.
     build = folder / "scripts/build-packages.sh"
     build.write_text(build.read_text().replace('"$program" --version', "echo postrider 0.3.0"))
-    for excepted in EXCEPTED[commit]:
+    for excepted in EXCEPTED.get(commit, []):
         for name, old, new in excepted.edits:
             [file] = (folder / "tests").rglob(name)
             assert file.read_text().count(old) == 1, f"{name} of {commit} must have {old} once"

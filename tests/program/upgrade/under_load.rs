@@ -16,10 +16,10 @@ pub fn many_rows() -> u32 {
     sized(800, 5000)
 }
 
-/// The small size leaves out two releases in the middle. The first release passes through their migrations too.
+/// The small size leaves out three releases in the middle. The first release passes through their migrations too.
 fn dumps() -> Vec<(String, PathBuf)> {
     let mut dumps = released(".sql");
-    dumps.retain(|(release, _)| support::is_full() || !["8fe1c16", "07036b7"].contains(&release.as_str()));
+    dumps.retain(|(release, _)| support::is_full() || !["8fe1c16", "07036b7", "bf0734d"].contains(&release.as_str()));
     dumps
 }
 
