@@ -10,7 +10,7 @@ use postrider_actors::{ChannelName, DeliveryId, ErrorKind, Outcome, Reason};
 use super::dkim::DkimSigner;
 use super::links::Links;
 use super::message::{ComposeError, Draft, Mailbox, Message, compose_with};
-use super::smtp::{NO_RELAY, Patience, Smtp};
+use super::smtp::{AttemptContext, NO_RELAY, Smtp};
 use super::unsent::{MISSING_MAIL_DOMAIN, NoMessage, TEMPLATE_FIELDS};
 use crate::channels::mail::content::{Content, Renderer};
 use crate::identity::email_address::{AddressError, EmailAddress, host_name};
@@ -212,9 +212,9 @@ impl Mailer {
     }
 
     /// Sends a message, in an attempt that can give a slow relay more time.
-    pub(super) async fn send_with(&self, message: &Message, patience: &dyn Patience) -> Outcome {
+    pub(super) async fn send_with(&self, message: &Message, context: &dyn AttemptContext) -> Outcome {
         let Some(smtp) = &self.smtp else { return no_relay() };
-        smtp.send_with(message, patience).await
+        smtp.send_with(message, context).await
     }
 
     /// Builds the message. Every attempt in every process builds the same bytes from the same delivery and letter.

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::channels::left_for_newer;
 use crate::channels::mail::content::Content;
 use crate::channels::mail::mailer::{no_relay, unmade};
-use crate::channels::mail::smtp::{Facts, LARGE, NO_RELAY, Pace, Patience};
+use crate::channels::mail::smtp::{AttemptContext, Facts, LARGE, NO_RELAY, Pace};
 use crate::channels::mail::unsent::NoMessage;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::model::boxed::Boxed;
@@ -58,7 +58,7 @@ pub(super) struct Attempt<'a> {
 }
 
 #[async_trait]
-impl Patience for Attempt<'_> {
+impl AttemptContext for Attempt<'_> {
     async fn more_time(&self, time: Duration) -> Option<Instant> {
         let until = Instant::now() + time;
         match self.reads.extend(self.lease, self.running?, time).await {

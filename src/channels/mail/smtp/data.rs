@@ -44,7 +44,7 @@ impl Connection {
 
     /// Waits for the answer to the final dot. Any 2xx accepts the message (RFC 5321 4.2.1).
     pub(super) async fn answer(&mut self, term: &Term<'_>) -> Result<(), Reason> {
-        let reply = term.allow(term.patience.facts().time_for_answer(), self.client.read()).await?;
+        let reply = term.allow(term.context.facts().time_for_answer(), self.client.read()).await?;
         let reply = reply.map_err(|error| reason_of(&error))?;
         note_code(ReplyCode::new(reply.code));
         if reply.is_positive_completion() { Ok(()) } else { Err(unexpected(reply.code)) }
@@ -69,8 +69,8 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::channels::mail::smtp::attempt::{AttemptContext, FixedTime};
     use crate::channels::mail::smtp::connection::over;
-    use crate::channels::mail::smtp::patience::{FixedTime, Patience};
 
     const FIRST_LIMIT: Duration = Duration::from_secs(9);
     const MORE: Duration = Duration::from_secs(180);
@@ -78,14 +78,14 @@ mod tests {
     struct Patient;
 
     #[async_trait]
-    impl Patience for Patient {
+    impl AttemptContext for Patient {
         async fn more_time(&self, time: Duration) -> Option<Instant> {
             Some(Instant::now() + time)
         }
     }
 
     /// Sends to a relay that reads a block in each `pause`, and falls silent after `most` bytes. Returns what it heard.
-    async fn send(bytes: &[u8], pause: Duration, most: usize, patience: &dyn Patience) -> Result<Vec<u8>, Reason> {
+    async fn send(bytes: &[u8], pause: Duration, most: usize, context: &dyn AttemptContext) -> Result<Vec<u8>, Reason> {
         let (ours, mut theirs) = duplex(BLOCK);
         let (mut connection, mut heard) = (over(ours, 0), Vec::new());
         let relay = async {
@@ -99,7 +99,7 @@ mod tests {
             }
             std::future::pending().await
         };
-        let term = Term::begin(patience, FIRST_LIMIT);
+        let term = Term::begin(context, FIRST_LIMIT);
         let client = async {
             connection.write_data(bytes, &term).await?;
             connection.answer(&term).await

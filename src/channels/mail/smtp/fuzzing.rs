@@ -8,12 +8,12 @@ use smtp_proto::EXT_PIPELINING;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
+use super::attempt::FixedTime;
 use super::config::StageTimeouts;
 use super::connection::{Connection, Opener, State, Stream};
 use super::envelope::Limits;
 use super::judge::Ruling;
 pub use super::model::check_matching;
-use super::patience::FixedTime;
 use super::resolver::Resolver;
 use super::term::Term;
 use crate::channels::mail::Message;

@@ -1,6 +1,6 @@
 //! Hands messages to relays by SMTP (RFC 5321) and judges their answers. The mailer calls it for each attempt.
 //!
-//! One attempt passes through these steps: `wire` (a last check of the message) -> `standing` (the order of the relays)
+//! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the relays)
 //! -> for each relay a `visit`: `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up, connect,
 //! TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) ->
 //! `judge`. `guard` sits between mail-send and the relay and lets only whole, bounded, well-formed replies through.
@@ -24,6 +24,7 @@
 //!
 //! Not guaranteed: outside a channel, an idle connection past its limits stays open until the next send.
 
+mod attempt;
 mod budget;
 mod closing;
 mod config;
@@ -40,25 +41,24 @@ mod login;
 #[cfg(any(test, fuzzing))]
 mod model;
 mod names;
-mod patience;
 mod pool;
 mod relay;
+mod relay_order;
 mod reply;
 mod resolver;
 mod send;
 mod sharing;
 #[cfg(test)]
 mod simulation;
-mod standing;
 mod term;
 mod transaction;
 mod visit;
 mod wire;
 
+pub(crate) use self::attempt::{AttemptContext, Facts, LARGE, Pace};
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
 pub(crate) use self::hint::{ERRORS, NO_RELAY};
 pub use self::judge::{Stage, judge};
-pub(crate) use self::patience::{Facts, LARGE, Pace, Patience};
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
 pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
 pub use self::send::Smtp;

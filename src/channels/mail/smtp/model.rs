@@ -9,10 +9,10 @@ use postrider_actors::{DeliveryId, Reason};
 use smtp_proto::EXT_PIPELINING;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
 
+use super::attempt::FixedTime;
 use super::connection::over;
 use super::envelope::Limits;
 use super::judge::unexpected;
-use super::patience::FixedTime;
 use super::term::Term;
 use crate::channels::mail::{Draft, EmailAddress, Mailbox, Message, compose};
 use crate::model::cause::Cause;

@@ -9,15 +9,15 @@ use postrider_actors::{Outcome, Reason};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
+use super::attempt::{AttemptContext, FixedTime, Pace};
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::connection::Opener;
 use super::hint::NO_STARTTLS;
 use super::judge::{Ruling, Step};
-use super::patience::{FixedTime, Pace, Patience};
 use super::relay::{Relay, Security};
+use super::relay_order::RelayOrder;
 use super::resolver::Resolver;
 use super::sharing::Sharing;
-use super::standing::Standing;
 use super::term::Term;
 use super::visit::{Tried, Visit, WHILE_CAPPED};
 use super::wire;
@@ -34,7 +34,7 @@ pub struct Smtp {
     pub(super) relays: Vec<Relay>,
     pub(super) opener: Arc<Opener>,
     pub(super) sharing: Arc<Sharing>,
-    pub(super) standing: Arc<Standing>,
+    pub(super) relay_order: Arc<RelayOrder>,
     hasher: RandomState,
     total_timeout: Duration,
     pub(super) per_second: Option<NonZeroU32>,
@@ -72,7 +72,7 @@ impl Smtp {
         };
         Ok(Self {
             sharing: Arc::new(Sharing::new(&config.relays, config.connections)),
-            standing: Arc::new(Standing::new(config.relays.len())),
+            relay_order: Arc::new(RelayOrder::new(config.relays.len())),
             relays: config.relays,
             opener: Arc::new(opener),
             hasher: RandomState::new(),
@@ -104,23 +104,23 @@ impl Smtp {
     }
 
     /// Like [`send`](Self::send), in an attempt that can give a slow relay more time.
-    pub(crate) async fn send_with(&self, message: &Message, patience: &dyn Patience) -> Outcome {
+    pub(crate) async fn send_with(&self, message: &Message, context: &dyn AttemptContext) -> Outcome {
         let message = match wire::sendable(message) {
             Ok(message) => message,
             Err(reason) => return Outcome::failed(reason),
         };
-        if let Some(reads) = patience.database() {
+        if let Some(reads) = context.database() {
             self.sharing.start(reads);
         }
-        let term = Term::begin(patience, self.total_timeout);
+        let term = Term::begin(context, self.total_timeout);
         let tried = tokio::select! { biased; tried = self.visit_all(&message, &term) => tried, never = term.keep_up() => never };
         let (outcome, cause) = match tried {
             Tried::Accepted => (Outcome::Succeeded, None),
             Tried::Waits(reason, cause, wait) => (Outcome::Deferred { reason, wait }, cause),
             Tried::Refused(why, Ruling::Bounce | Ruling::Unwanted) => (Outcome::failed(why.reason), why.cause),
             Tried::Refused(why, ruling) => {
-                let pace = if why.is_late(ruling, patience.facts().is_bulk) { Pace::Late } else { Pace::Usual };
-                patience.set_pace(if why.cause == Some(Cause::Unanswered) { Pace::Unanswered } else { pace });
+                let pace = if why.is_late(ruling, context.facts().is_bulk) { Pace::Late } else { Pace::Usual };
+                context.set_pace(if why.cause == Some(Cause::Unanswered) { Pace::Unanswered } else { pace });
                 (Outcome::retry(why.reason), why.cause)
             }
         };
@@ -129,12 +129,13 @@ impl Smtp {
     }
 
     async fn visit_all(&self, message: &Message, term: &Term<'_>) -> Tried {
-        let (facts, mut order) = (term.patience.facts(), self.standing.order());
-        let refuses_bulk = |relay: &usize| facts.is_bulk && self.standing.refuses_messages(*relay);
+        let (facts, mut order) = (term.context.facts(), self.relay_order.order());
+        let refuses_bulk = |relay: &usize| facts.is_bulk && self.relay_order.refuses_messages(*relay);
         order.sort_by_key(refuses_bulk); // stable
         let priority = facts.priority(message.bytes().len());
         let recipient = self.hasher.hash_one(wire::written(message.to()));
-        let is_paused = |relay: usize| self.sharing.budgets[relay].law().paused(priority, Instant::now()).is_some();
+        let is_paused =
+            |relay: usize| self.sharing.budgets[relay].admission().paused(priority, Instant::now()).is_some();
         let rank = |tried: &Tried| match *tried {
             // A spare relay that is down must not put mail into a backoff while it waits for its turn at one that works.
             Tried::Waits(reason, None, wait) if reason != Reason::Timeout => (0, wait),
@@ -152,7 +153,7 @@ impl Smtp {
                 continue;
             }
             let is_ready =
-                |other: &&usize| !(self.standing.has_failed(**other) || is_paused(**other) || refuses_bulk(other));
+                |other: &&usize| !(self.relay_order.has_failed(**other) || is_paused(**other) || refuses_bulk(other));
             let ready = order[nth + 1..].iter().filter(is_ready).count();
             // With a fixed time, even a relay that has failed needs a part of it.
             let (time, parts) = match facts.can_extend {

@@ -57,13 +57,14 @@ impl Sharing {
     /// Returns whether there is a reason to look again.
     async fn look(&self, relay: usize, reads: &Reads) -> bool {
         let (budget, pool) = (&self.budgets[relay], &self.pool);
-        let own = budget.law().requests(Instant::now());
-        if !budget.law().is_in_use() && pool.idle(relay) == 0 && own == Default::default() {
+        let own = budget.admission().requests(Instant::now());
+        if !budget.admission().is_in_use() && pool.idle(relay) == 0 && own == Default::default() {
             return false;
         }
-        let Ok(requests) = self.shared[relay].exchange(reads, own).await else { return budget.law().is_in_use() };
-        let spare =
-            budget.change(|law, now| law.hear(requests, pool.idle(relay), pool.idle_for(relay, UNUSED_AFTER), now));
+        let Ok(requests) = self.shared[relay].exchange(reads, own).await else { return budget.admission().is_in_use() };
+        let spare = budget.change(|admission, now| {
+            admission.hear(requests, pool.idle(relay), pool.idle_for(relay, UNUSED_AFTER), now)
+        });
         for connection in pool.shed(relay, spare) {
             connection.quit().await;
         }

@@ -6,18 +6,18 @@ use std::time::Duration;
 use postrider_actors::Reason;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::patience::Patience;
+use super::attempt::AttemptContext;
 
 pub(super) struct Term<'a> {
-    pub(super) patience: &'a dyn Patience,
+    pub(super) context: &'a dyn AttemptContext,
     pub(super) setting: Duration,
     /// The end of the attempt, and the deadline that its present step would like.
     times: Mutex<(Instant, Instant)>,
 }
 
 impl<'a> Term<'a> {
-    pub(super) fn begin(patience: &'a dyn Patience, setting: Duration) -> Self {
-        Self { patience, setting, times: Mutex::new((Instant::now() + setting, Instant::now())) }
+    pub(super) fn begin(context: &'a dyn AttemptContext, setting: Duration) -> Self {
+        Self { context, setting, times: Mutex::new((Instant::now() + setting, Instant::now())) }
     }
 
     fn times(&self) -> MutexGuard<'_, (Instant, Instant)> {
@@ -32,7 +32,7 @@ impl<'a> Term<'a> {
     /// The deadline of steps before the message that may take `time`.
     pub(super) fn limit(&self, time: Duration) -> Instant {
         let until = Instant::now() + time;
-        if self.patience.facts().can_extend { until } else { until.min(self.begin_by()) }
+        if self.context.facts().can_extend { until } else { until.min(self.begin_by()) }
     }
 
     /// Gives a step from the message on this `time`, as far as the attempt can be extended.
@@ -58,7 +58,7 @@ impl<'a> Term<'a> {
             let ends = self.times().0;
             sleep_until(ends - self.setting * 3 / 5).await;
             let time = (self.times().1 - Instant::now()).max(self.setting * 2);
-            match timeout_at(ends, self.patience.more_time(time)).await {
+            match timeout_at(ends, self.context.more_time(time)).await {
                 Ok(Some(later)) => self.times().0 = later,
                 _ => sleep(self.setting / 5).await,
             }

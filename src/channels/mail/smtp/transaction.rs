@@ -5,12 +5,12 @@ use postrider_actors::{Reason, ReplyCode};
 use smtp_proto::{EXT_8BIT_MIME, EXT_SIZE, EXT_SMTP_UTF8};
 use tokio::time::Instant;
 
+use super::attempt::Pace;
 use super::connection::{Connection, State};
 use super::data;
 use super::envelope::Limits;
 use super::hint::{Hint, NO_8BITMIME, TOO_LARGE};
 use super::judge::{Refused, Step, is_of_the_session};
-use super::patience::Pace;
 use super::term::Term;
 use super::wire::written;
 use crate::channels::mail::Message;
@@ -29,14 +29,14 @@ impl Connection {
         let is_in_time = Instant::now() <= term.begin_by();
         let written = if is_in_time { self.write_data(message.bytes(), term).await } else { Err(Reason::Timeout) };
         written.map_err(|reason| Refused::new(Step::Data, reason, None))?;
-        term.patience.set_pace(Pace::Unanswered);
+        term.context.set_pace(Pace::Unanswered);
         let answer = self.answer(term).await;
         match answer {
             Ok(()) => self.state = State::Ready,
             Err(reason) if !is_of_the_session(reason) => self.state = State::Refused,
             Err(_) => {}
         }
-        term.patience.set_pace(Pace::Usual);
+        term.context.set_pace(Pace::Usual);
         answer.map_err(|reason| self.client.stream.refused(Step::Dot, reason))
     }
 

@@ -6,16 +6,16 @@ use std::time::Duration;
 use postrider_actors::Reason;
 use tokio::time::{Instant, timeout_at};
 
+use super::attempt::Priority;
 use super::budget::{Decision, Place};
 use super::connection::Connection;
 use super::envelope::Limits;
 use super::hint::Hint;
 use super::judge::{Refused, Ruling, Step, is_of_the_session};
 use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY};
-use super::patience::Priority;
 use super::pool::PooledConnection;
+use super::relay_order::TRIED_LAST;
 use super::send::Smtp;
-use super::standing::TRIED_LAST;
 use super::term::Term;
 use super::wire::written;
 use crate::channels::mail::Message;
@@ -65,10 +65,9 @@ impl Tried {
 impl Visit<'_> {
     /// Tries the relay, unless bulk mail has reached its limit for a day there.
     pub(super) async fn run(&self) -> Tried {
-        let (shared, patience) = (&self.smtp.sharing.shared[self.relay], self.term.patience);
+        let (shared, context) = (&self.smtp.sharing.shared[self.relay], self.term.context);
         let mut counted = None;
-        if let (true, Some(most), Some(reads)) = (patience.facts().is_bulk, self.smtp.bulk_per_day, patience.database())
-        {
+        if let (true, Some(most), Some(reads)) = (context.facts().is_bulk, self.smtp.bulk_per_day, context.database()) {
             match shared.count_bulk(reads, most).await {
                 Ok(Some(hour)) => counted = Some((reads, hour)),
                 Ok(None) => return Tried::Waits(Reason::declared(&BULK_LIMIT), None, WHILE_CAPPED),
@@ -86,7 +85,7 @@ impl Visit<'_> {
 
     /// Waits until the stated rate allows a message.
     async fn turn(&self, until: Instant) -> Result<(), Tried> {
-        let (Some(per_second), Some(reads)) = (self.smtp.per_second, self.term.patience.database()) else {
+        let (Some(per_second), Some(reads)) = (self.smtp.per_second, self.term.context.database()) else {
             return Ok(());
         };
         match self.smtp.sharing.shared[self.relay].turn(reads, per_second, self.priority, until).await {
@@ -102,8 +101,9 @@ impl Visit<'_> {
     }
 
     async fn wait_and_offer(&self) -> Tried {
-        let (budget, facts, now) = (&self.smtp.sharing.budgets[self.relay], self.term.patience.facts(), Instant::now());
-        let ticket = budget.law().ticket(self.priority, self.recipient, facts.is_last_chance(), self.has_other, now);
+        let (budget, facts, now) = (&self.smtp.sharing.budgets[self.relay], self.term.context.facts(), Instant::now());
+        let ticket =
+            budget.admission().ticket(self.priority, self.recipient, facts.is_last_chance(), self.has_other, now);
         let (mut place, admit_by) = (Place { budget, ticket }, self.term.limit(self.a_moment()));
         let age = facts.age.filter(|_| self.priority == Priority::Recent);
         place.ticket.recorded = age.and_then(|age| now.checked_sub(age)).map(Reverse);
@@ -121,14 +121,14 @@ impl Visit<'_> {
                 (Decision::NoLogin(refused, rest), _) => return Tried::Waits(refused.reason, refused.cause, rest),
                 (Decision::Wait(_), Some(met)) => return self.given_up(met, true),
                 (Decision::Wait(_), None) => {
-                    let (law, now) = (budget.law(), Instant::now());
+                    let (admission, now) = (budget.admission(), Instant::now());
                     let wait =
-                        law.paused(self.priority, now + WHILE_BUSY).map_or(WHILE_BUSY, |_| facts.wait_at_limit());
-                    return Tried::Waits(law.limit(now).unwrap_or(Reason::Timeout), None, wait);
+                        admission.paused(self.priority, now + WHILE_BUSY).map_or(WHILE_BUSY, |_| facts.wait_at_limit());
+                    return Tried::Waits(admission.limit(now).unwrap_or(Reason::Timeout), None, wait);
                 }
             }
             let offered = self.offer(&mut place, takes_kept).await;
-            budget.change(|law, _| law.leave(&mut place.ticket));
+            budget.change(|admission, _| admission.leave(&mut place.ticket));
             match offered {
                 Ok(tried) => return tried,
                 Err(None) => (takes_kept, needs_turn) = (false, false),
@@ -144,7 +144,7 @@ impl Visit<'_> {
     /// A limit by its name costs no attempt, unless the mail would then come back to a crowded line again and again.
     fn given_up(&self, refused: Refused, was_in_line: bool) -> Tried {
         if refused.limit().is_some() && (was_in_line || self.priority == Priority::Fresh) {
-            return Tried::Waits(refused.reason, None, self.term.patience.facts().wait_at_limit());
+            return Tried::Waits(refused.reason, None, self.term.context.facts().wait_at_limit());
         }
         Tried::Refused(refused, Ruling::Elsewhere)
     }
@@ -152,43 +152,45 @@ impl Visit<'_> {
     /// Offers the message once, over a kept connection or else a new one. An error asks for another offer: after this refusal,
     /// or else over a new connection, because the kept one had ended.
     async fn offer(&self, place: &mut Place<'_>, takes_kept: bool) -> Result<Tried, Option<Refused>> {
-        let (Smtp { sharing, standing, opener, .. }, relay, began) = (self.smtp, self.relay, Instant::now());
+        let (Smtp { sharing, relay_order, opener, .. }, relay, began) = (self.smtp, self.relay, Instant::now());
         let mut lent = match self.connection(takes_kept).await {
             Ok(lent) => lent,
             Err(refused) => return self.refused(place, refused, false),
         };
-        place.budget.change(|law, _| law.connected(&mut place.ticket, !lent.was_kept()));
+        place.budget.change(|admission, _| admission.connected(&mut place.ticket, !lent.was_kept()));
         let reply = opener.stages.reply;
         let first_reply = if lent.was_kept() { reply.min(self.a_moment()) } else { reply };
         let limits = || Limits { first_reply, reply, begin_by: self.term.limit(self.share) };
         let tried = match self.watched(lent.connection.transact(self.message, limits(), self.term)).await {
             Ok(()) => {
-                place.budget.law().accepted(&place.ticket, Instant::now());
-                standing.accepted(relay, written(self.message.to()).to_string(), began);
+                place.budget.admission().accepted(&place.ticket, Instant::now());
+                relay_order.accepted(relay, written(self.message.to()).to_string(), began);
                 Ok(Tried::Accepted)
             }
             Err(refused) if lent.was_kept() && refused.is_stale => Err(None),
             Err(refused) => {
-                let mut is_of_all = refused.may_be_of_all() && standing.refused(relay, &refused, self.recipient);
+                let mut is_of_all = refused.may_be_of_all() && relay_order.refused(relay, &refused, self.recipient);
                 // A list may have many dead addresses in a row.
                 if is_of_all
                     && refused.step == Step::Rcpt
                     && lent.connection.can_go_on()
                     && lent
                         .connection
-                        .accepts_another(&written(self.message.from()), standing.welcome(relay), limits())
+                        .accepts_another(&written(self.message.from()), relay_order.welcome(relay), limits())
                         .await
                 {
                     is_of_all = false;
-                    standing.passed(relay, Step::Rcpt, Instant::now());
+                    relay_order.passed(relay, Step::Rcpt, Instant::now());
                 }
                 self.refused(place, refused, is_of_all)
             }
         };
         if lent.connection.can_go_on() {
-            let is_surplus = place.budget.law().surplus(sharing.pool.idle(relay)) > 0;
+            let is_surplus = place.budget.admission().surplus(sharing.pool.idle(relay)) > 0;
             match if is_surplus { Some(lent.connection) } else { sharing.pool.give_back(relay, lent) } {
-                Some(done) if !is_surplus && place.budget.law().has_ceiling() => sharing.closing[relay].begin(done),
+                Some(done) if !is_surplus && place.budget.admission().has_ceiling() => {
+                    sharing.closing[relay].begin(done)
+                }
                 Some(done) => done.quit().await,
                 None => {}
             }
@@ -214,10 +216,11 @@ impl Visit<'_> {
     }
 
     fn refused(&self, place: &mut Place<'_>, mut refused: Refused, is_of_all: bool) -> Result<Tried, Option<Refused>> {
-        let (Smtp { sharing, standing, .. }, relay) = (self.smtp, self.relay);
+        let (Smtp { sharing, relay_order, .. }, relay) = (self.smtp, self.relay);
         refused.cause = refused.cause.or((is_of_all && refused.limit().is_none()).then_some(Cause::RefusesAll));
         let idle = sharing.pool.idle(relay);
-        let stays = place.budget.change(|law, now| law.refused(&mut place.ticket, refused, is_of_all, idle, now));
+        let stays =
+            place.budget.change(|admission, now| admission.refused(&mut place.ticket, refused, is_of_all, idle, now));
         // Bulk mail may be refused as spam, and a limit that passes soon is no failure.
         let refuses_all = is_of_all && (self.priority.is_urgent() || refused.step == Step::Mail);
         let is_broken = !stays && (refused.step < Step::Mail || is_of_the_session(refused.reason));
@@ -225,7 +228,7 @@ impl Visit<'_> {
             Some(limit) => matches!(limit, Limit::Logins | Limit::Quota) && (refuses_all || refused.step < Step::Mail),
             None => refuses_all || (is_broken && refused.hint != Some(Hint::Unfit)),
         };
-        if has_failed && standing.failed(relay) {
+        if has_failed && relay_order.failed(relay) {
             let (reason, cause) = (refused.reason, refused.cause.map(Cause::words));
             tracing::warn!(relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
         }
@@ -244,7 +247,7 @@ impl Visit<'_> {
             if let Ok(end) = timeout_at(until, &mut transacting).await {
                 return end;
             }
-            if self.smtp.standing.failed(self.relay) {
+            if self.smtp.relay_order.failed(self.relay) {
                 tracing::info!(relay = self.relay, "a mail relay is slow to take a message, so it is tried last");
             }
             until = Instant::now() + TRIED_LAST / 2;

@@ -1,9 +1,9 @@
 //! Divides one relay's connections and sending rate among all mail, urgent mail first.
 //!
-//! `law` decides which attempt goes next, and `pacer` decides when. This file lets attempts wait for those decisions. `shared` has
+//! `admission` decides which attempt goes next, and `pacer` decides when. This file lets attempts wait for those decisions. `shared` has
 //! the part of the budget that replicas keep in the database.
 
-mod law;
+mod admission;
 mod pacer;
 mod shared;
 #[cfg(test)]
@@ -15,8 +15,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-pub(super) use self::law::Decision;
-use self::law::{Law, Ticket};
+pub(super) use self::admission::Decision;
+use self::admission::{Admission, Ticket};
 pub(super) use self::shared::SharedBudget;
 
 /// How often a replica that uses a relay looks for the requests of others.
@@ -25,7 +25,7 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The budget of one relay in this process.
 #[derive(Default)]
 pub(super) struct Budget {
-    law: Mutex<Law>,
+    admission: Mutex<Admission>,
     changed: Notify,
 }
 
@@ -36,13 +36,13 @@ pub(super) struct Place<'a> {
 }
 
 impl Budget {
-    pub(super) fn law(&self) -> MutexGuard<'_, Law> {
-        self.law.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn admission(&self) -> MutexGuard<'_, Admission> {
+        self.admission.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Also wakes the attempts that wait.
-    pub(super) fn change<T>(&self, change: impl FnOnce(&mut Law, Instant) -> T) -> T {
-        let result = change(&mut self.law(), Instant::now());
+    pub(super) fn change<T>(&self, change: impl FnOnce(&mut Admission, Instant) -> T) -> T {
+        let result = change(&mut self.admission(), Instant::now());
         self.changed.notify_waiters();
         result
     }
@@ -55,8 +55,9 @@ impl Place<'_> {
         let budget = self.budget;
         loop {
             let (changed, now) = (budget.changed.notified(), Instant::now());
-            let decision = budget.law().ask(&mut self.ticket, idle(), now);
-            let is_paused = self.ticket.rests_until > now || budget.law().paused(self.ticket.priority, now).is_some();
+            let decision = budget.admission().ask(&mut self.ticket, idle(), now);
+            let is_paused =
+                self.ticket.rests_until > now || budget.admission().paused(self.ticket.priority, now).is_some();
             let until = if is_paused { until.min(at_a_pause) } else { until };
             match decision {
                 Decision::Wait(next) if now < until => {
@@ -70,6 +71,6 @@ impl Place<'_> {
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        self.budget.change(|law, _| law.leave(&mut self.ticket));
+        self.budget.change(|admission, _| admission.leave(&mut self.ticket));
     }
 }

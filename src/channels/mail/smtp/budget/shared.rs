@@ -12,8 +12,8 @@ use sqlx::{FromRow, Postgres};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::law::Requests;
-use crate::channels::mail::smtp::patience::Priority;
+use super::admission::Requests;
+use crate::channels::mail::smtp::attempt::Priority;
 use crate::queue::Reads;
 
 /// The time for one statement. Urgent mail then goes on without its answer.

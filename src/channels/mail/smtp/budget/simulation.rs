@@ -1,4 +1,4 @@
-//! Runs the decisions of `law` for two replicas against relays with limits, on a simulated clock.
+//! Runs the decisions of `admission` for two replicas against relays with limits, on a simulated clock.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::LOOK_EVERY;
-use super::law::{Decision, Law, Requests, Ticket};
+use super::admission::{Admission, Decision, Requests, Ticket};
+use crate::channels::mail::smtp::attempt::Priority;
 use crate::channels::mail::smtp::hint::Hint;
 use crate::channels::mail::smtp::judge::{Refused, Step, unexpected};
 use crate::channels::mail::smtp::limit::Limit;
-use crate::channels::mail::smtp::patience::Priority;
 
 const TICK: Duration = Duration::from_millis(10);
 /// The time to open a connection, and that to send a message.
@@ -66,25 +66,25 @@ fn named(step: Step, limit: Limit) -> Refused {
 }
 
 /// Lets a mail of this priority meet a limit, and returns its ticket.
-fn meet(law: &mut Law, priority: Priority, why: Refused, now: Instant) -> Ticket {
-    let mut ticket = law.ticket(priority, 0, false, false, now);
-    assert!(turn(law, &mut ticket, now) && law.refused(&mut ticket, why, false, 0, now));
-    law.leave(&mut ticket);
+fn meet(admission: &mut Admission, priority: Priority, why: Refused, now: Instant) -> Ticket {
+    let mut ticket = admission.ticket(priority, 0, false, false, now);
+    assert!(turn(admission, &mut ticket, now) && admission.refused(&mut ticket, why, false, 0, now));
+    admission.leave(&mut ticket);
     ticket
 }
 
 /// Asks for a turn over a kept connection.
-fn turn(law: &mut Law, ticket: &mut Ticket, now: Instant) -> bool {
-    let goes = law.ask(ticket, 1, now) == Decision::Go;
+fn turn(admission: &mut Admission, ticket: &mut Ticket, now: Instant) -> bool {
+    let goes = admission.ask(ticket, 1, now) == Decision::Go;
     if goes {
-        law.connected(ticket, false);
+        admission.connected(ticket, false);
     }
     goes
 }
 
 #[derive(Default)]
 struct Replica {
-    law: Law,
+    admission: Admission,
     idle: usize,
     waiting: Vec<Ticket>,
     /// Each with the start of its step, and whether it has a connection.
@@ -93,16 +93,16 @@ struct Replica {
 
 impl Replica {
     fn add(&mut self, priority: Priority, now: Instant) {
-        self.waiting.push(self.law.ticket(priority, priority as u64, false, false, now));
+        self.waiting.push(self.admission.ticket(priority, priority as u64, false, false, now));
     }
 
     fn begin(&mut self, now: Instant) {
         self.waiting.retain_mut(|ticket| {
-            let goes = self.law.ask(ticket, self.idle, now) == Decision::Go;
+            let goes = self.admission.ask(ticket, self.idle, now) == Decision::Go;
             let is_connected = goes && self.idle > 0;
             if is_connected {
                 self.idle -= 1;
-                self.law.connected(ticket, false);
+                self.admission.connected(ticket, false);
             }
             self.running.extend(goes.then_some((*ticket, now, is_connected)));
             !goes
@@ -114,13 +114,13 @@ impl Replica {
         {
             self.running.pop_front();
             if !is_connected && relay.connects() {
-                self.law.connected(&mut ticket, true);
+                self.admission.connected(&mut ticket, true);
                 self.running.push_back((ticket, now, true));
                 continue;
             }
             let is_accepted = is_connected && relay.accepts(ticket, now);
             if is_accepted {
-                self.law.accepted(&ticket, now);
+                self.admission.accepted(&ticket, now);
                 if ticket.priority != Priority::Fresh {
                     self.add(ticket.priority, now);
                 }
@@ -130,14 +130,14 @@ impl Replica {
                 } else {
                     named(Step::Greeting, Limit::Connections)
                 };
-                self.law.refused(&mut ticket, why, false, self.idle, now);
+                self.admission.refused(&mut ticket, why, false, self.idle, now);
             }
             match is_connected {
-                true if self.law.surplus(self.idle) > 0 => relay.open -= 1,
+                true if self.admission.surplus(self.idle) > 0 => relay.open -= 1,
                 true => self.idle += 1,
                 false => {}
             }
-            self.law.leave(&mut ticket);
+            self.admission.leave(&mut ticket);
             self.waiting.extend((!is_accepted).then_some(ticket));
         }
     }
@@ -163,10 +163,12 @@ fn run(allows: Allows, batch: Priority, slots: usize) -> Relay {
             }
             replica.end(&mut relay, now);
             if (TICK * (tick + number * 7)).as_millis().is_multiple_of(LOOK_EVERY.as_millis()) {
-                let (all, own) =
-                    (Requests { priority: priority - now, connection: connection - now }, replica.law.requests(now));
+                let (all, own) = (
+                    Requests { priority: priority - now, connection: connection - now },
+                    replica.admission.requests(now),
+                );
                 (priority, connection) = (priority.max(now + own.priority), connection.max(now + own.connection));
-                let closed = replica.law.hear(all, replica.idle, 0, now);
+                let closed = replica.admission.hear(all, replica.idle, 0, now);
                 (replica.idle, relay.open) = (replica.idle - closed, relay.open - closed);
             }
             replica.begin(now);
@@ -216,16 +218,16 @@ fn a_relay_without_limits_keeps_every_slot_busy() {
 
 #[test]
 fn a_reset_takes_the_earlier_mail_of_its_person_along_past_a_batch() {
-    let (mut law, mut now) = (Law::default(), Instant::now());
-    meet(&mut law, Priority::Bulk, named(Step::Mail, Limit::Rate), now);
+    let (mut admission, mut now) = (Admission::default(), Instant::now());
+    meet(&mut admission, Priority::Bulk, named(Step::Mail, Limit::Rate), now);
     let [batch, earlier, reset] = [(Priority::Backlog, 1), (Priority::Backlog, 2), (Priority::Fresh, 2)]
-        .map(|(priority, recipient)| law.ticket(priority, recipient, false, false, now));
+        .map(|(priority, recipient)| admission.ticket(priority, recipient, false, false, now));
     for mut ticket in [batch, earlier, reset] {
-        assert_ne!(law.ask(&mut ticket, 3, now), Decision::Go);
+        assert_ne!(admission.ask(&mut ticket, 3, now), Decision::Go);
     }
     let goes = [reset, batch, earlier, batch, reset, batch].map(|mut ticket| {
         now += STEP * 2;
-        law.ask(&mut ticket, 3, now) == Decision::Go
+        admission.ask(&mut ticket, 3, now) == Decision::Go
     });
     assert_eq!(goes, [false, false, true, false, true, true]);
 }
@@ -233,7 +235,7 @@ fn a_reset_takes_the_earlier_mail_of_its_person_along_past_a_batch() {
 #[test]
 fn large_mails_leave_one_of_few_connections_to_a_reset() {
     let (mut replica, now) = (Replica { idle: 3, ..Replica::default() }, Instant::now());
-    assert!(replica.law.was_one_too_many(false, 4, now));
+    assert!(replica.admission.was_one_too_many(false, 4, now));
     for priority in [Priority::Large, Priority::LargeBulk, Priority::LargeBulk, Priority::Fresh] {
         replica.add(priority, now);
         replica.begin(now);
@@ -243,19 +245,19 @@ fn large_mails_leave_one_of_few_connections_to_a_reset() {
 
 #[test]
 fn a_rate_binds_urgent_mail_for_four_seconds_and_a_new_mail_never() {
-    let (mut law, start) = (Law::default(), Instant::now());
+    let (mut admission, start) = (Admission::default(), Instant::now());
     let at = |millis| start + Duration::from_millis(millis);
-    let mut sent = law.ticket(Priority::Bulk, 0, false, false, start);
-    assert!(turn(&mut law, &mut sent, start));
-    law.accepted(&sent, start);
+    let mut sent = admission.ticket(Priority::Bulk, 0, false, false, start);
+    assert!(turn(&mut admission, &mut sent, start));
+    admission.accepted(&sent, start);
     // One message in ten seconds is the slowest rate.
-    let mut refused = meet(&mut law, Priority::Bulk, named(Step::Dot, Limit::Rate), at(1_000));
-    assert!(turn(&mut law, &mut refused, at(10_000)));
-    law.accepted(&refused, at(10_000));
+    let mut refused = meet(&mut admission, Priority::Bulk, named(Step::Dot, Limit::Rate), at(1_000));
+    assert!(turn(&mut admission, &mut refused, at(10_000)));
+    admission.accepted(&refused, at(10_000));
     let mut goes = |priority, millis| {
-        let mut ticket = law.ticket(priority, millis, false, false, at(millis));
-        let goes = turn(&mut law, &mut ticket, at(millis));
-        law.leave(&mut ticket);
+        let mut ticket = admission.ticket(priority, millis, false, false, at(millis));
+        let goes = turn(&mut admission, &mut ticket, at(millis));
+        admission.leave(&mut ticket);
         goes
     };
     assert!(goes(Priority::Bulk, 10_000) && goes(Priority::Fresh, 10_000));
@@ -265,27 +267,27 @@ fn a_rate_binds_urgent_mail_for_four_seconds_and_a_new_mail_never() {
 
 #[test]
 fn urgent_mail_at_a_quota_pauses_the_bulk_mail_of_another_replica() {
-    let (mut here, mut there, now) = (Law::default(), Law::default(), Instant::now());
+    let (mut here, mut there, now) = (Admission::default(), Admission::default(), Instant::now());
     meet(&mut here, Priority::Bulk, named(Step::Dot, Limit::Quota), now);
     meet(&mut here, Priority::Fresh, named(Step::Dot, Limit::Quota), now);
     there.hear(here.requests(now), 0, 0, now);
     let soon = now + Duration::from_secs(3);
-    for law in [here, there] {
-        assert!(law.paused(Priority::Fresh, soon).is_none() && law.paused(Priority::Bulk, soon).is_some());
+    for admission in [here, there] {
+        assert!(admission.paused(Priority::Fresh, soon).is_none() && admission.paused(Priority::Bulk, soon).is_some());
     }
 }
 
 #[test]
 fn mail_that_has_waited_before_asks_other_replicas_to_give_way_at_once() {
     for has_waited in [false, true] {
-        let (mut law, now) = (Law::default(), Instant::now());
-        let mut first = law.ticket(Priority::Bulk, 1, false, false, now);
-        assert_eq!(law.ask(&mut first, 0, now), Decision::Go);
-        law.connected(&mut first, true);
-        assert!(law.was_one_too_many(false, 0, now));
-        let mut mail = law.ticket(Priority::Recent, 2, false, false, now);
+        let (mut admission, now) = (Admission::default(), Instant::now());
+        let mut first = admission.ticket(Priority::Bulk, 1, false, false, now);
+        assert_eq!(admission.ask(&mut first, 0, now), Decision::Go);
+        admission.connected(&mut first, true);
+        assert!(admission.was_one_too_many(false, 0, now));
+        let mut mail = admission.ticket(Priority::Recent, 2, false, false, now);
         mail.recorded = has_waited.then_some(std::cmp::Reverse(now));
-        assert!(matches!(law.ask(&mut mail, 0, now), Decision::Wait(_)));
-        assert_eq!(law.requests(now).priority.is_zero(), !has_waited);
+        assert!(matches!(admission.ask(&mut mail, 0, now), Decision::Wait(_)));
+        assert_eq!(admission.requests(now).priority.is_zero(), !has_waited);
     }
 }

@@ -16,7 +16,7 @@ use postrider_actors::Outcome;
 use self::queue::{Run, Tried};
 pub(super) use self::relays::connect;
 use self::world::{Act, Fate, Fault, Kind, Mail, Relay, Step, World};
-use super::standing::TRIED_LAST;
+use super::relay_order::TRIED_LAST;
 use crate::model::dice::Dice;
 
 /// A reset may arrive so much later than under the plain rule.

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::relays::{Relays, Seen};
 use super::world::{Kind, Step, World};
 use crate::channels::mail::Message;
-use crate::channels::mail::smtp::patience::{Facts, Pace, Patience};
+use crate::channels::mail::smtp::attempt::{AttemptContext, Facts, Pace};
 use crate::channels::mail::smtp::{Relay, Smtp, SmtpConfig, model};
 use crate::model::dice::Dice;
 
@@ -66,7 +66,7 @@ struct Attempt {
 }
 
 #[async_trait]
-impl Patience for Attempt {
+impl AttemptContext for Attempt {
     async fn more_time(&self, time: Duration) -> Option<Instant> {
         self.extended.notify_one();
         Some(Instant::now() + time)

@@ -108,7 +108,7 @@ impl Facts {
 
 /// The attempt that sends a message, as the SMTP client needs it. The defaults are those of a call outside a channel.
 #[async_trait]
-pub(crate) trait Patience: Send + Sync {
+pub(crate) trait AttemptContext: Send + Sync {
     /// Asks for time to wait for a relay. Returns when the wait must end; `None` if the old time limit stays.
     async fn more_time(&self, _time: Duration) -> Option<Instant> {
         None
@@ -130,4 +130,4 @@ pub(crate) trait Patience: Send + Sync {
 /// An attempt with a fixed time limit, whose caller decides about the next one.
 pub(super) struct FixedTime;
 
-impl Patience for FixedTime {}
+impl AttemptContext for FixedTime {}

@@ -15,7 +15,7 @@ const WITNESSES: usize = 3;
 const REFUTED_BY: usize = 8;
 
 /// By this process's monotonic clock. A restart forgets it.
-pub(super) struct Standing(Mutex<Vec<Record>>);
+pub(super) struct RelayOrder(Mutex<Vec<Record>>);
 
 #[derive(Clone, Default)]
 struct Record {
@@ -36,7 +36,7 @@ struct Witness {
     at: Instant,
 }
 
-impl Standing {
+impl RelayOrder {
     pub(super) fn new(relays: usize) -> Self {
         Self(Mutex::new(vec![Record::default(); relays]))
     }
@@ -117,18 +117,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_relay_that_failed_is_tried_last_for_thirty_seconds() {
-        let standing = Standing::new(3);
-        assert_eq!(standing.order(), [0, 1, 2]);
-        assert!(standing.failed(0));
-        assert_eq!(standing.order(), [1, 2, 0]);
+        let relay_order = RelayOrder::new(3);
+        assert_eq!(relay_order.order(), [0, 1, 2]);
+        assert!(relay_order.failed(0));
+        assert_eq!(relay_order.order(), [1, 2, 0]);
         advance(TRIED_LAST - Duration::from_millis(1)).await;
-        assert!(!standing.failed(0), "known already");
-        assert!(standing.failed(1));
-        assert_eq!(standing.order(), [2, 0, 1]);
+        assert!(!relay_order.failed(0), "known already");
+        assert!(relay_order.failed(1));
+        assert_eq!(relay_order.order(), [2, 0, 1]);
         advance(TRIED_LAST).await;
-        assert_eq!(standing.order(), [0, 1, 2]);
-        assert!(standing.failed(0));
-        standing.accepted(0, "ada@rcpt.example".into(), Instant::now());
-        assert_eq!(standing.order(), [0, 1, 2]);
+        assert_eq!(relay_order.order(), [0, 1, 2]);
+        assert!(relay_order.failed(0));
+        relay_order.accepted(0, "ada@rcpt.example".into(), Instant::now());
+        assert_eq!(relay_order.order(), [0, 1, 2]);
     }
 }

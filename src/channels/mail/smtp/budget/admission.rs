@@ -17,9 +17,9 @@ use postrider_actors::Reason;
 use tokio::time::Instant;
 
 use super::pacer::Pacer;
+use crate::channels::mail::smtp::attempt::Priority;
 use crate::channels::mail::smtp::judge::{Refused, Ruling, Step};
 use crate::channels::mail::smtp::limit::{Limit, RELAY_BUSY};
-use crate::channels::mail::smtp::patience::Priority;
 
 /// How long a relay's limit of connections is believed, and a quota that many have met.
 const LIMITED_FOR: Duration = Duration::from_secs(60);
@@ -93,7 +93,7 @@ pub(crate) enum Decision {
 
 /// One replica's knowledge of one relay. Every `idle` counts the kept connections.
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Admission {
     /// The attempts that wait, the next one first, each with the time at which it last joined.
     line: BTreeMap<Rank, (Ticket, Instant)>,
     tickets: u64,
@@ -132,7 +132,7 @@ struct Ceiling {
     is_rising: bool,
 }
 
-impl Law {
+impl Admission {
     pub(crate) fn ticket(
         &mut self,
         priority: Priority,
