@@ -77,10 +77,18 @@ impl AttemptContext for Attempt<'_> {
     }
 
     fn facts(&self) -> Facts {
-        let (expires, was_unanswered) = self.reads.prospects(self.lease, self.link_ends);
-        let (is_bulk, age) = (self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT, Some(self.lease.age));
-        let (expires, answer_timeout) = (expires.map(Instant::from_std), self.mailer.answer_timeout());
-        Facts { is_bulk, age, expires, was_unanswered, can_extend: self.running.is_some(), answer_timeout }
+        let (expires, row) = self.reads.prospects(self.lease, self.link_ends);
+        Facts {
+            is_bulk: self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT,
+            age: Some(self.lease.age),
+            expires: expires.map(Instant::from_std),
+            was_unanswered: row.was_unanswered,
+            call: row.event,
+            has_error: row.has_error,
+            is_retry: self.lease.attempt_since_retry > 1,
+            can_extend: self.running.is_some(),
+            answer_timeout: self.mailer.answer_timeout(),
+        }
     }
 
     fn database(&self) -> Option<&Reads> {

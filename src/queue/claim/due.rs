@@ -85,6 +85,8 @@ impl Claiming<'_> {
                 one.facts.body_bytes = row.try_get::<Option<_>, _>("body_bytes")?.unwrap_or(0);
                 one.facts.left = row.try_get::<Option<_>, _>("left_micros")?.map(from_micros);
                 one.facts.was_unanswered = row.try_get("was_unanswered")?;
+                one.facts.has_error = row.try_get("has_error")?;
+                one.facts.event = row.try_get("event_id")?;
             }
             one.receiver = row.try_get("receiver")?;
             claimed.push(one);

@@ -8,17 +8,21 @@ use tokio::time::Instant;
 
 use crate::queue::connection::reads::Reads;
 use crate::queue::rows::interval;
+use crate::queue::scheduler::RowFacts;
 
 impl Reads {
-    /// When a delivery to a person expires, or `ends` if that is sooner, and whether an earlier attempt may have reached the
-    /// receiver.
-    pub(crate) fn prospects(&self, lease: &Lease, ends: Option<DateTime<Utc>>) -> (Option<std::time::Instant>, bool) {
+    /// When a delivery to a person expires, or `ends` if that is sooner, and the other facts of its claim.
+    pub(crate) fn prospects(
+        &self,
+        lease: &Lease,
+        ends: Option<DateTime<Utc>>,
+    ) -> (Option<std::time::Instant>, RowFacts) {
         let state = self.queue().channel(&lease.delivery.channel);
         let Some((facts, claimed_at)) = state.scheduler(|scheduler, _| scheduler.facts_of(lease.token)) else {
-            return (None, false);
+            return (None, RowFacts::default());
         };
         let left = ends.and_then(|ends| (ends - facts.claimed_at).to_std().ok()).into_iter().chain(facts.left).min();
-        (left.and_then(|left| claimed_at.checked_add(left)), facts.was_unanswered)
+        (left.and_then(|left| claimed_at.checked_add(left)), facts)
     }
 
     /// Gives a running attempt `time` from now. Returns false if its lease is already lost. The old time limit then stays,

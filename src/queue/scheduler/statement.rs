@@ -185,15 +185,18 @@ pub(in crate::queue) struct Claimed {
 
 /// The facts about a claimed delivery that its lease does not carry.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::queue) struct RowFacts {
+pub(crate) struct RowFacts {
     pub(in crate::queue) ready_at: DateTime<Utc>,
     pub(in crate::queue) claimed_at: DateTime<Utc>,
     /// The delivery's last two leases ran out.
     pub(in crate::queue) is_suspect: bool,
-    /// These three are read only if the owners are people.
+    /// The remaining facts are read only if the owners are people.
     pub(in crate::queue) body_bytes: i32,
     /// The time from the claim until it expires.
     pub(in crate::queue) left: Option<Duration>,
     /// An earlier attempt may have reached the receiver.
-    pub(in crate::queue) was_unanswered: bool,
+    pub(crate) was_unanswered: bool,
+    /// An earlier attempt has failed or was deferred.
+    pub(crate) has_error: bool,
+    pub(crate) event: Option<Uuid>,
 }

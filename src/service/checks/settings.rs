@@ -165,7 +165,10 @@ async fn relays(settings: &Settings) -> Vec<Check> {
 async fn tried(smtp: &Smtp, has_extra_roots: bool) -> Vec<Check> {
     const NAME: &str = "mail relay";
     let judged = |(relay, tried): (String, Result<(), (Reason, Option<Cause>)>)| match tried {
-        Ok(()) => Check::pass(NAME, format!("{relay} is reachable and accepts the login")),
+        Ok(()) => Check::pass(
+            NAME,
+            format!("{relay} is reachable and accepts the login; `postrider test email` shows whether it relays"),
+        ),
         Err((reason, cause)) => {
             let advice = mend(reason, cause, has_extra_roots);
             Check::fail(NAME, format!("{relay} does not work: {reason}"), advice)

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use crate::queue::Reads;
 
@@ -12,8 +13,8 @@ pub(crate) const LARGE: usize = 1024 * 1024;
 const FRESH: Duration = Duration::from_secs(2);
 const RECENT: Duration = Duration::from_secs(15);
 /// The shortest and the longest wait of a mail that has met a relay's limit.
-const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(60));
-/// No pause holds back a mail that has less time left, and no relay gets less for its answer.
+const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));
+/// No throttle holds back a mail that has less time left, and no relay gets less for its answer.
 const LAST_CHANCE: Duration = Duration::from_secs(15);
 
 /// A message's rank at a relay with limits. The least goes first.
@@ -35,8 +36,36 @@ impl Priority {
         self <= Self::Backlog
     }
 
+    pub(super) fn is_bulk(self) -> bool {
+        self >= Self::Bulk
+    }
+
     pub(super) fn is_large(self) -> bool {
         matches!(self, Self::Large | Self::LargeBulk)
+    }
+}
+
+/// A mail, as the rules for a relay see it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Candidate {
+    pub(super) priority: Priority,
+    /// A hash of the address.
+    pub(super) recipient: u64,
+    /// The same for all recipients of one call.
+    pub(super) call: Uuid,
+    /// `None` outside a channel.
+    pub(super) recorded: Option<Instant>,
+    /// The mail has been neither refused nor deferred.
+    pub(super) is_first_try: bool,
+    /// An earlier attempt has counted.
+    pub(super) is_retry: bool,
+    /// A new urgent mail gets its first try whatever has been learned, and any mail gets its last.
+    pub(super) passes_throttle: bool,
+}
+
+impl Candidate {
+    pub(super) fn is_urgent(&self) -> bool {
+        self.priority.is_urgent()
     }
 }
 
@@ -60,12 +89,30 @@ pub(crate) struct Facts {
     pub(crate) expires: Option<Instant>,
     /// An earlier attempt got no answer to the whole message.
     pub(crate) was_unanswered: bool,
+    /// The event that recorded the mail. Outside a channel, each message is a call of its own.
+    pub(crate) call: Option<Uuid>,
+    /// The mail has been refused or deferred before.
+    pub(crate) has_error: bool,
+    pub(crate) is_retry: bool,
     pub(crate) can_extend: bool,
     pub(crate) answer_timeout: Duration,
 }
 
 impl Facts {
-    pub(super) fn priority(&self, bytes: usize) -> Priority {
+    pub(super) fn candidate(&self, bytes: usize, recipient: u64) -> Candidate {
+        let priority = self.priority(bytes);
+        Candidate {
+            priority,
+            recipient,
+            call: self.call.unwrap_or_else(Uuid::new_v4),
+            recorded: self.age.and_then(|age| Instant::now().checked_sub(age)),
+            is_first_try: !self.has_error,
+            is_retry: self.is_retry,
+            passes_throttle: (priority == Priority::Fresh && !self.has_error) || self.is_last_chance(),
+        }
+    }
+
+    fn priority(&self, bytes: usize) -> Priority {
         match (self.is_bulk, bytes > LARGE, self.age) {
             (true, true, _) => Priority::LargeBulk,
             (true, false, _) => Priority::Bulk,
@@ -80,7 +127,7 @@ impl Facts {
         self.expires.map_or(Duration::MAX, |expires| expires - Instant::now())
     }
 
-    pub(super) fn is_last_chance(&self) -> bool {
+    fn is_last_chance(&self) -> bool {
         self.left() < LAST_CHANCE
     }
 

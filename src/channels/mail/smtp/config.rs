@@ -54,7 +54,7 @@ impl Default for StageTimeouts {
 /// The limits for using one connection for several messages. At the first limit the connection is closed with QUIT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionLimits {
-    /// The most messages over one connection. 100 by default.
+    /// The most messages over one connection. 100 by default. Exim gets 10 at most.
     pub messages: u32,
     /// The longest time since the connection was made. 5 min by default.
     pub age: Duration,

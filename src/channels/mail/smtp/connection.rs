@@ -156,8 +156,11 @@ impl Opener {
         }
         let agreed = within(deadline, self.stages.reply, command(&mut in_clear, "STARTTLS\r\n")).await;
         agreed.map_err(|reason| in_clear.stream.refused(Step::Greeting, reason))?;
+        let is_exim = in_clear.stream.is_exim;
         let tcp = in_clear.stream.into_inner().map_err(|fault| failed(fault.reason()))?;
-        self.say_ehlo(client(Guarded::after_start_tls(self.secure(relay, tcp, deadline).await?)), deadline).await
+        let mut secured = Guarded::after_start_tls(self.secure(relay, tcp, deadline).await?);
+        secured.is_exim = is_exim;
+        self.say_ehlo(client(secured), deadline).await
     }
 
     /// Logs in by XOAUTH2 with a token. With a password, uses AUTH PLAIN if it is offered, and otherwise LOGIN (RFC 4954
@@ -194,12 +197,6 @@ impl Connection {
             self.client.stream.shutdown().await
         };
         let _ = timeout(Duration::ZERO, goodbye).await;
-    }
-
-    /// Ends the session and waits for the answer, so that the relay does not count it against the next connection.
-    pub(super) async fn quit_by(mut self, deadline: Instant) {
-        let _ = timeout_at(deadline, command(&mut self.client, "QUIT\r\n")).await;
-        let _ = timeout(Duration::ZERO, self.client.stream.shutdown()).await;
     }
 }
 

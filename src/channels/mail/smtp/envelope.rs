@@ -10,7 +10,6 @@ use smtp_proto::EXT_PIPELINING;
 use tokio::time::Instant;
 
 use super::connection::{Connection, State, within};
-use super::hint::Hint;
 use super::judge::{Refused, Step, is_of_the_session, reason_of, unexpected};
 
 /// The only reply to DATA that allows the message (RFC 5321 4.1.1.4).
@@ -49,26 +48,9 @@ pub(super) struct Limits {
 impl Connection {
     /// Gets the relay to ask for the message. `mail` and `rcpt` are whole lines. The first refusal counts.
     pub(super) async fn send_envelope(&mut self, mail: &str, rcpt: &str, limits: Limits) -> Result<(), Refused> {
-        self.send_commands(&[(Verb::Mail, mail), (Verb::Rcpt, rcpt), (Verb::Data, "DATA\r\n")], limits).await
-    }
-
-    /// Asks whether the relay would take mail for a `known` address, or else for the sender's own, and sends none. If not, the
-    /// refusals before it may not be those of their recipients.
-    pub(super) async fn accepts_another(&mut self, sender: &str, known: Option<String>, limits: Limits) -> bool {
-        let to = known.as_deref().filter(|known| known.is_ascii()).unwrap_or(sender);
-        let (mail, rcpt) = (format!("MAIL FROM:<{sender}>\r\n"), format!("RCPT TO:<{to}>\r\n"));
-        match self.send_commands(&[(Verb::Mail, &mail), (Verb::Rcpt, &rcpt)], limits).await {
-            Ok(()) => {
-                self.state = State::Refused;
-                true
-            }
-            Err(refused) => refused.hint == Some(Hint::NoMailbox),
-        }
-    }
-
-    async fn send_commands(&mut self, commands: &[(Verb, &str)], limits: Limits) -> Result<(), Refused> {
         let needs_reset = std::mem::replace(&mut self.state, State::Busy) == State::Refused;
-        let commands = [&[(Verb::Rset, "RSET\r\n")][..usize::from(needs_reset)], commands].concat();
+        let commands = [(Verb::Rset, "RSET\r\n"), (Verb::Mail, mail), (Verb::Rcpt, rcpt), (Verb::Data, "DATA\r\n")];
+        let commands = &commands[usize::from(!needs_reset)..];
         let is_pipelined = self.offers.has_capability(EXT_PIPELINING);
         let group: String = commands.iter().map(|(_, line)| *line).collect();
         for (index, (verb, line)) in commands.iter().enumerate() {

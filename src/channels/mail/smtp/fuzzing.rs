@@ -12,7 +12,7 @@ use super::attempt::FixedTime;
 use super::config::StageTimeouts;
 use super::connection::{Connection, Opener, State, Stream};
 use super::envelope::Limits;
-use super::judge::Ruling;
+use super::judge::{Blame, Ruling};
 pub use super::model::check_matching;
 use super::resolver::Resolver;
 use super::term::Term;
@@ -57,8 +57,8 @@ impl Session {
         let (reply, term) = (self.0.stages.reply, Term::begin(&FixedTime, Duration::from_secs(10)));
         match connection.transact(message, Limits { first_reply: reply, reply, begin_by: deadline }, &term).await {
             Ok(()) => Outcome::Succeeded,
-            Err(refused) => match refused.ruling(false) {
-                Ruling::Bounce | Ruling::Unwanted => Outcome::failed(refused.reason),
+            Err(refused) => match refused.ruling(Blame::Mail) {
+                Ruling::Bounce | Ruling::Unfit => Outcome::failed(refused.reason),
                 Ruling::Elsewhere | Ruling::Retry => Outcome::retry(refused.reason),
             },
         }

@@ -68,13 +68,15 @@ pub(super) struct Guarded<S> {
     output: Vec<u8>,
     /// The hint of the last reply.
     hint: Option<Hint>,
+    /// A reply has shown that the relay is Exim.
+    pub(super) is_exim: bool,
 }
 
 impl<S> Guarded<S> {
     /// A new connection, on which the relay speaks first.
     pub(super) fn awaiting_greeting(stream: S) -> Self {
         let (reader, input, output) = (ReplyReader::default(), Vec::new(), Vec::new());
-        Self { stream, turn: Turn::Relay, reader, input, output, hint: None }
+        Self { stream, turn: Turn::Relay, reader, input, output, hint: None, is_exim: false }
     }
 
     /// A connection whose TLS has just been set up after STARTTLS, on which the client speaks first.
@@ -112,6 +114,7 @@ impl<S> Guarded<S> {
             taken += 1;
             if let Some(reply) = self.reader.push(*byte)? {
                 (self.output, self.hint) = (reply.wire, reply.hint);
+                self.is_exim |= reply.is_from_exim;
                 break;
             }
         }

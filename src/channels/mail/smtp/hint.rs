@@ -1,5 +1,5 @@
-//! Reads a hint from the enhanced status code of a reply (RFC 3463). A hint lets Postrider react at the first refusal. Without a
-//! hint, Postrider judges a refusal by the SMTP step at which it came, and by the relay's replies to other mail.
+//! Reads a hint from the words of a reply or from its enhanced status code (RFC 3463). A hint lets Postrider react at the first
+//! refusal. Without a hint, Postrider judges a refusal by the SMTP step at which it came, and by the relay's replies to other mail.
 
 use std::ops::RangeInclusive;
 
@@ -18,6 +18,8 @@ pub(super) enum Hint {
     Limit(Limit),
     /// The relay does not let this login, address or machine send.
     SenderRefused,
+    /// The relay takes mail from this client only for its own domains.
+    RelayingDenied,
     /// The relay has no space left.
     NoSpace,
     /// The address is dead, however many others are too.
@@ -30,6 +32,10 @@ const MAILBOX_FULL: ErrorKind =
     ErrorKind::new("mailbox_full", "the recipient's mailbox is full, or gets too much mail at the moment");
 const SENDER_REFUSED: ErrorKind =
     ErrorKind::new("sender_refused", "the mail relay does not let this login, address or machine send");
+const RELAYING_DENIED: ErrorKind = ErrorKind::new(
+    "relaying_denied",
+    "the mail relay takes mail only for its own domains; add a login to --smtp-url, or have it relay for this machine",
+);
 
 pub(super) const TOO_LARGE: ErrorKind =
     ErrorKind::new("too_large", "the message is larger than the mail relay accepts; the log has both sizes");
@@ -50,6 +56,7 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
     TOO_MANY_LOGINS,
     BULK_LIMIT,
     SENDER_REFUSED,
+    RELAYING_DENIED,
     TOO_LARGE,
     NO_8BITMIME,
     NO_RELAY,
@@ -70,13 +77,33 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
     not_sent::NOT_A_RECIPIENT,
 ];
 
+/// The words of Postfix, Exim, Sendmail, Exchange and Amazon SES, for replies whose codes say too little.
+const PHRASES: &[(&str, Hint)] = &[
+    ("relay access denied", Hint::RelayingDenied),
+    ("relay not permitted", Hint::RelayingDenied),
+    ("remote domains not supported", Hint::RelayingDenied),
+    ("relaying denied", Hint::RelayingDenied),
+    ("unable to relay", Hint::RelayingDenied),
+    ("sending paused", Hint::SenderRefused),
+    ("sender verify failed", Hint::SenderRefused),
+    ("unrouteable address", Hint::NoMailbox),
+];
+
 impl Hint {
+    /// The hint in the words of one line of a refusal.
+    pub(super) fn named_in(text: &[u8]) -> Option<Self> {
+        let text = String::from_utf8_lossy(text).to_ascii_lowercase();
+        let known = PHRASES.iter().find(|(phrase, _)| text.contains(phrase)).map(|(_, hint)| *hint);
+        known.or(Limit::named_in(&text).map(Self::Limit))
+    }
+
     /// The error that is recorded in place of the code.
     pub(super) fn kind(self, step: Step) -> Option<&'static ErrorKind> {
         match self {
             Self::MailboxFull if step >= Step::Rcpt => Some(&MAILBOX_FULL),
             Self::Limit(limit) => Some(limit.kind()),
             Self::SenderRefused if step >= Step::Mail => Some(&SENDER_REFUSED),
+            Self::RelayingDenied => Some(&RELAYING_DENIED),
             _ => None,
         }
     }

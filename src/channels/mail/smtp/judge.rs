@@ -1,5 +1,5 @@
-//! Decides whether a refusal is about the relay, the recipient or the message. The SMTP step at which the refusal came decides
-//! this, unless the replies to other recipients show that the relay refuses all mail.
+//! Decides what becomes of a refused mail. A refusal before RCPT is the relay's. A later one is the mail's, unless its words or
+//! the refusals of other mail show that it is the relay's. Only a refusal that is the relay's sends the mail to the next relay.
 
 use mail_send::Error;
 use postrider_actors::{Outcome, Reason, ReplyCode};
@@ -47,13 +47,24 @@ pub(super) struct Refused {
     pub(super) is_stale: bool,
 }
 
+/// What the refusals of other mail say about a refusal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Blame {
+    /// Nothing shows that it concerns other mail.
+    Mail,
+    /// It may concern all mail, which is a reason to keep the mail, but not to pass by the relay's verdict.
+    Unclear,
+    /// The relay refuses all mail.
+    Relay,
+}
+
 /// The fate of a refused message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ruling {
     /// It goes to the next relay, or else is retried.
     Elsewhere,
-    /// It goes to the next relay, and fails if none wants it.
-    Unwanted,
+    /// It goes to the next relay, and fails if it fits none.
+    Unfit,
     /// It is retried, and no other relay gets it now.
     Retry,
     /// It fails at once.
@@ -88,9 +99,32 @@ impl Refused {
         if let Some(Hint::Limit(limit)) = self.hint { Some(limit) } else { None }
     }
 
-    /// Whether the relay named a limit before it knew a recipient.
-    pub(super) fn is_limit_for_all(&self) -> bool {
-        self.step <= Step::Mail && self.limit().is_some()
+    /// Whether the relay has named a limit that cannot be one recipient's.
+    pub(super) fn is_senders_limit(&self) -> bool {
+        match self.limit() {
+            None => false,
+            Some(Limit::Rate) => true,
+            Some(Limit::UnknownRate) => self.step <= Step::Mail,
+            Some(_) => self.step != Step::Rcpt,
+        }
+    }
+
+    /// Whether a new connection may get another answer. Stalwart ends a session's messages with the code of a quota.
+    pub(super) fn may_be_sessions_limit(&self) -> bool {
+        self.is_4xx() && matches!(self.hint, None | Some(Hint::Limit(Limit::Quota)))
+    }
+
+    pub(super) fn names_mailbox(&self) -> bool {
+        self.step > Step::Mail && matches!(self.hint, Some(Hint::NoMailbox | Hint::MailboxFull))
+    }
+
+    /// Whether the message is too large for the relay, or needs an extension. The size is a parameter of MAIL (RFC 1870 6.1).
+    pub(super) fn is_unfit(&self) -> bool {
+        self.hint.map_or(self.step == Step::Mail && self.code() == Some(552), |hint| hint == Hint::Unfit)
+    }
+
+    pub(super) fn is_4xx(&self) -> bool {
+        matches!(self.code(), Some(400..500))
     }
 
     pub(super) fn code(&self) -> Option<u16> {
@@ -108,28 +142,22 @@ impl Refused {
     }
 
     /// Whether this 5xx is retried only after a long wait. Urgent mail cannot wait that long for a fault of the relay.
-    pub(super) fn is_late(&self, ruling: Ruling, is_bulk: bool) -> bool {
-        self.is_final() && self.step >= Step::Mail && (is_bulk || ruling == Ruling::Retry)
+    pub(super) fn is_late(&self, is_bulk: bool) -> bool {
+        self.is_final() && self.step >= Step::Mail && (is_bulk || self.names_mailbox())
     }
 
-    /// Whether it is a reply that other mail may get as well.
-    pub(super) fn may_be_of_all(&self) -> bool {
-        self.code().is_some() && !matches!(self.hint, Some(Hint::NoMailbox | Hint::Unfit))
-    }
-
-    /// `is_of_all`: the relay refuses one recipient after another at this step.
-    pub(super) fn ruling(&self, is_of_all: bool) -> Ruling {
-        match (self.step, self.hint) {
-            (_, Some(Hint::Unfit)) => Ruling::Unwanted,
-            (Step::Dot, _) if self.code().is_none() => Ruling::Retry,
-            // The size is a parameter of MAIL (RFC 1870 6.1).
-            (Step::Mail, None) if self.code() == Some(552) => Ruling::Unwanted,
-            _ if self.step <= Step::Mail || is_of_all => Ruling::Elsewhere,
-            (_, Some(Hint::MailboxFull)) => Ruling::Retry,
-            _ if !self.is_final() => Ruling::Elsewhere,
-            (_, Some(Hint::NoMailbox)) | (Step::Rcpt, None) => Ruling::Bounce,
-            (_, None) => Ruling::Unwanted,
-            (_, Some(_)) => Ruling::Elsewhere,
+    pub(super) fn ruling(&self, blame: Blame) -> Ruling {
+        let is_the_relays = self.step <= Step::Mail
+            || is_of_the_session(self.reason)
+            || self.is_senders_limit()
+            || blame == Blame::Relay;
+        match self.hint {
+            _ if self.is_unfit() => Ruling::Unfit,
+            _ if self.cause == Some(Cause::Unanswered) => Ruling::Retry,
+            _ if is_the_relays => Ruling::Elsewhere,
+            Some(Hint::SenderRefused | Hint::RelayingDenied | Hint::NoSpace) => Ruling::Elsewhere,
+            None | Some(Hint::NoMailbox) if self.is_final() && blame == Blame::Mail => Ruling::Bounce,
+            _ => Ruling::Retry,
         }
     }
 }

@@ -1,16 +1,17 @@
-//! Recognises a relay's limit at its first refusal. No guarantee depends on this recognition: a wrong guess briefly pauses bulk
-//! mail.
+//! Recognises a relay's limit at its first refusal. If the words are unknown, urgent mail follows the plain rule.
 //!
 //! A reply code alone does not identify a limit: SES answers 454 for its rate limit, for its quota and for a fault. So the text of
 //! a reply is compared with known phrases, and then discarded. tests/data/smtp_limits.csv has the replies and their sources.
 
 use postrider_actors::ErrorKind;
 
-/// A limit that applies to all mail of this sender.
+/// A limit that a reply names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Limit {
     /// Messages in a second or a minute.
     Rate,
+    /// A rate that may also be that of one mailbox or domain.
+    UnknownRate,
     /// Connections, or messages at once.
     Connections,
     Logins,
@@ -48,25 +49,24 @@ const PHRASES: &[(&[&str], Limit)] = &[
     (&["try again later, closing connection"], Limit::Connections),
     (&["sending rate"], Limit::Rate),
     (&["submission rate"], Limit::Rate),
-    (&["rate limit"], Limit::Rate),
     (&["relay limit"], Limit::Rate),
     (&["throttling failure"], Limit::Rate),
     (&["too much mail from"], Limit::Rate),
     (&["too many recipients from"], Limit::Rate),
     (&["too many messages from"], Limit::Rate),
     (&["too many", " per second"], Limit::Rate),
+    (&["rate limit"], Limit::UnknownRate),
 ];
 
 impl Limit {
-    /// The limit that one line of a refusal names.
-    pub(super) fn named_in(text: &[u8]) -> Option<Self> {
-        let text = String::from_utf8_lossy(text).to_ascii_lowercase();
+    /// The limit that one line of a refusal names. `text` is in lower case.
+    pub(super) fn named_in(text: &str) -> Option<Self> {
         PHRASES.iter().find(|(phrases, _)| phrases.iter().all(|phrase| text.contains(phrase))).map(|(_, limit)| *limit)
     }
 
     pub(super) const fn kind(self) -> &'static ErrorKind {
         match self {
-            Self::Rate | Self::Connections => &RELAY_BUSY,
+            Self::Rate | Self::UnknownRate | Self::Connections => &RELAY_BUSY,
             Self::Logins => &TOO_MANY_LOGINS,
             Self::Quota => &SENDING_LIMIT,
         }

@@ -3,16 +3,16 @@
 //! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the relays)
 //! -> for each relay a `visit`: `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up, connect,
 //! TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) ->
-//! `judge`. `guard` sits between mail-send and the relay and lets only whole, bounded, well-formed replies through.
+//! `blame` and `judge`. `guard` sits between mail-send and the relay and lets only whole, bounded, well-formed replies through.
 //!
 //! Guarantees:
 //!
 //! - A relay accepts a message at most once in an attempt. The next relay gets the message only if the previous relay surely does
 //!   not have it. If that is unknown, the queue makes another attempt, with the same bytes and Message-ID. So a relay whose answer
 //!   is lost may get the message twice.
-//! - The SMTP step, never the reply's wording, decides whether a refusal is about the relay, the recipient or the message. A relay
-//!   that refuses all mail does not make the waiting mail fail, and a refusal of one recipient delays no other recipient.
-//!   `simulation` checks this against a sender that only retries.
+//! - An attempt offers its message once to each relay, and once more only if a used connection may have caused the refusal.
+//! - A relay that refuses all mail does not make the waiting mail fail. A refusal of one mail delays no urgent mail, and does not
+//!   send that mail to the next relay. `simulation` checks this against a sender that only retries.
 //! - The e-mail channels give a relay up to ten minutes to answer the final dot (RFC 5321 4.5.3.2.6). Meanwhile, other messages try
 //!   that relay last.
 //! - A relay that is set up with TLS is used only with TLS: no fallback, no login and no message in clear.
@@ -25,8 +25,8 @@
 //! Not guaranteed: outside a channel, an idle connection past its limits stays open until the next send.
 
 mod attempt;
+mod blame;
 mod budget;
-mod closing;
 mod config;
 mod connection;
 mod data;

@@ -1,7 +1,6 @@
 //! Keeps connections between two messages.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -18,7 +17,9 @@ pub(super) struct Pool<C> {
 pub(super) struct PooledConnection<C> {
     pub(super) connection: C,
     opened: Instant,
-    messages: u32,
+    pub(super) messages: u32,
+    /// The messages among them that the relay has refused.
+    pub(super) refusals: u32,
 }
 
 struct Idle<C> {
@@ -26,18 +27,10 @@ struct Idle<C> {
     since: Instant,
 }
 
-/// The connections that [`Pool::take`] took out.
-pub(super) struct Taken<C> {
-    /// The connection that was used last.
-    pub(super) usable: Option<PooledConnection<C>>,
-    /// Connections past a limit. The caller closes them with QUIT.
-    pub(super) expired: Vec<C>,
-}
-
 impl<C> PooledConnection<C> {
     /// A connection that has just been made.
     pub(super) fn fresh(connection: C) -> Self {
-        Self { connection, opened: Instant::now(), messages: 0 }
+        Self { connection, opened: Instant::now(), messages: 0, refusals: 0 }
     }
 
     pub(super) fn was_kept(&self) -> bool {
@@ -50,14 +43,9 @@ impl<C> Pool<C> {
         Self { limits, idle: (0..relays).map(|_| Mutex::default()).collect() }
     }
 
-    /// Takes out the relay's connection that was used last, and all that are past a limit.
-    pub(super) fn take(&self, relay: usize) -> Taken<C> {
-        let mut idle = self.of(relay);
-        let now = Instant::now();
-        let is_old =
-            |one: &mut Idle<C>| now - one.since >= self.limits.idle || now - one.lent.opened >= self.limits.age;
-        let expired = idle.extract_if(.., is_old).map(|one| one.lent.connection).collect();
-        Taken { usable: idle.pop().map(|one| one.lent), expired }
+    /// Takes out the relay's connection that was used last.
+    pub(super) fn take(&self, relay: usize) -> Option<PooledConnection<C>> {
+        self.of(relay).pop().map(|one| one.lent)
     }
 
     /// Keeps a connection after a transaction. Returns it if it is past a limit and must be closed.
@@ -78,24 +66,14 @@ impl<C> Pool<C> {
         self.of(relay).len()
     }
 
-    pub(super) fn idle_for(&self, relay: usize, time: Duration) -> usize {
-        self.of(relay).iter().filter(|one| one.since.elapsed() >= time).count()
-    }
-
-    /// Takes out the `count` connections that have been idle longest, or more if more have been idle for too long.
+    /// Takes out the `count` connections that have been idle longest, and all that are past a limit. The caller closes them.
     pub(super) fn shed(&self, relay: usize, count: usize) -> Vec<C> {
-        let count = count.max(self.idle_for(relay, self.limits.idle));
-        let mut idle = self.of(relay);
-        let count = count.min(idle.len());
-        idle.drain(..count).map(|one| one.lent.connection).collect()
-    }
-
-    /// Takes out all connections.
-    pub(super) fn drain(&self) -> Vec<C> {
-        (0..self.idle.len())
-            .flat_map(|relay| std::mem::take(&mut *self.of(relay)))
-            .map(|one| one.lent.connection)
-            .collect()
+        let mut nth = 0;
+        let is_unwanted = |one: &mut Idle<C>| {
+            nth += 1;
+            nth <= count || one.since.elapsed() >= self.limits.idle || one.lent.opened.elapsed() >= self.limits.age
+        };
+        self.of(relay).extract_if(.., is_unwanted).map(|one| one.lent.connection).collect()
     }
 
     fn of(&self, relay: usize) -> MutexGuard<'_, Vec<Idle<C>>> {
@@ -105,6 +83,8 @@ impl<C> Pool<C> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use tokio::time::advance;
 
     use super::*;
@@ -113,8 +93,8 @@ mod tests {
         ConnectionLimits { messages: 3, age: Duration::from_secs(60), idle: Duration::from_secs(10) };
 
     fn taken(pool: &Pool<&'static str>) -> (Option<&'static str>, Vec<&'static str>) {
-        let taken = pool.take(0);
-        (taken.usable.map(|lent| lent.connection), taken.expired)
+        let expired = pool.shed(0, 0);
+        (pool.take(0).map(|lent| lent.connection), expired)
     }
 
     #[tokio::test(start_paused = true)]
@@ -126,7 +106,7 @@ mod tests {
         assert_eq!(taken(&pool), (Some("b"), vec![]));
         assert_eq!(taken(&pool), (Some("a"), vec![]));
         assert_eq!(taken(&pool), (None, vec![]));
-        assert_eq!(pool.drain(), ["c"]);
+        assert_eq!(pool.shed(1, usize::MAX), ["c"]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -135,7 +115,7 @@ mod tests {
         let mut lent = Some(PooledConnection::fresh("a"));
         for _ in 0..2 {
             assert_eq!(pool.give_back(0, lent.take().unwrap_or_else(|| PooledConnection::fresh("none"))), None);
-            lent = pool.take(0).usable;
+            lent = pool.take(0);
         }
         assert_eq!(lent.and_then(|lent| pool.give_back(0, lent)), Some("a"));
     }
@@ -147,15 +127,14 @@ mod tests {
         advance(Duration::from_secs(9)).await;
         let _ = pool.give_back(0, PooledConnection::fresh("kept"));
         advance(Duration::from_secs(1)).await;
-        let look = pool.take(0);
-        assert_eq!(look.expired, ["idle"]);
-        let mut kept = look.usable;
+        assert_eq!(pool.shed(0, 0), ["idle"]);
+        let mut kept = pool.take(0);
         for _ in 0..2 {
             advance(Duration::from_secs(9)).await;
             let Some(mut lent) = kept.take() else { break };
             lent.messages = 0;
             assert_eq!(pool.give_back(0, lent), None);
-            kept = pool.take(0).usable;
+            kept = pool.take(0);
         }
         advance(LIMITS.age).await;
         assert_eq!(kept.and_then(|lent| pool.give_back(0, lent)), Some("kept"));

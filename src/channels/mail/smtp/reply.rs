@@ -3,7 +3,6 @@
 use postrider_actors::ReplyCode;
 
 use super::hint::{EnhancedStatus, Hint};
-use super::limit::Limit;
 
 /// The most bytes of one reply, line ends included. A longer reply is malformed.
 pub const MAX_REPLY_BYTES: usize = 128 * 1024;
@@ -29,6 +28,7 @@ pub(super) struct Reply {
     pub(super) code: ReplyCode,
     /// By its words, or else by its first enhanced status code. A dead address stays dead, whatever words it has.
     pub(super) hint: Option<Hint>,
+    pub(super) is_from_exim: bool,
     /// The reply in the form that mail-send reads: CRLF after each line, a space after the last code, only printable
     /// ASCII. The text is dropped unless a client must read it.
     pub(super) wire: Vec<u8>,
@@ -39,7 +39,8 @@ pub(super) struct Reply {
 pub(super) struct ReplyReader {
     code: Option<u16>,
     status: Option<EnhancedStatus>,
-    limit: Option<Limit>,
+    by_words: Option<Hint>,
+    is_from_exim: bool,
     wire: Vec<u8>,
     line: Line,
     lines: usize,
@@ -77,16 +78,19 @@ impl ReplyReader {
         }
         self.status = self.status.or_else(|| EnhancedStatus::read(code, &line.text));
         if code >= 400 {
-            self.limit = self.limit.or_else(|| Limit::named_in(&line.text));
+            // The last line decides: Exim explains a refused sender with the words for a dead address first.
+            self.by_words = Hint::named_in(&line.text).or(self.by_words);
         }
+        // Operators often change the greeting, but hardly the answer to a message.
+        self.is_from_exim |= line.text.starts_with(b"OK id=") || line.text.windows(4).any(|word| word == b"Exim");
         self.keep(code, is_last, &line.text);
         if !is_last {
             return Ok(None);
         }
         let (code, wire) = (ReplyCode::new(code).ok_or(Malformed)?, std::mem::take(&mut self.wire));
         let by_status = self.status.and_then(EnhancedStatus::hint);
-        let hint = self.limit.filter(|_| by_status != Some(Hint::NoMailbox)).map(Hint::Limit).or(by_status);
-        let reply = Reply { code, hint, wire };
+        let hint = self.by_words.filter(|_| by_status != Some(Hint::NoMailbox)).or(by_status);
+        let reply = Reply { code, hint, is_from_exim: self.is_from_exim, wire };
         *self = Self::default();
         Ok(Some(reply))
     }

@@ -13,13 +13,13 @@ use super::attempt::{AttemptContext, FixedTime, Pace};
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::connection::Opener;
 use super::hint::NO_STARTTLS;
-use super::judge::{Ruling, Step};
+use super::judge::Ruling;
 use super::relay::{Relay, Security};
 use super::relay_order::RelayOrder;
 use super::resolver::Resolver;
 use super::sharing::Sharing;
 use super::term::Term;
-use super::visit::{Tried, Visit, WHILE_CAPPED};
+use super::visit::{Tried, Visit};
 use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::Cause;
@@ -95,9 +95,9 @@ impl Smtp {
 
     /// Sends a message once. Dropping the future ends the attempt and closes its connection.
     ///
-    /// The relays are tried in order until one accepts the message, may have accepted it, or refuses its recipient. If none
+    /// The relays are tried in order until one accepts the message, may have accepted it, or refuses this very message. If none
     /// did, the reason is the first one that an operator has to fix (the login, TLS), or else that of the relay tried first.
-    /// The message fails only at a hard bounce, or if every relay refuses this very message. It is deferred if a relay is at a
+    /// The message fails only at a permanent refusal of its own, or if it fits no relay. It is deferred if a relay is at a
     /// limit, or if none had a connection free or took the login lately.
     pub async fn send(&self, message: &Message) -> Outcome {
         self.send_with(message, &FixedTime).await
@@ -117,9 +117,10 @@ impl Smtp {
         let (outcome, cause) = match tried {
             Tried::Accepted => (Outcome::Succeeded, None),
             Tried::Waits(reason, cause, wait) => (Outcome::Deferred { reason, wait }, cause),
-            Tried::Refused(why, Ruling::Bounce | Ruling::Unwanted) => (Outcome::failed(why.reason), why.cause),
-            Tried::Refused(why, ruling) => {
-                let pace = if why.is_late(ruling, context.facts().is_bulk) { Pace::Late } else { Pace::Usual };
+            Tried::ComesBack(reason, wait) => (Outcome::Deferred { reason, wait }, None),
+            Tried::Refused(why, Ruling::Bounce | Ruling::Unfit) => (Outcome::failed(why.reason), why.cause),
+            Tried::Refused(why, _) => {
+                let pace = if why.is_late(context.facts().is_bulk) { Pace::Late } else { Pace::Usual };
                 context.set_pace(if why.cause == Some(Cause::Unanswered) { Pace::Unanswered } else { pace });
                 (Outcome::retry(why.reason), why.cause)
             }
@@ -129,31 +130,18 @@ impl Smtp {
     }
 
     async fn visit_all(&self, message: &Message, term: &Term<'_>) -> Tried {
-        let (facts, mut order) = (term.context.facts(), self.relay_order.order());
-        let refuses_bulk = |relay: &usize| facts.is_bulk && self.relay_order.refuses_messages(*relay);
-        order.sort_by_key(refuses_bulk); // stable
-        let priority = facts.priority(message.bytes().len());
-        let recipient = self.hasher.hash_one(wire::written(message.to()));
-        let is_paused =
-            |relay: usize| self.sharing.budgets[relay].admission().paused(priority, Instant::now()).is_some();
-        let rank = |tried: &Tried| match *tried {
-            // A spare relay that is down must not put mail into a backoff while it waits for its turn at one that works.
-            Tried::Waits(reason, None, wait) if reason != Reason::Timeout => (0, wait),
-            Tried::Refused(why, Ruling::Elsewhere) if !why.is_late(Ruling::Elsewhere, facts.is_bulk) => {
-                (if why.wants_mending() { 1 } else { 2 }, Duration::ZERO)
-            }
-            Tried::Waits(.., wait) => (3, wait),
-            Tried::Refused(_, Ruling::Elsewhere) => (4, Duration::ZERO),
-            _ => (5, Duration::ZERO),
+        let (facts, order) = (term.context.facts(), self.relay_order.order());
+        let mail = facts.candidate(message.bytes().len(), self.hasher.hash_one(wire::written(message.to())));
+        let is_ready = |relay: &&usize| {
+            !self.relay_order.has_failed(**relay)
+                && !self.sharing.budgets[**relay].admission().is_stopped(&mail, Instant::now())
         };
         let mut all = Vec::new();
         for (nth, &relay) in order.iter().enumerate() {
-            // Bulk mail that only waits for its turn is not offered again and again to a relay that refuses it.
-            if matches!(all[..], [Tried::Waits(_, None, wait), ..] if wait < WHILE_CAPPED) && refuses_bulk(&relay) {
-                continue;
+            // Mail that only waits for its turn comes back often, and would ask a failing relay each time.
+            if all.iter().any(Tried::waits_for_turn) && self.relay_order.is_tried_last(relay) {
+                break;
             }
-            let is_ready =
-                |other: &&usize| !(self.relay_order.has_failed(**other) || is_paused(**other) || refuses_bulk(other));
             let ready = order[nth + 1..].iter().filter(is_ready).count();
             // With a fixed time, even a relay that has failed needs a part of it.
             let (time, parts) = match facts.can_extend {
@@ -161,26 +149,21 @@ impl Smtp {
                 false => (term.begin_by() - Instant::now(), order.len() - nth),
             };
             let (share, has_other) = (time / u32::try_from(parts).unwrap_or(u32::MAX), ready > 0);
-            let tried = Visit { smtp: self, relay, message, term, priority, recipient, share, has_other }.run().await;
-            all.push(match tried {
-                // A spare that is set up wrongly refuses every address, and the earlier relay may still accept this one.
-                Tried::Refused(why, Ruling::Bounce) if why.hint.is_none() && all.iter().any(Tried::has_reached) => {
-                    Tried::Refused(why, Ruling::Unwanted)
+            let is_put_off = all.iter().any(|tried| !matches!(tried, Tried::Refused(_, Ruling::Unfit)));
+            match (Visit { smtp: self, relay, message, term, mail, share, has_other }).run().await {
+                // A spare that is set up wrongly refuses every mail, and the earlier relay may still accept this one.
+                Tried::Refused(why, Ruling::Bounce) if is_put_off && !why.names_mailbox() => {
+                    return Tried::Refused(why, Ruling::Retry);
                 }
-                Tried::Accepted | Tried::Refused(_, Ruling::Bounce | Ruling::Retry) => return tried,
-                _ => tried,
-            });
+                tried
+                @ (Tried::Accepted | Tried::Refused(_, Ruling::Bounce | Ruling::Retry) | Tried::ComesBack(..)) => {
+                    return tried;
+                }
+                tried => all.push(tried),
+            }
         }
-        let best = all.iter().copied().min_by_key(rank);
-        match (
-            best,
-            all.iter().rfind(|tried| matches!(tried, Tried::Refused(why, Ruling::Unwanted) if why.step > Step::Mail)),
-        ) {
-            (Some(tried @ Tried::Refused(_, Ruling::Unwanted)), _) => tried,
-            // Only another relay can still accept it. Each further attempt offers it here too, so it counts and backs off.
-            (_, Some(Tried::Refused(why, _))) => Tried::Refused(*why, Ruling::Elsewhere),
-            _ => best.unwrap_or(Tried::Waits(Reason::Connection, None, Duration::ZERO)),
-        }
+        let best = all.into_iter().min_by_key(Tried::rank);
+        best.unwrap_or(Tried::Waits(Reason::Connection, None, Duration::ZERO))
     }
 
     /// Opens a session with each relay, login included, and ends it. Returns each relay without its login, with the
@@ -211,11 +194,8 @@ impl Smtp {
 
     /// Closes the idle connections in order. Connections made later are kept as before.
     pub async fn close(&self) {
-        for connection in self.sharing.pool.drain() {
+        for connection in (0..self.relays.len()).flat_map(|relay| self.sharing.pool.shed(relay, usize::MAX)) {
             connection.quit().await;
-        }
-        for closing in &self.sharing.closing {
-            while closing.one_has_ended().await {}
         }
     }
 }

@@ -5,28 +5,22 @@
 //! when the last connection closes, or at an error. The next attempt starts the task again, and no attempt waits for the task.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
 
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::budget::{Budget, LOOK_EVERY, SharedBudget};
-use super::closing::Closing;
 use super::config::ConnectionLimits;
 use super::connection::Connection;
 use super::pool::Pool;
 use super::relay::Relay;
 use crate::queue::Reads;
 
-/// A connection that has been idle for this long is not needed here.
-const UNUSED_AFTER: Duration = Duration::from_secs(1);
-
 /// The budgets and the kept connections, by the relay's position.
 pub(super) struct Sharing {
     pub(super) budgets: Vec<Budget>,
     pub(super) shared: Vec<SharedBudget>,
     pub(super) pool: Pool<Connection>,
-    pub(super) closing: Vec<Closing>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -42,7 +36,6 @@ impl Sharing {
             budgets: relays.iter().map(|_| Budget::default()).collect(),
             shared: shared.collect(),
             pool: Pool::new(limits, relays.len()),
-            closing: relays.iter().map(|_| Closing::default()).collect(),
             task: Mutex::default(),
         }
     }
@@ -62,9 +55,7 @@ impl Sharing {
             return false;
         }
         let Ok(requests) = self.shared[relay].exchange(reads, own).await else { return budget.admission().is_in_use() };
-        let spare = budget.change(|admission, now| {
-            admission.hear(requests, pool.idle(relay), pool.idle_for(relay, UNUSED_AFTER), now)
-        });
+        let spare = budget.change(|admission, now| admission.hear(requests, pool.idle(relay), now));
         for connection in pool.shed(relay, spare) {
             connection.quit().await;
         }

@@ -1,35 +1,36 @@
-//! Offers a message to one relay, and repeats the offer while the relay refuses it because of a short-lived limit.
+//! Waits for a message's turn at one relay, and offers the message.
 
-use std::cmp::Reverse;
 use std::time::Duration;
 
 use postrider_actors::Reason;
 use tokio::time::{Instant, timeout_at};
 
-use super::attempt::Priority;
-use super::budget::{Decision, Place};
+use super::attempt::Candidate;
+use super::budget::{Advice, Decision, Place};
 use super::connection::Connection;
 use super::envelope::Limits;
-use super::hint::Hint;
-use super::judge::{Refused, Ruling, Step, is_of_the_session};
+use super::judge::{Blame, Refused, Ruling, Step, is_of_the_session};
 use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY};
 use super::pool::PooledConnection;
 use super::relay_order::TRIED_LAST;
 use super::send::Smtp;
 use super::term::Term;
-use super::wire::written;
 use crate::channels::mail::Message;
 use crate::model::cause::Cause;
 use crate::queue::UNTIL_READABLE;
 use crate::telemetry::metrics;
 
-/// The longest that an attempt waits at a paused relay. It waits even if the pause is longer, because a backlog would
-/// otherwise be claimed, rendered and deferred at full speed.
-const AT_A_PAUSE: Duration = Duration::from_secs(3);
+/// The longest that an attempt waits in line. It waits even at a long stop, because a backlog would otherwise be claimed, rendered
+/// and deferred at full speed.
+const IN_LINE: Duration = Duration::from_millis(3500);
+/// Exim leaves the later messages of a connection for its next queue run, up to 30 minutes away (`smtp_accept_queue_per_connection`).
+const MESSAGES_AT_EXIM: u32 = 10;
+/// Postfix slows a session down from its tenth error on, and a refusal in a group of commands counts as up to three.
+const MOST_REFUSALS: u32 = 3;
 /// The wait of a message whose turn did not come.
 const WHILE_BUSY: Duration = Duration::from_secs(1);
 /// The wait of bulk mail above the day's limit, which is counted by the hour.
-pub(super) const WHILE_CAPPED: Duration = Duration::from_secs(3600);
+const WHILE_CAPPED: Duration = Duration::from_secs(3600);
 
 /// A message at one relay.
 pub(super) struct Visit<'a> {
@@ -37,9 +38,7 @@ pub(super) struct Visit<'a> {
     pub(super) relay: usize,
     pub(super) message: &'a Message,
     pub(super) term: &'a Term<'a>,
-    pub(super) priority: Priority,
-    /// A hash of the address.
-    pub(super) recipient: u64,
+    pub(super) mail: Candidate,
     /// The time for a new connection, and that for the envelope.
     pub(super) share: Duration,
     /// A later relay is likely to accept the message now.
@@ -52,14 +51,36 @@ pub(super) enum Tried {
     Refused(Refused, Ruling),
     /// The relay is at a limit or was not asked. It may accept the message after this time.
     Waits(Reason, Option<Cause>, Duration),
+    /// The refusal may be a limit or the mail's own. So the mail comes back after this time, and goes to no other relay.
+    ComesBack(Reason, Duration),
 }
 
 impl Tried {
-    /// Whether the relay works, and has only put the message off.
-    pub(super) fn has_reached(&self) -> bool {
-        matches!(self, Self::Waits(_, None, _))
-            || matches!(self, Self::Refused(why, _) if why.step >= Step::Mail && !why.is_final())
+    /// Whether the relay works, and is only at a limit.
+    pub(super) fn waits_for_turn(&self) -> bool {
+        matches!(self, Self::Waits(reason, None, _) if *reason != Reason::Timeout)
     }
+
+    /// If no relay has taken the message, the result with the least rank is that of the attempt.
+    pub(super) fn rank(&self) -> (u8, Duration) {
+        match *self {
+            Self::Refused(_, Ruling::Unfit) | Self::Accepted | Self::ComesBack(..) => (5, Duration::ZERO),
+            // Without a backoff, this relay would be offered the mail as often as another defers it.
+            Self::Refused(why, _) if why.step >= Step::Mail => (0, Duration::ZERO),
+            // A spare that is down must not put mail into a backoff while it waits for its turn at a relay that works.
+            Self::Waits(.., wait) => (if self.waits_for_turn() { 1 } else { 4 }, wait),
+            Self::Refused(why, _) => (if why.wants_mending() { 2 } else { 3 }, Duration::ZERO),
+        }
+    }
+}
+
+/// The end of one turn at the relay.
+enum Offered {
+    Done(Tried),
+    /// The relay has refused a further connection, so the message waits for a kept one.
+    NeedsKeptConnection,
+    /// The kept connection has ended, or may have carried all that the relay allows in a session.
+    NeedsNewConnection,
 }
 
 impl Visit<'_> {
@@ -88,9 +109,9 @@ impl Visit<'_> {
         let (Some(per_second), Some(reads)) = (self.smtp.per_second, self.term.context.database()) else {
             return Ok(());
         };
-        match self.smtp.sharing.shared[self.relay].turn(reads, per_second, self.priority, until).await {
+        match self.smtp.sharing.shared[self.relay].turn(reads, per_second, self.mail.priority, until).await {
             Ok(false) => Err(Tried::Waits(Reason::declared(&RELAY_BUSY), None, WHILE_BUSY)),
-            Err(reason) if !self.priority.is_urgent() => Err(Tried::Waits(reason, None, UNTIL_READABLE)),
+            Err(reason) if !self.mail.is_urgent() => Err(Tried::Waits(reason, None, UNTIL_READABLE)),
             Ok(true) | Err(_) => Ok(()),
         }
     }
@@ -101,142 +122,117 @@ impl Visit<'_> {
     }
 
     async fn wait_and_offer(&self) -> Tried {
-        let (budget, facts, now) = (&self.smtp.sharing.budgets[self.relay], self.term.context.facts(), Instant::now());
-        let ticket =
-            budget.admission().ticket(self.priority, self.recipient, facts.is_last_chance(), self.has_other, now);
-        let (mut place, admit_by) = (Place { budget, ticket }, self.term.limit(self.a_moment()));
-        let age = facts.age.filter(|_| self.priority == Priority::Recent);
-        place.ticket.recorded = age.and_then(|age| now.checked_sub(age)).map(Reverse);
-        let at_a_pause = if self.has_other { now } else { now + AT_A_PAUSE };
-        // `met` is the last limit that the message has met.
-        let (mut met, mut takes_kept, mut needs_turn) = (None::<Refused>, true, true);
-        loop {
-            if needs_turn && let Err(tried) = self.turn(admit_by).await {
-                return met.map_or(tried, |met| self.given_up(met, true));
-            }
+        let budget = &self.smtp.sharing.budgets[self.relay];
+        let ticket = budget.admission().ticket(self.mail, self.has_other, Instant::now());
+        let mut place = Place { budget, ticket };
+        let admit_by = self.term.limit(self.a_moment().min(IN_LINE));
+        if let Err(tried) = self.turn(admit_by).await {
+            return tried;
+        }
+        let (mut takes_kept, mut is_first_offer) = (true, true);
+        while Instant::now() <= admit_by + self.share {
             let idle = move || if takes_kept { self.smtp.sharing.pool.idle(self.relay) } else { 0 };
-            match (place.admit(admit_by, at_a_pause, idle).await, met) {
-                (Decision::Go, _) => {}
-                (Decision::Failed(refused), _) => return Tried::Refused(refused, Ruling::Elsewhere),
-                (Decision::NoLogin(refused, rest), _) => return Tried::Waits(refused.reason, refused.cause, rest),
-                (Decision::Wait(_), Some(met)) => return self.given_up(met, true),
-                (Decision::Wait(_), None) => {
-                    let (admission, now) = (budget.admission(), Instant::now());
-                    let wait =
-                        admission.paused(self.priority, now + WHILE_BUSY).map_or(WHILE_BUSY, |_| facts.wait_at_limit());
-                    return Tried::Waits(admission.limit(now).unwrap_or(Reason::Timeout), None, wait);
-                }
+            match place.admit(admit_by, idle).await {
+                Decision::Go => {}
+                Decision::Wait => break,
+                Decision::Failed(refused) => return Tried::Refused(refused, Ruling::Elsewhere),
+                Decision::NoLogin(refused, rest) => return Tried::Waits(refused.reason, refused.cause, rest),
             }
-            let offered = self.offer(&mut place, takes_kept).await;
+            let offered = self.offer(&mut place, takes_kept, is_first_offer).await;
             budget.change(|admission, _| admission.leave(&mut place.ticket));
-            match offered {
-                Ok(tried) => return tried,
-                Err(None) => (takes_kept, needs_turn) = (false, false),
-                Err(Some(refused)) if Instant::now() > admit_by + self.share => return self.given_up(refused, true),
-                Err(Some(refused)) => {
-                    (takes_kept, needs_turn) = (true, refused.step >= Step::Mail);
-                    met = Some(refused).filter(|_| needs_turn || refused.limit().is_some());
-                }
-            }
+            takes_kept = match offered {
+                Offered::Done(tried) => return tried,
+                Offered::NeedsKeptConnection => true,
+                Offered::NeedsNewConnection => false,
+            };
+            is_first_offer &= takes_kept;
         }
+        let (admission, now) = (budget.admission(), Instant::now());
+        let stays_stopped = admission.is_stopped(&self.mail, now + WHILE_BUSY);
+        let wait = if stays_stopped { self.term.context.facts().wait_at_limit() } else { WHILE_BUSY };
+        Tried::Waits(admission.reason_to_wait(&self.mail, now), None, wait)
     }
 
-    /// A limit by its name costs no attempt, unless the mail would then come back to a crowded line again and again.
-    fn given_up(&self, refused: Refused, was_in_line: bool) -> Tried {
-        if refused.limit().is_some() && (was_in_line || self.priority == Priority::Fresh) {
-            return Tried::Waits(refused.reason, None, self.term.context.facts().wait_at_limit());
-        }
-        Tried::Refused(refused, Ruling::Elsewhere)
-    }
-
-    /// Offers the message once, over a kept connection or else a new one. An error asks for another offer: after this refusal,
-    /// or else over a new connection, because the kept one had ended.
-    async fn offer(&self, place: &mut Place<'_>, takes_kept: bool) -> Result<Tried, Option<Refused>> {
-        let (Smtp { sharing, relay_order, opener, .. }, relay, began) = (self.smtp, self.relay, Instant::now());
+    /// Offers the message over a kept connection, or else over a new one.
+    async fn offer(&self, place: &mut Place<'_>, takes_kept: bool, is_first_offer: bool) -> Offered {
+        let began = Instant::now();
         let mut lent = match self.connection(takes_kept).await {
             Ok(lent) => lent,
-            Err(refused) => return self.refused(place, refused, false),
+            Err(refused) => return self.refused(place, refused),
         };
         place.budget.change(|admission, _| admission.connected(&mut place.ticket, !lent.was_kept()));
-        let reply = opener.stages.reply;
+        let reply = self.smtp.opener.stages.reply;
         let first_reply = if lent.was_kept() { reply.min(self.a_moment()) } else { reply };
-        let limits = || Limits { first_reply, reply, begin_by: self.term.limit(self.share) };
-        let tried = match self.watched(lent.connection.transact(self.message, limits(), self.term)).await {
+        let limits = Limits { first_reply, reply, begin_by: self.term.limit(self.share) };
+        let offered = match self.watched(lent.connection.transact(self.message, limits, self.term)).await {
             Ok(()) => {
-                place.budget.admission().accepted(&place.ticket, Instant::now());
-                relay_order.accepted(relay, written(self.message.to()).to_string(), began);
-                Ok(Tried::Accepted)
+                place.budget.admission().accepted(&place.ticket);
+                place.budget.refusals().accepted(began);
+                self.smtp.relay_order.accepted(self.relay);
+                Offered::Done(Tried::Accepted)
             }
-            Err(refused) if lent.was_kept() && refused.is_stale => Err(None),
+            Err(refused) if lent.was_kept() && refused.is_stale => Offered::NeedsNewConnection,
+            Err(refused) if is_first_offer && lent.messages > lent.refusals && refused.may_be_sessions_limit() => {
+                Offered::NeedsNewConnection
+            }
             Err(refused) => {
-                let mut is_of_all = refused.may_be_of_all() && relay_order.refused(relay, &refused, self.recipient);
-                // A list may have many dead addresses in a row.
-                if is_of_all
-                    && refused.step == Step::Rcpt
-                    && lent.connection.can_go_on()
-                    && lent
-                        .connection
-                        .accepts_another(&written(self.message.from()), relay_order.welcome(relay), limits())
-                        .await
-                {
-                    is_of_all = false;
-                    relay_order.passed(relay, Step::Rcpt, Instant::now());
-                }
-                self.refused(place, refused, is_of_all)
+                lent.refusals += 1;
+                self.refused(place, refused)
             }
         };
         if lent.connection.can_go_on() {
-            let is_surplus = place.budget.admission().surplus(sharing.pool.idle(relay)) > 0;
-            match if is_surplus { Some(lent.connection) } else { sharing.pool.give_back(relay, lent) } {
-                Some(done) if !is_surplus && place.budget.admission().has_ceiling() => {
-                    sharing.closing[relay].begin(done)
-                }
-                Some(done) => done.quit().await,
-                None => {}
-            }
+            self.keep_or_close(lent, matches!(offered, Offered::NeedsNewConnection)).await;
         }
-        tried
+        offered
+    }
+
+    async fn keep_or_close(&self, lent: PooledConnection<Connection>, is_replaced: bool) {
+        let (sharing, relay) = (&self.smtp.sharing, self.relay);
+        let is_done = is_replaced
+            || lent.refusals >= MOST_REFUSALS
+            || (lent.connection.client.stream.is_exim && lent.messages + 1 >= MESSAGES_AT_EXIM)
+            || sharing.budgets[relay].admission().surplus(sharing.pool.idle(relay), Instant::now()) > 0;
+        let unwanted = if is_done { Some(lent.connection) } else { sharing.pool.give_back(relay, lent) };
+        if let Some(connection) = unwanted {
+            connection.quit().await;
+        }
     }
 
     async fn connection(&self, takes_kept: bool) -> Result<PooledConnection<Connection>, Refused> {
         let (Smtp { sharing, opener, relays, .. }, relay) = (self.smtp, self.relay);
-        if takes_kept {
-            let taken = sharing.pool.take(relay);
-            for connection in taken.expired {
-                connection.quit().await;
-            }
-            if let Some(kept) = taken.usable {
-                return Ok(kept);
-            }
+        for expired in sharing.pool.shed(relay, 0) {
+            expired.quit().await;
         }
-        let _ = timeout_at(self.term.limit(self.a_moment()), sharing.closing[relay].one_has_ended()).await;
+        if takes_kept && let Some(kept) = sharing.pool.take(relay) {
+            return Ok(kept);
+        }
         let connection = opener.open(&relays[relay], self.term.limit(self.share)).await?;
         metrics::count_relay_connection(relay);
         Ok(PooledConnection::fresh(connection))
     }
 
-    fn refused(&self, place: &mut Place<'_>, mut refused: Refused, is_of_all: bool) -> Result<Tried, Option<Refused>> {
-        let (Smtp { sharing, relay_order, .. }, relay) = (self.smtp, self.relay);
-        refused.cause = refused.cause.or((is_of_all && refused.limit().is_none()).then_some(Cause::RefusesAll));
-        let idle = sharing.pool.idle(relay);
-        let stays =
-            place.budget.change(|admission, now| admission.refused(&mut place.ticket, refused, is_of_all, idle, now));
-        // Bulk mail may be refused as spam, and a limit that passes soon is no failure.
-        let refuses_all = is_of_all && (self.priority.is_urgent() || refused.step == Step::Mail);
-        let is_broken = !stays && (refused.step < Step::Mail || is_of_the_session(refused.reason));
-        let has_failed = match refused.limit() {
-            Some(limit) => matches!(limit, Limit::Logins | Limit::Quota) && (refuses_all || refused.step < Step::Mail),
-            None => refuses_all || (is_broken && refused.hint != Some(Hint::Unfit)),
-        };
-        if has_failed && relay_order.failed(relay) {
+    fn refused(&self, place: &Place<'_>, mut refused: Refused) -> Offered {
+        let idle = self.smtp.sharing.pool.idle(self.relay);
+        let advice = place.budget.change(|admission, now| admission.refused(&place.ticket, refused, idle, now));
+        if advice == Advice::StayInLine {
+            return Offered::NeedsKeptConnection;
+        }
+        let blame = place.budget.refusals().refused(&refused, &self.mail, Instant::now());
+        if blame == Blame::Relay && refused.hint.is_none() {
+            refused.cause.get_or_insert(Cause::RefusesAll);
+        }
+        let is_broken = !refused.is_unfit() && (refused.step < Step::Mail || is_of_the_session(refused.reason));
+        let passes_soon = refused.limit().is_some_and(|limit| limit != Limit::Quota);
+        if (is_broken || blame == Blame::Relay) && !passes_soon && self.smtp.relay_order.failed(self.relay) {
             let (reason, cause) = (refused.reason, refused.cause.map(Cause::words));
-            tracing::warn!(relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
+            tracing::warn!(relay = self.relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
         }
-        match refused.ruling(is_of_all) {
-            _ if stays => Err(Some(refused)),
-            Ruling::Elsewhere => Ok(self.given_up(refused, false)),
-            ruling => Ok(Tried::Refused(refused, ruling)),
-        }
+        let wait = self.term.context.facts().wait_at_limit();
+        Offered::Done(match (advice, refused.ruling(blame)) {
+            (Advice::Defer, Ruling::Elsewhere) => Tried::Waits(refused.reason, None, wait),
+            (Advice::Defer, _) => Tried::ComesBack(refused.reason, wait),
+            (_, ruling) => Tried::Refused(refused, ruling),
+        })
     }
 
     /// Lets other messages try the relay last while it takes longer than usual for this one.

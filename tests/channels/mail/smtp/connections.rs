@@ -71,7 +71,7 @@ async fn a_connection_carries_no_more_messages_than_its_limit() {
     for _ in 0..5 {
         assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
     }
-    let counts: Vec<usize> = server.log().connections().iter().map(|seen| seen.messages.len()).collect();
+    let counts = messages_by_connection(&server);
     assert_eq!(counts, [2, 2, 1]);
 }
 
@@ -90,23 +90,48 @@ async fn an_expired_connection_is_ended_and_not_used() {
     assert!(server.log().connections()[0].clear.ends_with(b".\r\nQUIT\r\n"));
 }
 
-/// A sender that died during a wait for that answer would repeat a message that the relay has accepted.
+fn messages_by_connection(server: &Server) -> Vec<usize> {
+    server.log().connections().iter().map(|seen| seen.messages.len()).collect()
+}
+
 #[tokio::test]
-async fn the_next_connection_waits_for_the_answer_to_quit_and_the_outcome_does_not() {
-    let after = |millis, line| [vec![Act::Pause(Duration::from_millis(millis))], say(line)].concat();
-    let slow = Script::clear()
-        .nth(Point::DataEnd, 0, after(200, "250 ok"))
-        .on(Point::Quit, [after(400, "221 bye"), vec![Act::Close]].concat());
-    let full = Script::clear().on(Point::Greeting, [say("421 too many connections"), vec![Act::Close]].concat());
-    let server = Server::start(vec![slow, full, Script::clear()]).await;
-    let mut settings = server.config();
-    settings.connections.messages = 2;
-    let (smtp, message) = (Smtp::new(settings).unwrap(), message());
-    assert_eq!(tokio::join!(smtp.send(&message), smtp.send(&message)), (Outcome::Succeeded, Outcome::Succeeded));
-    let first = || server.log().connections().remove(0);
-    assert_eq!((first().messages.len(), first().gone), (2, false), "the outcome is known before the answer");
-    assert_eq!(smtp.send(&message).await, Outcome::Succeeded);
-    assert!(first().gone, "the relay still counted the first connection");
+async fn only_exim_gets_no_more_than_ten_messages_over_one_connection() {
+    for (point, reply, expected) in [
+        (Point::Greeting, "220 relay.example ESMTP Exim 4.96", &[10, 2][..]),
+        (Point::DataEnd, "250 OK id=1xisPq-00004T-2c", &[10, 2]),
+        (Point::Greeting, "220 relay.example ESMTP Postfix", &[12]),
+    ] {
+        let trusted = Trusted::start(vec![Script::start_tls().on(point, say(reply))]).await;
+        let smtp = Smtp::new(trusted.config("smtp://127.0.0.1")).unwrap();
+        for _ in 0..12 {
+            assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
+        }
+        assert_eq!(messages_by_connection(&trusted.server), expected, "{reply}");
+    }
+}
+
+#[tokio::test]
+async fn a_4xx_on_a_used_connection_is_tried_once_on_a_new_one() {
+    for (point, reply) in [(Point::Data, "452 4.4.5 enough for one session"), (Point::Mail, "452 4.5.3 too many sent")]
+    {
+        let limited = Script::clear().nth(point, 1, say(reply));
+        let server = Server::start(vec![limited.clone(), limited, Script::clear().on(point, say(reply))]).await;
+        let smtp = Smtp::new(server.config()).unwrap();
+        for is_accepted in [true, true, false] {
+            assert_eq!(smtp.send(&message()).await == Outcome::Succeeded, is_accepted, "{reply}");
+        }
+        assert_eq!(messages_by_connection(&server), [1, 1, 0], "{reply}");
+    }
+}
+
+#[tokio::test]
+async fn a_connection_ends_after_three_refusals() {
+    let server = Server::like(Script::clear().on(Point::Rcpt, say("550 5.1.1 nobody"))).await;
+    let smtp = Smtp::new(server.config()).unwrap();
+    for connections in [1, 1, 1, 2] {
+        assert_eq!(smtp.send(&message()).await, Outcome::failed(code(550)));
+        assert_eq!(server.log().connections().len(), connections);
+    }
 }
 
 /// A kept connection ends in many ways, at every step before the message. The attempt still succeeds over a new one.
@@ -146,7 +171,7 @@ async fn a_kept_connection_that_fails_at_rset_is_replaced_within_the_attempt() {
             let smtp = Smtp::new(server.config()).unwrap();
             assert_eq!(smtp.send(&message()).await, Outcome::failed(code(550)));
             assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
-            let counts: Vec<usize> = server.log().connections().iter().map(|seen| seen.messages.len()).collect();
+            let counts = messages_by_connection(&server);
             assert_eq!(counts, [0, 1]);
         }
     }

@@ -31,7 +31,7 @@ async fn saying(point: Point, reply: &str) -> (Server, Relay) {
 }
 
 #[tokio::test]
-async fn a_limit_defers_the_mail_at_every_step_but_rcpt_and_a_refusal_that_looks_alike_does_not() {
+async fn a_limit_defers_the_mail_and_a_refusal_that_looks_alike_does_not() {
     // With another relay to try, an attempt does not wait at a limit. So no time limit has to end it.
     let too_small = Server::like(Script::clear().offering(&["SIZE 10"])).await;
     for row in rows("smtp_limits.csv") {
@@ -48,8 +48,13 @@ async fn a_limit_defers_the_mail_at_every_step_but_rcpt_and_a_refusal_that_looks
                 Outcome::Deferred { reason, .. } => Some(reason.to_string()),
                 _ => None,
             };
-            // At RCPT, the words may be about one mailbox.
-            assert_eq!(deferred.as_deref(), expected.filter(|_| point != Point::Rcpt), "{} at {step}", row["id"]);
+            // At RCPT, the words of other limits than a rate may be about one mailbox.
+            assert_eq!(
+                deferred.as_deref(),
+                expected.filter(|_| point != Point::Rcpt || row["meaning"] == "rate"),
+                "{} at {step}",
+                row["id"]
+            );
         }
     }
 }
@@ -70,11 +75,13 @@ async fn at_each_limit_the_next_relay_gets_the_mail() {
 }
 
 #[tokio::test]
-async fn a_mail_that_meets_a_rate_is_accepted_in_the_same_attempt() {
+async fn a_mail_that_meets_a_rate_is_offered_once_and_deferred() {
     let busy = say("454 Throttling failure: Maximum sending rate exceeded");
     let server = Server::like(Script::clear().nth(Point::DataEnd, 0, busy)).await;
-    assert_eq!(Smtp::new(server.config()).unwrap().send(&message()).await, Outcome::Succeeded);
-    assert_eq!(server.log().only().messages.len(), 2);
+    let smtp = Smtp::new(server.config()).unwrap();
+    assert!(matches!(smtp.send(&message()).await, Outcome::Deferred { .. }));
+    assert_eq!(server.log().only().messages.len(), 1);
+    assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
 }
 
 #[tokio::test]
@@ -83,20 +90,19 @@ async fn a_quota_that_only_one_recipient_meets_does_not_stop_the_relay() {
     let (first, second) =
         (Server::like(Script::clear().nth(Point::Rcpt, 0, spent)).await, Server::like(Script::clear()).await);
     let smtp = Smtp::new(config(vec![first.relay(), second.relay()])).unwrap();
-    for _ in 0..2 {
-        assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
-    }
-    assert_eq!(second.log().messages().len(), 1, "only the refused mail goes to the spare relay");
+    assert!(matches!(smtp.send(&message()).await, Outcome::Retry { .. }));
+    assert_eq!(smtp.send(&message()).await, Outcome::Succeeded);
+    assert_eq!(second.log().connections().len(), 0);
 }
 
 #[tokio::test]
 async fn a_recipient_who_is_busy_is_tried_once_in_each_attempt() {
     let (server, relay) = saying(Point::Rcpt, "451 4.7.500 Server busy. Please try again later").await;
     let smtp = Smtp::new(config(vec![relay])).unwrap();
-    for _ in 0..4 {
+    for _ in 0..3 {
         assert!(matches!(smtp.send(&message()).await, Outcome::Retry { .. }));
     }
-    assert_eq!(server.log().only().verbs().iter().filter(|verb| *verb == "RCPT").count(), 4);
+    assert_eq!(server.log().only().verbs().iter().filter(|verb| *verb == "RCPT").count(), 3);
 }
 
 #[tokio::test]

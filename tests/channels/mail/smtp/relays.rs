@@ -45,11 +45,15 @@ async fn a_relay_that_cannot_be_used_is_passed_over_within_the_attempt() {
     }
 }
 
-/// The relay has bounced the recipient, keeps her full mailbox, or may have the message.
+/// The relay works and has refused this very mail, or may have the message.
 #[tokio::test]
-async fn a_hard_bounce_a_full_mailbox_and_an_unanswered_message_go_to_no_other_relay() {
+async fn a_refused_mail_and_an_unanswered_message_go_to_no_other_relay() {
     for (point, acts, expected) in [
         (Point::Rcpt, say("550 no"), "failed 550"),
+        (Point::Rcpt, say("451 later"), "retry 451"),
+        (Point::Rcpt, say("450 4.1.2 Domain not found"), "retry 450"),
+        (Point::Data, say("554 no"), "failed 554"),
+        (Point::DataEnd, say("554 5.7.1 spam"), "failed 554"),
         (Point::DataEnd, say("550 5.1.1 nobody"), "failed 550"),
         (Point::Rcpt, say("452 4.2.2 full"), "retry mailbox_full"),
         (Point::DataEnd, vec![Act::Close], "retry connection"),
@@ -87,25 +91,26 @@ async fn a_5xx_for_one_recipient_after_another_is_the_relays_and_no_longer_fails
     }
 }
 
-/// The fourth RCPT asks for the sender's own address, because no mail has been accepted yet.
 #[tokio::test]
-async fn dead_addresses_in_a_row_fail_if_the_relay_accepts_another_address() {
-    let dead =
-        [0, 1, 2, 4, 5].into_iter().fold(Script::clear(), |script, nth| script.nth(Point::Rcpt, nth, say("550 no")));
-    let (first, spare) = (Server::like(dead).await, Server::like(Script::clear()).await);
-    let outcomes = to_five(&Smtp::new(config(vec![first.relay(), spare.relay()])).unwrap()).await;
-    assert_eq!(outcomes, ["failed 550"; 5]);
-    assert_eq!((first.log().messages().len(), spare.log().connections().len()), (0, 0));
+async fn refusals_in_a_row_go_to_the_spare_unless_they_name_the_mailbox() {
+    for (reply, failed) in [("550 Invalid recipient", 2), ("550 5.1.1 nobody", 5), ("550 Unrouteable address", 5)] {
+        let (first, spare) =
+            (Server::like(Script::clear().on(Point::Rcpt, say(reply))).await, Server::like(Script::clear()).await);
+        let outcomes = to_five(&Smtp::new(config(vec![first.relay(), spare.relay()])).unwrap()).await;
+        assert_eq!(outcomes[..failed], vec!["failed 550"; failed], "{reply}");
+        assert_eq!(spare.log().messages().len(), 5 - failed, "{reply}");
+    }
 }
 
-/// No words decide that: the next relay gets whatever this one surely does not have, except for a hard bounce.
 #[tokio::test]
-async fn where_one_relay_refuses_the_next_one_gets_the_message() {
+async fn a_refusal_that_is_the_relays_sends_the_message_to_the_next_one() {
     for (point, reply) in [
         (Point::Mail, "550 no"),
         (Point::Mail, "452 4.3.1 Insufficient system storage"),
-        (Point::Rcpt, "451 later"),
-        (Point::Data, "554 no"),
+        (Point::Rcpt, "454 4.7.1 <ida@rcpt.example>: Relay access denied"),
+        (Point::Rcpt, "550 relay not permitted"),
+        (Point::Rcpt, "550 5.7.54 SMTP; Unable to relay recipient in non-accepted domain"),
+        (Point::Rcpt, "550-Unrouteable address\r\n550 Sender verify failed"),
         (Point::DataEnd, "421 busy"),
         (Point::DataEnd, "554 Message rejected: Sending paused for this account."),
         (Point::Mail, "550 5.1.8 Access denied, bad outbound sender"),

@@ -1,35 +1,45 @@
 //! Divides one relay's connections and sending rate among all mail, urgent mail first.
 //!
-//! `admission` decides which attempt goes next, and `pacer` decides when. This file lets attempts wait for those decisions. `shared` has
-//! the part of the budget that replicas keep in the database.
+//! `admission` decides which attempt goes next. It asks the `line`, the `connections`, the `logins`, the `throttle` and the
+//! `requests` of replicas. This file lets attempts wait for that decision. `shared` has the part of the budget that replicas keep in
+//! the database.
 
 mod admission;
-mod pacer;
+mod connections;
+mod line;
+mod logins;
+mod requests;
 mod shared;
 #[cfg(test)]
 mod simulation;
+mod throttle;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
-pub(super) use self::admission::Decision;
-use self::admission::{Admission, Ticket};
+use self::admission::Admission;
+pub(super) use self::admission::{Advice, Decision};
+use self::line::Ticket;
 pub(super) use self::shared::SharedBudget;
+use super::blame::Refusals;
 
 /// How often a replica that uses a relay looks for the requests of others.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How often an attempt that waits asks again if nothing changes.
+const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// The budget of one relay in this process.
 #[derive(Default)]
 pub(super) struct Budget {
     admission: Mutex<Admission>,
     changed: Notify,
+    refusals: Mutex<Refusals>,
 }
 
-/// An attempt's place in line, and then its right to a connection. It keeps the place if it meets a limit and asks again.
+/// An attempt's place in line, and then its right to a connection. It keeps the place if it needs another connection.
 pub(super) struct Place<'a> {
     pub(super) budget: &'a Budget,
     pub(super) ticket: Ticket,
@@ -38,6 +48,10 @@ pub(super) struct Place<'a> {
 impl Budget {
     pub(super) fn admission(&self) -> MutexGuard<'_, Admission> {
         self.admission.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn refusals(&self) -> MutexGuard<'_, Refusals> {
+        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Also wakes the attempts that wait.
@@ -49,22 +63,19 @@ impl Budget {
 }
 
 impl Place<'_> {
-    /// Waits for the attempt's turn, and returns [`Decision::Wait`] if that does not come by `until`, or by `at_a_pause` while
-    /// such mail pauses. `idle` counts the kept connections that it could take.
-    pub(super) async fn admit(&mut self, until: Instant, at_a_pause: Instant, idle: impl Fn() -> usize) -> Decision {
-        let budget = self.budget;
+    /// Waits for the attempt's turn. Returns [`Decision::Wait`] if that does not come by `until`, or if the relay is stopped and
+    /// another is ready. `idle` counts the kept connections that the attempt could take.
+    pub(super) async fn admit(&mut self, until: Instant, idle: impl Fn() -> usize) -> Decision {
+        let Self { budget, ticket } = self;
         loop {
             let (changed, now) = (budget.changed.notified(), Instant::now());
-            let decision = budget.admission().ask(&mut self.ticket, idle(), now);
-            let is_paused =
-                self.ticket.rests_until > now || budget.admission().paused(self.ticket.priority, now).is_some();
-            let until = if is_paused { until.min(at_a_pause) } else { until };
-            match decision {
-                Decision::Wait(next) if now < until => {
-                    _ = timeout_at(next.map_or(until, |at| at.min(until)), changed).await
-                }
-                _ => return budget.change(|_, _| decision),
+            let decision = budget.admission().ask(ticket, idle(), now);
+            let moves_on = ticket.has_other && budget.admission().is_stopped(&ticket.mail, now);
+            if decision != Decision::Wait || moves_on || now >= until {
+                budget.changed.notify_waiters();
+                return decision;
             }
+            let _ = timeout(ASK_EVERY, changed).await;
         }
     }
 }

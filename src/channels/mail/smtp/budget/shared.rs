@@ -12,7 +12,7 @@ use sqlx::{FromRow, Postgres};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::admission::Requests;
+use super::requests::Requests;
 use crate::channels::mail::smtp::attempt::Priority;
 use crate::queue::Reads;
 

@@ -6,8 +6,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::LOOK_EVERY;
-use super::admission::{Admission, Decision, Requests, Ticket};
-use crate::channels::mail::smtp::attempt::Priority;
+use super::admission::{Admission, Advice, Decision};
+use super::line::Ticket;
+use super::requests::Requests;
+use crate::channels::mail::smtp::attempt::{Candidate, Priority};
 use crate::channels::mail::smtp::hint::Hint;
 use crate::channels::mail::smtp::judge::{Refused, Step, unexpected};
 use crate::channels::mail::smtp::limit::Limit;
@@ -15,6 +17,9 @@ use crate::channels::mail::smtp::limit::Limit;
 const TICK: Duration = Duration::from_millis(10);
 /// The time to open a connection, and that to send a message.
 const STEP: Duration = Duration::from_millis(100);
+/// The time until a refused reset is back: after a deferral and half a poll, and after the longest first backoff.
+const DEFERRAL: Duration = Duration::from_secs(1);
+const BACKOFF: Duration = Duration::from_secs(10);
 const SECONDS: u32 = 120;
 
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +59,7 @@ impl Relay {
         if accepts {
             (self.tokens, self.accepted) = (self.tokens - 1.0, self.accepted + 1);
             self.lately.push_back(now);
-            self.resets.extend((ticket.priority == Priority::Fresh).then(|| now - ticket.since));
+            self.resets.extend(ticket.mail.recorded.map(|recorded| now - recorded));
         }
         self.refused += u32::from(!accepts);
         accepts
@@ -65,21 +70,31 @@ fn named(step: Step, limit: Limit) -> Refused {
     Refused::new(step, unexpected(454), Some(Hint::Limit(limit)))
 }
 
-/// Lets a mail of this priority meet a limit, and returns its ticket.
-fn meet(admission: &mut Admission, priority: Priority, why: Refused, now: Instant) -> Ticket {
-    let mut ticket = admission.ticket(priority, 0, false, false, now);
-    assert!(turn(admission, &mut ticket, now) && admission.refused(&mut ticket, why, false, 0, now));
-    admission.leave(&mut ticket);
-    ticket
+fn mail(priority: Priority, recipient: u64) -> Candidate {
+    Candidate {
+        priority,
+        recipient,
+        call: uuid::Uuid::nil(),
+        recorded: None,
+        is_first_try: true,
+        is_retry: false,
+        passes_throttle: priority == Priority::Fresh,
+    }
 }
 
-/// Asks for a turn over a kept connection.
-fn turn(admission: &mut Admission, ticket: &mut Ticket, now: Instant) -> bool {
-    let goes = admission.ask(ticket, 1, now) == Decision::Go;
-    if goes {
-        admission.connected(ticket, false);
-    }
-    goes
+/// Offers a mail of this priority over a kept connection. `None` if it gets no turn.
+fn offer(admission: &mut Admission, priority: Priority, refusal: Option<Refused>, now: Instant) -> Option<Advice> {
+    let mut ticket = admission.ticket(mail(priority, 0), false, now);
+    let advice = (admission.ask(&mut ticket, 1, now) == Decision::Go).then(|| {
+        admission.connected(&mut ticket, false);
+        let Some(why) = refusal else {
+            admission.accepted(&ticket);
+            return Advice::Count;
+        };
+        admission.refused(&ticket, why, 0, now)
+    });
+    admission.leave(&mut ticket);
+    advice
 }
 
 #[derive(Default)]
@@ -93,12 +108,14 @@ struct Replica {
 
 impl Replica {
     fn add(&mut self, priority: Priority, now: Instant) {
-        self.waiting.push(self.admission.ticket(priority, priority as u64, false, false, now));
+        let mail =
+            Candidate { recorded: (priority == Priority::Fresh).then_some(now), ..mail(priority, priority as u64) };
+        self.waiting.push(self.admission.ticket(mail, false, now));
     }
 
     fn begin(&mut self, now: Instant) {
         self.waiting.retain_mut(|ticket| {
-            let goes = self.admission.ask(ticket, self.idle, now) == Decision::Go;
+            let goes = ticket.since <= now && self.admission.ask(ticket, self.idle, now) == Decision::Go;
             let is_connected = goes && self.idle > 0;
             if is_connected {
                 self.idle -= 1;
@@ -120,9 +137,9 @@ impl Replica {
             }
             let is_accepted = is_connected && relay.accepts(ticket, now);
             if is_accepted {
-                self.admission.accepted(&ticket, now);
-                if ticket.priority != Priority::Fresh {
-                    self.add(ticket.priority, now);
+                self.admission.accepted(&ticket);
+                if ticket.mail.priority != Priority::Fresh {
+                    self.add(ticket.mail.priority, now);
                 }
             } else {
                 let why = if is_connected {
@@ -130,10 +147,15 @@ impl Replica {
                 } else {
                     named(Step::Greeting, Limit::Connections)
                 };
-                self.admission.refused(&mut ticket, why, false, self.idle, now);
+                let advice = self.admission.refused(&ticket, why, self.idle, now);
+                // The next mail of a batch takes the slot at once.
+                if advice != Advice::StayInLine && ticket.mail.priority == Priority::Fresh {
+                    ticket.since = now + if advice == Advice::Defer { DEFERRAL } else { BACKOFF };
+                    ticket.mail = Candidate { is_first_try: false, passes_throttle: false, ..ticket.mail };
+                }
             }
             match is_connected {
-                true if self.admission.surplus(self.idle) > 0 => relay.open -= 1,
+                true if self.admission.surplus(self.idle, now) > 0 => relay.open -= 1,
                 true => self.idle += 1,
                 false => {}
             }
@@ -158,7 +180,7 @@ fn run(allows: Allows, batch: Priority, slots: usize) -> Relay {
             if tick == number * 200 {
                 (0..slots).for_each(|_| replica.add(batch, now));
             }
-            if tick % 434 == number * 217 && tick < (SECONDS - 2) * 100 {
+            if tick % 434 == number * 217 && tick < (SECONDS - 5) * 100 {
                 replica.add(Priority::Fresh, now);
             }
             replica.end(&mut relay, now);
@@ -168,7 +190,7 @@ fn run(allows: Allows, batch: Priority, slots: usize) -> Relay {
                     replica.admission.requests(now),
                 );
                 (priority, connection) = (priority.max(now + own.priority), connection.max(now + own.connection));
-                let closed = replica.admission.hear(all, replica.idle, 0, now);
+                let closed = replica.admission.hear(all, replica.idle, now);
                 (replica.idle, relay.open) = (replica.idle - closed, relay.open - closed);
             }
             replica.begin(now);
@@ -178,55 +200,56 @@ fn run(allows: Allows, batch: Priority, slots: usize) -> Relay {
 }
 
 /// `cases` has each relay with the messages that it can accept in a second.
-fn check(batch: Priority, slots: usize, least_used: f64, cases: &[(Allows, u32)]) {
-    // Urgent mail outgrows a rate sooner, to find out whether it still holds.
-    let most_refused = if batch.is_urgent() { 0.15 } else { 0.1 };
+fn check(batch: Priority, slots: usize, (least_used, most_refused): (f64, f64), cases: &[(Allows, u32)]) {
     let results = cases.iter().map(|(allows, capacity)| {
         let Relay { accepted, refused, resets, .. } = run(*allows, batch, slots);
         let used = f64::from(accepted) / f64::from(capacity * SECONDS);
         let refused = f64::from(refused) / f64::from(refused + accepted);
         let slowest = resets.iter().max().copied().unwrap_or_default();
         let is_good =
-            used >= least_used && refused < most_refused && resets.len() == 55 && slowest <= Duration::from_secs(2);
+            used >= least_used && refused < most_refused && resets.len() == 53 && slowest <= Duration::from_secs(5);
         (is_good, format!("{allows:?}: {used:.2} used, {refused:.2} refused, {} resets in {slowest:?}\n", resets.len()))
     });
     let (verdicts, table): (Vec<bool>, String) = results.unzip();
+
     assert!(!verdicts.contains(&false), "{table}");
 }
 
 #[test]
 fn at_a_limited_rate_resets_come_first_and_bulk_mail_gets_the_rest() {
     let buckets = [10, 14, 50].map(|rate| (Allows::Bucket(f64::from(rate)), rate));
-    let windows = [10, 14, 50].map(|rate| (Allows::Window(rate as usize), rate));
-    check(Priority::Bulk, 4, 0.8, &[&buckets[..], &windows].concat());
+    check(Priority::Bulk, 4, (0.8, 0.1), &buckets);
+    // These relays save up nothing during a stop, so each stop costs its second.
+    check(Priority::Bulk, 4, (0.7, 0.1), &[(Allows::Window(50), 50)]);
+    check(Priority::Bulk, 4, (0.45, 0.2), &[(Allows::Window(10), 10), (Allows::Window(14), 14)]);
 }
 
 #[test]
 fn replicas_share_few_connections_and_use_them_all() {
-    check(Priority::Bulk, 4, 0.9, &[2, 3, 4].map(|most| (Allows::Connections(most as usize), most * 10)));
+    check(Priority::Bulk, 4, (0.9, 0.1), &[2, 3, 4].map(|most| (Allows::Connections(most as usize), most * 10)));
 }
 
 #[test]
 fn a_reset_passes_a_batch_that_is_not_marked_as_bulk() {
-    check(Priority::Backlog, 16, 0.8, &[(Allows::Bucket(14.0), 14), (Allows::Connections(4), 40)]);
+    check(Priority::Backlog, 16, (0.8, 0.1), &[(Allows::Bucket(14.0), 14), (Allows::Connections(4), 40)]);
 }
 
 #[test]
 fn a_relay_without_limits_keeps_every_slot_busy() {
-    check(Priority::Bulk, 4, 0.99, &[(Allows::Connections(usize::MAX), 80)]);
+    check(Priority::Bulk, 4, (0.99, 0.1), &[(Allows::Connections(usize::MAX), 80)]);
 }
 
 #[test]
 fn a_reset_takes_the_earlier_mail_of_its_person_along_past_a_batch() {
     let (mut admission, mut now) = (Admission::default(), Instant::now());
-    meet(&mut admission, Priority::Bulk, named(Step::Mail, Limit::Rate), now);
+    offer(&mut admission, Priority::Bulk, Some(named(Step::Mail, Limit::Rate)), now);
     let [batch, earlier, reset] = [(Priority::Backlog, 1), (Priority::Backlog, 2), (Priority::Fresh, 2)]
-        .map(|(priority, recipient)| admission.ticket(priority, recipient, false, false, now));
+        .map(|(priority, recipient)| admission.ticket(mail(priority, recipient), false, now));
     for mut ticket in [batch, earlier, reset] {
         assert_ne!(admission.ask(&mut ticket, 3, now), Decision::Go);
     }
     let goes = [reset, batch, earlier, batch, reset, batch].map(|mut ticket| {
-        now += STEP * 2;
+        now += DEFERRAL;
         admission.ask(&mut ticket, 3, now) == Decision::Go
     });
     assert_eq!(goes, [false, false, true, false, true, true]);
@@ -235,59 +258,51 @@ fn a_reset_takes_the_earlier_mail_of_its_person_along_past_a_batch() {
 #[test]
 fn large_mails_leave_one_of_few_connections_to_a_reset() {
     let (mut replica, now) = (Replica { idle: 3, ..Replica::default() }, Instant::now());
-    assert!(replica.admission.was_one_too_many(false, 4, now));
+    assert_eq!(replica.admission.hear(Requests { connection: STEP, ..Requests::default() }, 4, now), 1);
     for priority in [Priority::Large, Priority::LargeBulk, Priority::LargeBulk, Priority::Fresh] {
         replica.add(priority, now);
         replica.begin(now);
     }
-    assert_eq!(replica.waiting.iter().map(|ticket| ticket.priority).collect::<Vec<_>>(), [Priority::LargeBulk]);
+    assert_eq!(replica.waiting.iter().map(|ticket| ticket.mail.priority).collect::<Vec<_>>(), [Priority::LargeBulk]);
 }
 
 #[test]
-fn a_rate_binds_urgent_mail_for_four_seconds_and_a_new_mail_never() {
-    let (mut admission, start) = (Admission::default(), Instant::now());
-    let at = |millis| start + Duration::from_millis(millis);
-    let mut sent = admission.ticket(Priority::Bulk, 0, false, false, start);
-    assert!(turn(&mut admission, &mut sent, start));
-    admission.accepted(&sent, start);
-    // One message in ten seconds is the slowest rate.
-    let mut refused = meet(&mut admission, Priority::Bulk, named(Step::Dot, Limit::Rate), at(1_000));
-    assert!(turn(&mut admission, &mut refused, at(10_000)));
-    admission.accepted(&refused, at(10_000));
-    let mut goes = |priority, millis| {
-        let mut ticket = admission.ticket(priority, millis, false, false, at(millis));
-        let goes = turn(&mut admission, &mut ticket, at(millis));
-        admission.leave(&mut ticket);
-        goes
+fn a_named_limit_stops_all_but_new_mail_for_a_second() {
+    let (admission, now) = (&mut Admission::default(), Instant::now());
+    offer(admission, Priority::Bulk, Some(named(Step::Dot, Limit::Rate)), now);
+    let mut go = |after| {
+        [Priority::Fresh, Priority::Backlog, Priority::Bulk]
+            .map(|priority| offer(admission, priority, None, now + after).is_some())
     };
-    assert!(goes(Priority::Bulk, 10_000) && goes(Priority::Fresh, 10_000));
-    assert!(!goes(Priority::Backlog, 11_000) && !goes(Priority::Backlog, 12_500));
-    assert!(goes(Priority::Backlog, 14_000) && !goes(Priority::Bulk, 14_001));
+    assert_eq!(go(STEP), [true, false, false]);
+    assert_eq!(go(DEFERRAL), [true; 3]);
 }
 
 #[test]
-fn urgent_mail_at_a_quota_pauses_the_bulk_mail_of_another_replica() {
-    let (mut here, mut there, now) = (Admission::default(), Admission::default(), Instant::now());
-    meet(&mut here, Priority::Bulk, named(Step::Dot, Limit::Quota), now);
-    meet(&mut here, Priority::Fresh, named(Step::Dot, Limit::Quota), now);
-    there.hear(here.requests(now), 0, 0, now);
-    let soon = now + Duration::from_secs(3);
-    for admission in [here, there] {
-        assert!(admission.paused(Priority::Fresh, soon).is_none() && admission.paused(Priority::Bulk, soon).is_some());
+fn bulk_mail_probes_a_lasting_limit_at_growing_intervals() {
+    let unknown = Refused::new(Step::Rcpt, unexpected(451), None);
+    for (why, expected, holds_urgent_mail) in [(named(Step::Dot, Limit::Quota), 20..30, true), (unknown, 35..45, false)]
+    {
+        let (admission, start) = (&mut Admission::default(), Instant::now());
+        let in_an_hour = (0..36_000).map(|nth| start + STEP * nth);
+        let tries: Vec<_> =
+            in_an_hour.filter(|now| offer(admission, Priority::Bulk, Some(why), *now).is_some()).collect();
+        assert!(expected.contains(&tries.len()), "{} tries", tries.len());
+        assert_eq!(admission.is_stopped(&mail(Priority::Backlog, 1), tries[tries.len() - 1]), holds_urgent_mail);
     }
 }
 
 #[test]
-fn mail_that_has_waited_before_asks_other_replicas_to_give_way_at_once() {
-    for has_waited in [false, true] {
-        let (mut admission, now) = (Admission::default(), Instant::now());
-        let mut first = admission.ticket(Priority::Bulk, 1, false, false, now);
-        assert_eq!(admission.ask(&mut first, 0, now), Decision::Go);
-        admission.connected(&mut first, true);
-        assert!(admission.was_one_too_many(false, 0, now));
-        let mut mail = admission.ticket(Priority::Recent, 2, false, false, now);
-        mail.recorded = has_waited.then_some(std::cmp::Reverse(now));
-        assert!(matches!(admission.ask(&mut mail, 0, now), Decision::Wait(_)));
-        assert_eq!(admission.requests(now).priority.is_zero(), !has_waited);
+fn urgent_mail_at_a_limit_stops_the_bulk_mail_of_another_replica() {
+    for why in [named(Step::Dot, Limit::Quota), Refused::new(Step::Rcpt, unexpected(451), None)] {
+        let (mut here, mut there, now) = (Admission::default(), Admission::default(), Instant::now());
+        offer(&mut here, Priority::Bulk, Some(why), now);
+        assert_eq!(offer(&mut here, Priority::Fresh, Some(why), now), Some(Advice::Defer));
+        there.hear(here.requests(now), 0, now);
+        for admission in [here, there] {
+            let are_stopped = [Priority::Recent, Priority::Bulk]
+                .map(|priority| admission.is_stopped(&mail(priority, 1), now + DEFERRAL));
+            assert_eq!(are_stopped, [false, true]);
+        }
     }
 }

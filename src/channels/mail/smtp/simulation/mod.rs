@@ -4,11 +4,12 @@
 //! `RELAY_SEEDS=0..10000` chooses other seeds.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod burden;
 mod queue;
 mod relays;
 mod world;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use postrider_actors::Outcome;
@@ -16,7 +17,6 @@ use postrider_actors::Outcome;
 use self::queue::{Run, Tried};
 pub(super) use self::relays::connect;
 use self::world::{Act, Fate, Fault, Kind, Mail, Relay, Step, World};
-use super::relay_order::TRIED_LAST;
 use crate::model::dice::Dice;
 
 /// A reset may arrive so much later than under the plain rule.
@@ -72,7 +72,6 @@ impl World {
     fn violation(&self, index: usize, ours: &Run, plain: &Run) -> Option<&'static str> {
         let (mail, attempts, seen) = (&self.mails[index], &ours.attempts[index], &ours.seen[index]);
         let last = attempts.last().unwrap();
-        let is_sound = self.relays.iter().all(|relay| relay.faults.is_empty() && relay.rate.is_none());
         let last_word = || {
             self.has_fault(
                 last.began,
@@ -80,27 +79,9 @@ impl World {
                 |fault| matches!(fault.act, Act::Refuse(reply) if reply.starts_with('5')),
             )
         };
-        // A spare's bounce is doubted while the first relay puts the mail off.
-        let is_doubted = |tried: &&Tried| {
-            self.relays.len() > 1
-                && matches!(tried.outcome, Outcome::Retry { reason, .. } if reason.to_string() == "550")
-        };
-        let bounces = 1 + u32::from(attempts.iter().find(is_doubted).is_some());
         match (seen.arrived, plain.seen[index].arrived) {
             _ if attempts.iter().filter(|tried| tried.was_unanswered).count() > MOST_COPIES => {
                 Some("a mail is repeated too often")
-            }
-            _ if matches!(mail.fate, Fate::Unwanted(Step::Dot, _)) => {
-                // While one relay puts it off, the other is asked again whenever its refusals are no longer recent.
-                let put_off = attempts.iter().rfind(|tried| matches!(tried.outcome, Outcome::Deferred { .. }));
-                let asked_again =
-                    put_off.map_or(0, |tried| (tried.ended - mail.recorded).as_secs() / TRIED_LAST.as_secs());
-                let most = MOST_COPIES * self.relays.len() + asked_again as usize;
-                (is_sound && mail.kind == Kind::Newsletter && seen.bounces as usize > most)
-                    .then_some("a newsletter that is spam is offered too often")
-            }
-            _ if matches!(mail.fate, Fate::Unwanted(Step::Rcpt, _)) && is_sound && seen.bounces != bounces => {
-                Some("a hard bounce is tried again")
             }
             // Chance also decides which mail meets a 5xx before there is evidence. `refused_for_all` bounds their number.
             (None, Some(_)) if matches!(last.outcome, Outcome::Failed { .. }) && last_word() => None,
@@ -130,7 +111,7 @@ impl World {
             && self.relays.iter().all(|relay| relay.rate.is_none() && relay.greets_after.is_zero())
     }
 
-    /// Counts the welcome mails that failed for good. Each refusal of all mail may cost two, before it is known as that.
+    /// Counts the calls whose welcome mail failed for good. Each refusal of all mail may cost two, before it is known as that.
     fn refused_for_all(&self, ours: &Run) -> (usize, usize) {
         let has_failed = |(mail, attempts): &(&Mail, &Vec<Tried>)| {
             !matches!(mail.fate, Fate::Unwanted(..))
@@ -138,7 +119,13 @@ impl World {
         };
         let faults = self.relays.iter().flat_map(|relay| &relay.faults);
         let for_good = faults.filter(|fault| matches!(fault.act, Act::Refuse(reply) if reply.starts_with('5')));
-        (self.mails.iter().zip(&ours.attempts).filter(has_failed).count(), 2 * for_good.count())
+        let failed = self.mails.iter().zip(&ours.attempts).enumerate().filter(|(_, one)| has_failed(one));
+        let calls: BTreeSet<_> = failed
+            .map(|(index, (mail, _))| if mail.kind == Kind::Batch { self.call_of(index) } else { index })
+            .collect();
+        // An accepted mail to the relay's own domain starts the count again.
+        let restarts = self.mails.iter().filter(|mail| mail.fate == Fate::Local).count();
+        (calls.len(), for_good.map(|fault| 2 + if fault.denies_relaying() { 2 * restarts } else { 0 }).sum())
     }
 }
 
@@ -164,6 +151,9 @@ fn check(worlds: impl Iterator<Item = World>) {
                 missed = [0, 1].map(|rule| missed[rule] + u32::from(arrived[rule].is_none()));
                 unlucky += u32::from(matches!(arrived, [None, Some(_)]));
             }
+        }
+        if let Some((promise, detail)) = world.burden(&ours, &plain) {
+            note(promise, &|| format!("{:?}\n{detail}", world.relays));
         }
         let (failed, most) = world.refused_for_all(&ours);
         if failed > most {
@@ -196,6 +186,7 @@ fn a_short_fault_costs_no_code() {
             max_age: Duration::from_secs(600),
             kind: Kind::Reset,
             fate: Fate::Welcome,
+            shares_call: false,
         };
         World { seed: step as u64, relays: vec![Relay { faults, ..Relay::default() }], mails: vec![code] }
     };
@@ -210,7 +201,13 @@ fn a_short_fault_costs_no_code() {
 #[test]
 fn a_throttle_that_has_ended_slows_no_burst() {
     let seconds = Duration::from_secs;
-    let mail = |at, kind| Mail { recorded: seconds(at), max_age: seconds(3600), kind, fate: Fate::Welcome };
+    let mail = |at, kind| Mail {
+        recorded: seconds(at),
+        max_age: seconds(3600),
+        kind,
+        fate: Fate::Welcome,
+        shares_call: false,
+    };
     let act = Act::Refuse("454 Throttling failure: Maximum sending rate exceeded");
     let world = |(length, kind)| {
         let throttle = |from| Fault { during: seconds(from)..seconds(from + length), step: Step::Dot, act };
@@ -226,7 +223,13 @@ fn a_throttle_that_has_ended_slows_no_burst() {
 #[test]
 fn a_newsletter_that_has_waited_through_two_throttles_goes_out_at_full_speed() {
     let seconds = Duration::from_secs;
-    let mail = |at, kind| Mail { recorded: seconds(at), max_age: seconds(3600), kind, fate: Fate::Welcome };
+    let mail = |at, kind| Mail {
+        recorded: seconds(at),
+        max_age: seconds(3600),
+        kind,
+        fate: Fate::Welcome,
+        shares_call: false,
+    };
     let act = Act::Refuse("454 Throttling failure: Maximum sending rate exceeded");
     let faults =
         [10, 30].map(|from| Fault { during: seconds(from)..seconds(from + 14), step: Step::Dot, act }).to_vec();
@@ -244,6 +247,7 @@ fn a_relay_that_never_answers_gets_few_copies() {
         max_age: Duration::from_secs(seconds),
         kind: Kind::Reset,
         fate: Fate::Welcome,
+        shares_call: false,
     };
     check(
         [World { seed: 0, relays: vec![Relay { faults, ..Relay::default() }], mails: vec![mail(600), mail(86_400)] }]
@@ -253,7 +257,7 @@ fn a_relay_that_never_answers_gets_few_copies() {
 
 fn code(recorded: u64) -> Mail {
     let (recorded, max_age) = (Duration::from_secs(recorded), Duration::from_secs(600));
-    Mail { recorded, max_age, kind: Kind::Reset, fate: Fate::Welcome }
+    Mail { recorded, max_age, kind: Kind::Reset, fate: Fate::Welcome, shares_call: false }
 }
 
 fn refusing(seconds: std::ops::Range<u64>, step: Step, reply: &'static str) -> Fault {
@@ -272,7 +276,7 @@ fn lost(faults: Vec<Vec<Fault>>, mails: Vec<Mail>) -> usize {
 
 #[test]
 fn a_spare_that_refuses_every_address_fails_no_mail_that_the_first_relay_put_off() {
-    let faults = [refusing(0..5, Step::Dot, "451 Not now"), refusing(0..9999, Step::Rcpt, "554 Relay access denied")];
+    let faults = [refusing(0..5, Step::Dot, "451 Not now"), refusing(0..9999, Step::Rcpt, "550 Invalid recipient")];
     assert_eq!(lost(faults.map(|fault| vec![fault]).to_vec(), vec![code(0)]), 0);
 }
 
@@ -291,4 +295,29 @@ fn a_code_arrives_if_logins_work_again_shortly_before_it_expires() {
 fn a_limit_that_lets_single_messages_through_fails_only_the_first_two() {
     let faults = (0..5).map(|nth| refusing(10 * nth..10 * nth + 8, Step::Dot, "554 That is enough")).collect();
     assert_eq!(lost(vec![faults], (0..25).map(|nth| code(2 * nth)).collect()), 2);
+}
+
+/// Each mail's attempts and the spare's transactions, if the first relay refuses these mails and accepts a code after 30 s.
+fn beside_a_spare(refused: Vec<Mail>) -> (Vec<usize>, usize) {
+    let mails = refused.into_iter().chain([code(30)]).collect();
+    let ours = queue::run(&World { seed: 0, relays: vec![Relay::default(); 2], mails }, false);
+    (ours.attempts.iter().map(Vec::len).collect(), ours.logs[1].len())
+}
+
+#[test]
+fn one_refused_call_is_one_witness() {
+    let spam = Mail { fate: Fate::Unwanted(Step::Dot, "550 No such attachments"), shares_call: true, ..code(0) };
+    assert_eq!(beside_a_spare(vec![spam; 10]), (vec![1; 11], 0));
+}
+
+#[test]
+fn the_retries_of_three_bad_addresses_do_not_blame_the_relay() {
+    let bad = |at| Mail { fate: Fate::Unwanted(Step::Rcpt, "451 Cannot look the domain up"), ..code(at) };
+    assert_eq!(beside_a_spare(vec![bad(0), bad(1), bad(31)]).1, 0);
+}
+
+#[test]
+fn a_newsletter_outlasts_an_hourly_limit_in_unknown_words() {
+    let news = Mail { kind: Kind::Newsletter, shares_call: true, ..code(0) };
+    assert_eq!(lost(vec![vec![refusing(0..60, Step::Dot, "554 That is enough")]], vec![news; 20]), 2);
 }

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::relays::{Relays, Seen};
+use super::relays::{Relays, Seen, Transaction};
 use super::world::{Kind, Step, World};
 use crate::channels::mail::Message;
 use crate::channels::mail::smtp::attempt::{AttemptContext, Facts, Pace};
@@ -22,6 +22,8 @@ use crate::model::dice::Dice;
 /// The plain rule's time for each relay, up to the message.
 const SEND_TIMEOUT: Duration = Duration::from_millis(9500);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
+/// A claim looks for the latest mail among so many more than it has slots.
+const LATEST_BESIDES: usize = 64;
 const CLAIM: Duration = Duration::from_millis(5);
 
 /// One attempt, for the checks and for the report of a violation.
@@ -39,6 +41,8 @@ pub(super) struct Tried {
 
 pub(super) struct Run {
     pub(super) seen: Vec<Seen>,
+    /// For each relay, the ends of its transactions in their order.
+    pub(super) logs: Vec<Vec<Transaction>>,
     pub(super) attempts: Vec<Vec<Tried>>,
 }
 
@@ -102,7 +106,11 @@ pub(super) fn run(world: &World, is_plain: bool) -> Run {
         }
         let mut attempts = deliveries.join_all().await;
         attempts.sort_by_key(|(mail, _)| *mail);
-        Run { seen: queue.relays.stop(), attempts: attempts.into_iter().map(|(_, tried)| tried).collect() }
+        Run {
+            logs: queue.relays.logs.take(),
+            seen: queue.relays.stop(),
+            attempts: attempts.into_iter().map(|(_, tried)| tried).collect(),
+        }
     })
 }
 
@@ -116,9 +124,13 @@ impl Queue {
             if *free == 0 {
                 continue;
             }
-            while *free > 0
-                && let Some((_, mail)) = if *prefers_latest { ready.pop_last() } else { ready.pop_first() }
-            {
+            let mut next: Vec<_> = ready.iter().copied().collect();
+            if *prefers_latest {
+                next.drain(..next.len().saturating_sub(*free + LATEST_BESIDES));
+                next.sort_by_key(|(_, mail)| std::cmp::Reverse(self.relays.world.mails[*mail].recorded));
+            }
+            for (at, mail) in next.into_iter().take(*free) {
+                ready.remove(&(at, mail));
                 *free -= 1;
                 self.claims.borrow_mut()[mail].take().unwrap().send(()).unwrap();
             }
@@ -150,6 +162,9 @@ impl Queue {
                 age: Some(began - plan.recorded),
                 expires: Some(ends),
                 was_unanswered,
+                call: Some(uuid::Uuid::from_u128(relays.world.call_of(mail) as u128)),
+                has_error: !attempts.is_empty(),
+                is_retry: retries > 0,
                 can_extend: true,
             };
             let attempt = Attempt { facts, pace: Mutex::new(Pace::Usual), extended: Notify::new() };

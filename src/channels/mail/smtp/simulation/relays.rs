@@ -13,6 +13,10 @@ use super::world::{Act, Fate, Step, World};
 /// The time for the greeting, the login and the answer to the dot, each.
 const ROUND_TRIP: Duration = Duration::from_millis(50);
 
+const QUEUE_RUN: Duration = Duration::from_secs(1800);
+/// Postfix slows a session down after so many errors.
+const SOFT_ERROR_LIMIT: u32 = 10;
+
 thread_local! {
     static RUNNING: RefCell<Option<Rc<Relays>>> = const { RefCell::new(None) };
 }
@@ -25,12 +29,23 @@ pub(super) struct Seen {
     pub(super) hindered: Option<Duration>,
     /// How often a relay has refused it for good, for its own sake.
     pub(super) bounces: u32,
+    /// A rule that the client broke while it offered this mail.
+    pub(super) abuse: Option<&'static str>,
+}
+
+/// A relay's last word on one offer of a mail.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Transaction {
+    pub(super) at: Duration,
+    pub(super) mail: usize,
+    pub(super) act: Act,
 }
 
 pub(super) struct Relays {
     pub(super) world: World,
     start: Instant,
     pub(super) seen: RefCell<Vec<Seen>>,
+    pub(super) logs: RefCell<Vec<Vec<Transaction>>>,
     /// For each relay, the time at which its rate has paid for all messages so far.
     paid: RefCell<Vec<f64>>,
 }
@@ -46,7 +61,13 @@ pub(in crate::channels::mail::smtp) fn connect(port: u16) -> Option<DuplexStream
 impl Relays {
     pub(super) fn start(world: &World) -> Rc<Self> {
         let (seen, paid) = (vec![Seen::default(); world.mails.len()].into(), vec![0.0; world.relays.len()].into());
-        let relays = Rc::new(Self { world: world.clone(), start: Instant::now(), seen, paid });
+        let relays = Rc::new(Self {
+            world: world.clone(),
+            start: Instant::now(),
+            seen,
+            logs: vec![Vec::new(); world.relays.len()].into(),
+            paid,
+        });
         RUNNING.set(Some(Rc::clone(&relays)));
         relays
     }
@@ -63,7 +84,8 @@ impl Relays {
     fn act(&self, relay: usize, step: Step, mail: Option<usize>) -> Act {
         let (now, plan) = (self.now(), &self.world.relays[relay]);
         let fate = mail.map_or(Fate::Welcome, |mail| self.world.mails[mail].fate);
-        let mut faults = plan.faults.iter().chain(plan.for_some.iter().filter(|_| fate == Fate::Limited));
+        let faults = plan.faults.iter().filter(|fault| fate != Fate::Local || !fault.denies_relaying());
+        let mut faults = faults.chain(plan.for_some.iter().filter(|_| fate == Fate::Limited));
         let fault = faults.find(|fault| fault.step == step && fault.during.contains(&now)).map(|fault| fault.act);
         if let Some(act) = fault.filter(|act| !matches!(act, Act::AcceptAfter(_))) {
             return act;
@@ -77,6 +99,9 @@ impl Relays {
         if let Some((rate, _, reply)) = plan.rate.filter(|(_, at, _)| *at == step) {
             let paid = self.paid.borrow()[relay].max(now.as_secs_f64()) + 1.0 / rate;
             if paid > now.as_secs_f64() + 1.001 {
+                if plan.is_strict {
+                    self.paid.borrow_mut()[relay] = paid.min(now.as_secs_f64() + 2.0);
+                }
                 return Act::Refuse(reply);
             }
             self.paid.borrow_mut()[relay] = paid;
@@ -95,6 +120,9 @@ impl Relays {
         if let Some(mail) = mail.filter(|_| act != Act::Accept) {
             self.seen.borrow_mut()[mail].hindered = Some(self.now());
         }
+        if let Some(mail) = mail.filter(|_| step == Step::Dot || !matches!(act, Act::Accept | Act::AcceptAfter(_))) {
+            self.logs.borrow_mut()[relay].push(Transaction { at: self.now(), mail, act });
+        }
         match act {
             Act::Accept => {}
             Act::AcceptAfter(pause) => sleep(pause).await,
@@ -108,16 +136,38 @@ impl Relays {
         Ok(())
     }
 
-    /// Serves one connection. The sender's address names the mail too, and its own mailbox is always there.
+    /// Serves one connection. The sender's address names the mail too.
     async fn talk(&self, relay: usize, mut stream: BufReader<DuplexStream>) -> Option<()> {
         let (mut step, mut mail, mut reached) = (Step::Greeting, None, Step::Login);
-        let mut line = String::new();
+        let (mut line, mut carried, mut errors) = (String::new(), 0, 0);
+        let plan = &self.world.relays[relay];
         loop {
             let is_in_order = step <= Step::Mail || step as u8 == reached as u8 + 1;
             let about = mail.filter(|_| step >= Step::Mail);
-            let answer =
-                if is_in_order { self.answer(relay, step, about).await } else { Err(Some("503 Out of order")) };
-            let accepting = ["220 Hello", "235 Welcome", "250 Ok", "250 Ok", "354 Go on", "250 Queued"][step as usize];
+            let answer = match plan.session {
+                _ if !is_in_order => Err(Some("503 Out of order")),
+                Some((most, (at, reply))) if carried >= most && at == step => {
+                    self.logs.borrow_mut()[relay].push(Transaction {
+                        at: self.now(),
+                        mail: mail?,
+                        act: Act::Refuse(reply),
+                    });
+                    Err(Some(reply))
+                }
+                _ => self.answer(relay, step, about).await,
+            };
+            errors += u32::from(answer.is_err());
+            if errors >= SOFT_ERROR_LIMIT {
+                self.seen.borrow_mut()[mail?].abuse = Some("a session has too many errors");
+            }
+            if step == Step::Dot && answer.is_ok() {
+                carried += 1;
+                if plan.is_exim && carried > 10 {
+                    self.seen.borrow_mut()[mail?].arrived = Some(self.now() + QUEUE_RUN);
+                }
+            }
+            let greeting = if plan.is_exim { "220 r ESMTP Exim 4.96" } else { "220 Hello" };
+            let accepting = [greeting, "235 Welcome", "250 Ok", "250 Ok", "354 Go on", "250 Queued"][step as usize];
             let reply = answer.err().unwrap_or(Some(accepting))?;
             stream.write_all(format!("{reply}\r\n").as_bytes()).await.ok()?;
             if reply.starts_with("421") {
@@ -137,13 +187,13 @@ impl Relays {
                         break Step::Mail;
                     }
                     Some("RCPT") => {
-                        mail = line.strip_prefix("RCPT TO:<to-").and_then(|rest| rest.split('@').next()?.parse().ok());
+                        if !line.starts_with(&format!("RCPT TO:<to-{}@", mail?)) {
+                            self.seen.borrow_mut()[mail?].abuse = Some("another address is named to a relay");
+                        }
                         break Step::Rcpt;
                     }
                     Some("DATA") => break Step::Data,
-                    Some("EHLO") if self.world.relays[relay].is_pipelined => {
-                        "250-r\r\n250-PIPELINING\r\n250 AUTH PLAIN\r\n"
-                    }
+                    Some("EHLO") if plan.is_pipelined => "250-r\r\n250-PIPELINING\r\n250 AUTH PLAIN\r\n",
                     Some("EHLO") => "250-r\r\n250 AUTH PLAIN\r\n",
                     _ => "250 Ok\r\n",
                 };

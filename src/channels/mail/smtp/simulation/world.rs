@@ -9,8 +9,21 @@ use crate::model::dice::Dice;
 const FOR_NOW: [&str; 4] =
     ["451 4.7.1 The filter is asleep", "452 4.3.1 No room in the loft", "450 Come back after tea", "421 Closing up"];
 const FOR_GOOD: [&str; 3] = ["554 5.7.0 That is enough for this hour", "550 The account is resting", "554 Not today"];
-/// A rate and a quota in words that Postrider knows. A relay may use them for one mailbox too.
-const KNOWN: [&str; 2] = ["452 4.4.5 Rate limit exceeded", "454 Daily message quota exceeded"];
+/// Limits of the sender, in the words of Postfix and Amazon SES.
+pub(super) const KNOWN: [&str; 2] =
+    ["450 4.7.1 Error: too much mail from 127.0.0.1", "454 Daily message quota exceeded"];
+/// Stalwart says this of a sender, and of one mailbox too.
+pub(super) const VAGUE: &str = "452 4.4.5 Rate limit exceeded";
+/// The refusals to relay of Postfix, Exim and OpenSMTPD.
+const NO_RELAYING: [&str; 3] = ["454 4.7.1 Relay access denied", "550 relay not permitted", "550 Invalid recipient"];
+/// How Stalwart, OpenSMTPD and Exim end the messages of a session.
+const SESSION_ENDS: [(Step, &str); 3] = [
+    (Step::Data, "452 4.4.5 This session has carried enough"),
+    (Step::Mail, "452 4.5.3 Too many messages sent"),
+    (Step::Mail, "421 too many messages in this connection"),
+];
+const SPAM: Fate = Fate::Unwanted(Step::Dot, "554 5.7.1 This looks like spam");
+const DEAD_DOMAIN: Fate = Fate::Unwanted(Step::Rcpt, "450 4.1.2 Domain not found");
 const STEPS: [Step; 6] = [Step::Greeting, Step::Login, Step::Mail, Step::Rcpt, Step::Data, Step::Dot];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +53,12 @@ pub(super) struct Fault {
     pub(super) act: Act,
 }
 
+impl Fault {
+    pub(super) fn denies_relaying(&self) -> bool {
+        matches!(self.act, Act::Refuse(reply) if NO_RELAYING.contains(&reply))
+    }
+}
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct Relay {
     pub(super) greets_after: Duration,
@@ -47,6 +66,12 @@ pub(super) struct Relay {
     pub(super) faults: Vec<Fault>,
     /// Messages a second, and the refusal of further ones.
     pub(super) rate: Option<(f64, Step, &'static str)>,
+    /// Refused tries count against the rate too, as with Exim's `strict`.
+    pub(super) is_strict: bool,
+    /// The most messages of a session, and the refusal of further ones.
+    pub(super) session: Option<(u32, (Step, &'static str))>,
+    /// It leaves the eleventh and later messages of a session for its next queue run.
+    pub(super) is_exim: bool,
     /// Only mail with [`Fate::Limited`] meets this.
     pub(super) for_some: Option<Fault>,
 }
@@ -63,6 +88,8 @@ pub(super) enum Kind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     Welcome,
+    /// The recipient is in the relays' own domain, so the mail needs no relaying.
+    Local,
     /// The recipient's mailbox or domain has a limit.
     Limited,
     /// Every relay refuses it with this reply: a dead address at RCPT, or spam after the dot.
@@ -75,6 +102,8 @@ pub(super) struct Mail {
     pub(super) max_age: Duration,
     pub(super) kind: Kind,
     pub(super) fate: Fate,
+    /// One call has recorded all such mails of this kind.
+    pub(super) shares_call: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -86,7 +115,7 @@ pub(super) struct World {
 
 impl Dice {
     fn limit(&mut self) -> &'static str {
-        if self.one_in(2) { self.pick(&KNOWN) } else { self.pick(&FOR_NOW[..3]) }
+        if self.one_in(2) { self.pick(&[KNOWN[0], KNOWN[1], VAGUE]) } else { self.pick(&FOR_NOW[..3]) }
     }
 
     fn fault(&mut self) -> Fault {
@@ -100,7 +129,12 @@ impl Dice {
             Act::FallSilent,
             Act::AcceptAfter(self.seconds(8.0)),
         ];
-        Fault { during: from..from + self.seconds(longest), step: self.pick(&STEPS), act: self.pick(&acts) }
+        let (step, act) = if self.one_in(8) {
+            (Step::Rcpt, Act::Refuse(self.pick(&NO_RELAYING)))
+        } else {
+            (self.pick(&STEPS), self.pick(&acts))
+        };
+        Fault { during: from..from + self.seconds(longest), step, act }
     }
 
     fn relay(&mut self) -> Relay {
@@ -110,7 +144,8 @@ impl Dice {
             let later = again.during.end - again.during.start + self.seconds(10.0);
             faults.push(Fault { during: again.during.start + later..again.during.end + later, ..again });
         }
-        let (step, act) = (self.pick(&[Step::Rcpt, Step::Rcpt, Step::Dot]), Act::Refuse(self.limit()));
+        let (step, act) =
+            (self.pick(&[Step::Rcpt, Step::Rcpt, Step::Dot]), Act::Refuse(self.pick(&[FOR_NOW[0], FOR_NOW[2], VAGUE])));
         let for_some = Some(Fault { during: Duration::ZERO..self.seconds(200.0), step, act });
         let rate = (self.pick(&[1.0, 5.0, 14.0]), self.pick(&[Step::Mail, Step::Rcpt, Step::Dot]), self.limit());
         Relay {
@@ -119,30 +154,39 @@ impl Dice {
             faults,
             rate: self.one_in(6).then_some(rate),
             for_some,
+            is_strict: self.one_in(3),
+            session: self.one_in(4).then(|| (self.pick(&[3, 10]), self.pick(&SESSION_ENDS))),
+            is_exim: self.one_in(4),
         }
     }
 }
 
 impl World {
+    pub(super) fn call_of(&self, index: usize) -> usize {
+        let mail = self.mails[index];
+        if mail.shares_call { self.mails.len() + mail.kind as usize } else { index }
+    }
+
     pub(super) fn of(seed: u64) -> Self {
         let dice = &mut Dice::of(seed);
         let relays = (0..dice.pick(&[1, 1, 2])).map(|_| dice.relay()).collect();
         let mut mails = Vec::new();
         let limited = dice.pick(&[0.0, 0.0, 0.1, 0.7]);
+        let are_single_calls = dice.one_in(2);
         let mut add = |dice: &mut Dice, recorded, kind, fate| {
             let fate = if fate == Fate::Welcome && dice.fraction() < limited { Fate::Limited } else { fate };
             let max_age = Duration::from_secs(if kind == Kind::Reset { dice.pick(&[600, 3600]) } else { 86_400 });
-            mails.push(Mail { recorded, max_age, kind, fate });
+            mails.push(Mail { recorded, max_age, kind, fate, shares_call: are_single_calls && kind != Kind::Reset });
         };
         for _ in 0..dice.pick(&[2, 8, 8, 30]) {
             let recorded = dice.seconds(70.0);
-            add(dice, recorded, Kind::Reset, Fate::Welcome);
+            let fate = if dice.one_in(8) { dice.pick(&[Fate::Local, SPAM, DEAD_DOMAIN]) } else { Fate::Welcome };
+            add(dice, recorded, Kind::Reset, fate);
         }
         for kind in [Kind::Batch, Kind::Newsletter] {
             let (recorded, count) = (dice.seconds(60.0), dice.pick(&[0, 0, 0, 0, 10, 10, 40, 120]));
             let dead = Fate::Unwanted(Step::Rcpt, dice.pick(&["550 5.1.1 Nobody here", "550 Nobody here"]));
-            let spam = Fate::Unwanted(Step::Dot, "554 5.7.1 This looks like spam");
-            let (share, fate) = dice.pick(&[(0.0, dead), (0.0, dead), (0.2, dead), (0.9, dead), (1.0, spam)]);
+            let (share, fate) = dice.pick(&[(0.0, dead), (0.0, dead), (0.2, dead), (0.9, dead), (1.0, SPAM)]);
             for _ in 0..count {
                 let fate = if dice.fraction() < share { fate } else { Fate::Welcome };
                 add(dice, recorded, kind, fate);

@@ -1,0 +1,72 @@
+//! Finds out whether a relay refuses all mail, from refusals that do not say so. It reads no clock, and asks the relay nothing.
+//!
+//! One refusal may be about its recipient or its message. Three in a row are about the relay, if the three mails have neither their
+//! call nor their recipient in common.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::attempt::Candidate;
+use super::judge::{Blame, Refused, Step};
+
+const WITNESSES: usize = 3;
+/// A limit that slides lets single messages through. So the doubt about a 5xx outlasts a success for this long.
+const DOUBT_LASTS: Duration = Duration::from_secs(120);
+
+/// The refusals since a relay last accepted a mail.
+#[derive(Default)]
+pub(super) struct Refusals {
+    /// By their step, and by whether they were final.
+    streaks: BTreeMap<(Step, bool), Streak>,
+    accepted_at: Option<Instant>,
+    doubts_until: Option<Instant>,
+}
+
+struct Streak {
+    since: Instant,
+    /// The witnesses, and the mails that are too weak to be one.
+    mails: usize,
+    witnesses: Vec<Candidate>,
+}
+
+impl Refusals {
+    pub(super) fn refused(&mut self, why: &Refused, mail: &Candidate, now: Instant) -> Blame {
+        if why.code().is_none() || why.names_mailbox() || why.is_unfit() {
+            return Blame::Mail;
+        }
+        // The retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
+        let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded;
+        let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && why.is_final());
+        let new = Streak { since: now, mails: 0, witnesses: Vec::new() };
+        let Streak { mails, witnesses, .. } = self.streaks.entry((why.step, why.is_final())).or_insert(new);
+
+        let is_independent = witnesses.iter().all(|other| other.call != mail.call && other.recipient != mail.recipient);
+        *mails += usize::from(is_independent || is_weak_witness);
+        if is_independent && !is_weak_witness && witnesses.len() < WITNESSES {
+            witnesses.push(*mail);
+        }
+        let blame = if witnesses.len() == WITNESSES {
+            Blame::Relay
+        } else if *mails >= WITNESSES {
+            Blame::Unclear
+        } else {
+            Blame::Mail
+        };
+        if why.step == Step::Dot && why.is_final() {
+            if blame != Blame::Mail {
+                self.doubts_until = Some(now + DOUBT_LASTS);
+            } else if self.doubts_until > Some(now) {
+                return Blame::Unclear;
+            }
+        }
+        blame
+    }
+
+    /// An accepted mail refutes the refusals from before it `began`.
+    pub(super) fn accepted(&mut self, began: Instant) {
+        self.streaks.retain(|_, streak| streak.since > began);
+        self.accepted_at = Some(began);
+    }
+}

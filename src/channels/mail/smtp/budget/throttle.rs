@@ -1,0 +1,75 @@
+//! Slows mail down after a relay has refused some at a limit.
+//!
+//! Mail stops for a second. Then single mails probe the relay, at growing intervals, until it accepts one. Mail then goes on at half
+//! of its former speed, which doubles every two seconds. No rate is measured, so none can outlast the limit.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::channels::mail::smtp::attempt::Candidate;
+use crate::channels::mail::smtp::judge::Refused;
+
+/// The stop after a refusal, and the shortest time between probes. Most rates are counted by the second.
+const REST: Duration = Duration::from_secs(1);
+/// The longest time between urgent probes. Their own backoffs make them rarer.
+const BETWEEN_URGENT_PROBES: Duration = Duration::from_secs(2);
+const BETWEEN_BULK_PROBES: Duration = Duration::from_secs(300);
+const DOUBLES_IN: Duration = Duration::from_secs(2);
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy)]
+pub(super) struct Throttle {
+    pub(super) why: Refused,
+    refused_at: Instant,
+    /// The first of the refusals in a row. `None` once the relay has accepted a mail again.
+    stopped_since: Option<Instant>,
+    /// The last refusal or probe.
+    tried_at: Instant,
+    /// The mails that may be under way at once when mail goes on.
+    first_window: usize,
+}
+
+impl Throttle {
+    /// The throttle after a refusal, which came while `under_way` mails were at the relay.
+    pub(super) fn after(earlier: Option<Self>, why: Refused, under_way: usize, now: Instant) -> Self {
+        let stopped_since = earlier.and_then(|earlier| earlier.stopped_since).or(Some(now));
+        Self { why, refused_at: now, stopped_since, tried_at: now, first_window: (under_way / 2).max(1) }
+    }
+
+    pub(super) fn is_outdated(&self, now: Instant) -> bool {
+        now - self.refused_at > FORGOTTEN_AFTER
+    }
+
+    /// Urgent mail waits only for a limit that the relay has named.
+    pub(super) fn binds(&self, mail: &Candidate) -> bool {
+        !mail.is_urgent() || self.why.is_senders_limit()
+    }
+
+    /// The end of the stop, or the time of the next probe.
+    pub(super) fn stops_until(&self, mail: &Candidate) -> Instant {
+        let Some(since) = self.stopped_since else { return self.refused_at + REST };
+        let longest = if mail.is_urgent() { BETWEEN_URGENT_PROBES } else { BETWEEN_BULK_PROBES };
+        self.tried_at + ((self.refused_at - since) / 2).clamp(REST, longest)
+    }
+
+    /// The most mails that may be under way.
+    pub(super) fn window(&self, now: Instant) -> usize {
+        let doublings = (now - (self.refused_at + REST)).div_duration_f64(DOUBLES_IN);
+        (self.first_window as f64 * doublings.exp2()) as usize
+    }
+
+    pub(super) fn probe_began(&mut self, now: Instant) {
+        self.tried_at = now;
+    }
+
+    /// Lets the next probe follow at once, because this one has shown nothing about the limit.
+    pub(super) fn probe_bounced(&mut self) {
+        self.tried_at = self.refused_at;
+    }
+
+    /// A mail that `began` before the stop says nothing about it.
+    pub(super) fn accepted(&mut self, began: Instant) {
+        self.stopped_since.take_if(|since| began > *since);
+    }
+}

@@ -1,0 +1,79 @@
+//! Judges what the relay and the spare suffer, beside the plain rule.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use postrider_actors::Outcome;
+
+use super::queue::Run;
+use super::relays::Transaction;
+use super::world::{Act, Fate, Kind, World};
+
+/// Probes at growing intervals are so many in a fault of 15 minutes, the longest.
+const PROBES: usize = 20;
+/// Waits that begin at an hour and double give so many tries in a day.
+const LATE_TRIES: u32 = 9;
+/// A mail that is accepted so soon after a refusal was under way before it.
+const UNDER_WAY: Duration = Duration::from_millis(200);
+
+impl World {
+    /// The promise to the relays that Postrider has broken, and the details.
+    pub(super) fn burden(&self, ours: &Run, plain: &Run) -> Option<(&'static str, String)> {
+        for index in 0..self.mails.len() {
+            if let Some(promise) = ours.seen[index].abuse.or_else(|| self.burden_of_mail(index, ours)) {
+                return Some((promise, format!("{:?}\n{:?}", self.mails[index], ours.attempts[index])));
+            }
+        }
+        // The plain rule gives a mail up at a 5xx. If Postrider doubts that 5xx, `burden_of_mail` bounds the tries.
+        let is_compared =
+            |one: &&Transaction| !matches!(plain.attempts[one.mail].last().unwrap().outcome, Outcome::Failed { .. });
+        let tries = |log: &Vec<Transaction>| log.iter().filter(is_compared).count();
+        let (most, of_plain) =
+            (ours.logs.iter().map(tries).max().unwrap(), plain.logs.iter().map(tries).sum::<usize>());
+        (most > 2 * of_plain + PROBES).then(|| ("a relay gets too many tries", format!("{most} against {of_plain}")))
+    }
+
+    fn burden_of_mail(&self, index: usize, ours: &Run) -> Option<&'static str> {
+        let (mail, bounces) = (self.mails[index], ours.seen[index].bounces);
+        let tries = |relay: usize| ours.logs[relay].iter().filter(move |one| one.mail == index);
+        let counted =
+            ours.attempts[index].iter().filter(|tried| !matches!(tried.outcome, Outcome::Deferred { .. })).count();
+        let first = &self.relays[0];
+        let is_sound = first.faults.is_empty() && first.rate.is_none() && first.greets_after.is_zero();
+        let was_refused = mail.fate != Fate::Welcome && tries(0).next().is_some();
+        match mail.fate {
+            _ if mail.kind != Kind::Newsletter && tries(0).count() > 2 * (counted + 1) => {
+                Some("a mail is offered more often than its backoff allows")
+            }
+            Fate::Unwanted(_, reply) if reply.contains("5.1.1") && bounces > 1 => Some("a hard bounce is tried again"),
+            _ if !is_sound || self.seemed_to_refuse_all(&ours.logs[0]) => None,
+            _ if was_refused && self.relays.len() > 1 && tries(1).next().is_some() => {
+                Some("the spare gets mail that a working relay has refused")
+            }
+            Fate::Unwanted(_, reply) if reply.starts_with('5') => {
+                let has_newsletter =
+                    self.mails.iter().any(|other| other.kind == Kind::Newsletter && other.fate == mail.fate);
+                let is_doubted = has_newsletter && mail.kind != Kind::Newsletter;
+                (!is_doubted && bounces > if has_newsletter { LATE_TRIES } else { 1 })
+                    .then_some("unwanted mail is offered too often")
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether a relay ever refused three calls or 16 mails in a row, without naming the mailbox. A 5xx of bulk mail shows nothing.
+    fn seemed_to_refuse_all(&self, log: &[Transaction]) -> bool {
+        let mut in_a_row = Vec::<&Transaction>::new();
+        log.iter().any(|one| {
+            match one.act {
+                Act::Refuse(reply) if reply.contains(".1.") => {}
+                Act::Refuse(reply) if reply.starts_with('5') && self.mails[one.mail].kind == Kind::Newsletter => {}
+                Act::Refuse(_) => in_a_row.push(one),
+                _ => in_a_row.retain(|refused| one.at - refused.at < UNDER_WAY),
+            }
+            let calls: BTreeSet<_> = in_a_row.iter().map(|refused| self.call_of(refused.mail)).collect();
+            calls.len() >= 3
+                || in_a_row.iter().filter(|one| self.mails[one.mail].kind == Kind::Newsletter).count() >= 16
+        })
+    }
+}
