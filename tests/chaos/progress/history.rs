@@ -22,6 +22,9 @@ pub struct History {
     pub aged: u64,
     /// The verdict of the host that logs in.
     pub host: Verdict,
+    /// The times when a timer and a trivial statement were slow. They do not overlap.
+    pub stalls: Vec<Range<Duration>>,
+    pub duration: Duration,
 }
 
 /// The service that a receiver can expect.

@@ -12,6 +12,7 @@ mod replicas;
 mod report;
 mod rules;
 mod rules_tests;
+mod stalls;
 mod world;
 
 use std::sync::Mutex;
@@ -31,15 +32,16 @@ const STAGGER: Duration = Duration::from_secs(2);
 /// `make progress` sets the variables.
 #[test]
 fn real_channels_lose_nothing_stall_nowhere_and_report_no_false_success() {
-    let number = |name| std::env::var(name).ok().filter(|text| !text.is_empty()).map(|text| text.parse().unwrap());
-    let (seeds, timing) = match (number("POSTRIDER_PROGRESS_SEED"), number("POSTRIDER_PROGRESS_SEEDS")) {
-        (Some(seed), _) => (vec![seed], Timing::STRICT),
-        (None, Some(count)) => ((1..=count).collect(), Timing::STRICT),
+    let variable = |name| std::env::var(name).ok().filter(|text| !text.is_empty());
+    let number = |text: &str| text.parse::<u64>().unwrap();
+    let (seeds, timing) = match (variable("POSTRIDER_PROGRESS_SEED"), variable("POSTRIDER_PROGRESS_SEEDS")) {
+        (Some(seeds), _) => (seeds.split(',').map(number).collect(), Timing::STRICT),
+        (None, Some(count)) => ((1..=number(&count)).collect(), Timing::STRICT),
         (None, None) => (FIXED_SEEDS.to_vec(), support::sized(Timing::SMALL, Timing::GENEROUS)),
     };
     let report = run_all(&seeds, timing);
     println!("{report}");
-    assert!(report.is_clean(), "a rule was broken; repeat a seed with `make progress SEED=n`");
+    report.verdict().unwrap_or_else(|reason| panic!("{reason}"));
 }
 
 #[test]

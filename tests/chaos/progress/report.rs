@@ -1,12 +1,12 @@
 //! Sums up the runs of many seeds.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt::{self, Display};
 use std::time::Duration;
 
 use super::history::History;
 use super::plan::Plan;
-use super::rules::{judge, longest_wait};
+use super::rules::{Rule, judge, longest_wait};
 use support::logins::Verdict;
 
 #[derive(Default)]
@@ -22,7 +22,15 @@ pub struct Report {
     host: Verdict,
     /// With its seed.
     longest_wait: (Duration, u64),
-    violations: Vec<(u64, String)>,
+    /// The sums over all seeds.
+    stalled: Duration,
+    duration: Duration,
+    longest_stall: Duration,
+    findings: Vec<(u64, String)>,
+    /// The seeds with a violation.
+    failed: BTreeSet<u64>,
+    /// The seeds whose only finding is lateness that stalls explain.
+    unjudged: BTreeSet<u64>,
 }
 
 impl Report {
@@ -33,7 +41,10 @@ impl Report {
     /// `history` is `None` if the run panicked.
     pub fn add(&mut self, plan: &Plan, history: Option<History>) {
         self.seeds += 1;
-        let Some(history) = history else { return self.violations.push((plan.seed, "the run panicked".into())) };
+        let Some(history) = history else {
+            self.failed.insert(plan.seed);
+            return self.findings.push((plan.seed, "the run panicked".into()));
+        };
         plan.features().into_iter().for_each(|feature| *self.features.entry(feature).or_default() += 1);
         for message in &history.messages {
             let channel = plan.receivers.get(message.receiver).map_or("announcement", |one| one.kind.channel());
@@ -43,10 +54,15 @@ impl Report {
         self.repeats += history.receipts.len() - ids.len();
         self.aged += history.aged;
         self.longest_wait = self.longest_wait.max((longest_wait(&history), plan.seed));
+        self.duration += history.duration;
+        for stall in history.stalls.iter().map(|stall| stall.end - stall.start) {
+            self.stalled += stall;
+            self.longest_stall = self.longest_stall.max(stall);
+        }
 
         self.host.add(&history.host);
         for (rule, all) in &history.host.violations {
-            self.violations.push((plan.seed, format!("{rule:?} x {}; first: {}", all.len(), all[0])));
+            self.findings.push((plan.seed, format!("{rule:?} x {}; first: {}", all.len(), all[0])));
         }
 
         let mut alike = BTreeMap::new();
@@ -58,33 +74,49 @@ impl Report {
                 Some(one) => format!("\n    receiver {index}: {one:?}"),
                 None => format!("\n    the newsletter: {:?}", plan.relay),
             });
-            self.violations
-                .push((plan.seed, format!("{rule:?} x {count}; first: {first}{}", place.unwrap_or_default())));
+            self.findings.push((plan.seed, format!("{rule:?} x {count}; first: {first}{}", place.unwrap_or_default())));
         }
         if !alike.is_empty() || !history.host.is_clean() {
-            self.violations.push((plan.seed, format!("script: {:?}\n    replicas: {:?}", plan.acts, plan.replicas)));
+            self.findings.push((plan.seed, format!("script: {:?}\n    replicas: {:?}", plan.acts, plan.replicas)));
         }
-        self.violations.sort_by_key(|(seed, _)| *seed);
+        if !history.host.is_clean() || alike.keys().any(|(_, rule)| *rule != Rule::TooBusyToJudge) {
+            self.failed.insert(plan.seed);
+        } else if !alike.is_empty() {
+            self.unjudged.insert(plan.seed);
+        }
+        self.findings.sort_by_key(|(seed, _)| *seed);
     }
 
-    pub fn is_clean(&self) -> bool {
-        self.violations.is_empty()
+    /// A run passes only if every seed was judged and is clean.
+    pub fn verdict(&self) -> Result<(), String> {
+        let reason = match (self.failed.is_empty(), self.unjudged.is_empty()) {
+            (true, true) => return Ok(()),
+            (true, false) => "the machine was too busy to judge",
+            (false, _) => "a rule was broken",
+        };
+        let seeds: Vec<_> = self.failed.union(&self.unjudged).map(u64::to_string).collect();
+        Err(format!("{reason}; repeat with `make progress SEED={}`", seeds.join(",")))
     }
 }
 
 impl Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (seed, violation) in &self.violations {
-            writeln!(f, "seed {seed}: {violation}")?;
+        for (seed, finding) in &self.findings {
+            writeln!(f, "seed {seed}: {finding}")?;
         }
-        let failed: HashSet<_> = self.violations.iter().map(|(seed, _)| seed).collect();
+        let (failed, unjudged) = (self.failed.len(), self.unjudged.len());
         let (wait, seed) = self.longest_wait;
-        writeln!(f, "seeds         {}, {} with a violation", self.seeds, failed.len())?;
+        writeln!(f, "seeds         {}, {failed} with a violation, {unjudged} too busy to judge", self.seeds)?;
         writeln!(f, "features      {:?}", self.features)?;
         writeln!(f, "messages      {:?}", self.messages)?;
         writeln!(f, "repeats       {}", self.repeats)?;
         writeln!(f, "aged in holds {}", self.aged)?;
         writeln!(f, "longest wait  {wait:.1?} in seed {seed}, of at most {:.1?}", self.bound)?;
+        writeln!(
+            f,
+            "stalls        {:.1?} of {:.1?}, the longest {:.1?}",
+            self.stalled, self.duration, self.longest_stall
+        )?;
         write!(f, "{:14}", self.host)
     }
 }

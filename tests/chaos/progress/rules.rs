@@ -1,6 +1,7 @@
 //! Judges a history.
 
 use std::collections::HashSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use super::history::{History, Message, Receipt, Service};
@@ -11,6 +12,8 @@ pub enum Rule {
     Lost,
     /// A due message waited for a healthy receiver that was not held, for longer than the bound.
     Late,
+    /// A message was late, but within the bound without the machine's stalls. This is neither a violation nor a pass.
+    TooBusyToJudge,
     /// A delivery is shown as delivered, but its receiver did not accept it.
     FalselyDelivered,
     /// A message overtook an earlier one of its key, or the newest one did not arrive last.
@@ -37,7 +40,8 @@ pub fn judge(history: &History, bound: Duration) -> Vec<Violation> {
     for (index, service) in history.receivers.iter().enumerate() {
         let seen = Seen::at(history, index);
         let of_rows = seen.wrong_rows(history, index);
-        let all = [seen.lost(service), seen.late(service, bound), seen.out_of_order(service), seen.wrong(), of_rows];
+        let late = seen.late(service, &history.stalls, bound);
+        let all = [seen.lost(service), late, seen.out_of_order(service), seen.wrong(), of_rows];
         found.extend(all.into_iter().flatten().map(|(rule, details)| Violation {
             rule,
             receiver: Some(index),
@@ -101,15 +105,22 @@ impl<'a> Seen<'a> {
             ideal = ideal.max(healthy_time(service, message.commit.end)) + service.each;
             let until = first.map(|place| self.receipts[place].at).or(service.removed_at)?;
             let copies: u32 = service.copies.iter().filter(|(at, _)| *at < until).map(|(_, copies)| copies).sum();
-            Some((message, healthy_time(service, until).saturating_sub(ideal + service.each * copies)))
+            let expected = ideal + service.each * copies;
+            Some((message, healthy_time(service, until).saturating_sub(expected)))
         });
         waits.collect()
     }
 
-    fn late(&self, service: &Service, bound: Duration) -> Findings {
-        let late = self.waits(service).into_iter().filter(|(_, wait)| *wait > bound);
-        late.map(|(one, wait)| (Rule::Late, format!("committed at {:.1?}, waited {wait:.1?}", one.commit.end)))
-            .collect()
+    /// Compares a late message with a second ideal queue, which also stands still during the machine's stalls.
+    fn late(&self, service: &Service, stalls: &[Range<Duration>], bound: Duration) -> Findings {
+        let stalled = Service { excused: [&service.excused, stalls].concat(), ..service.clone() };
+        let waits = self.waits(service).into_iter().zip(self.waits(&stalled));
+        let late = waits.filter(|((_, wait), _)| *wait > bound).map(|((message, wait), (_, unexplained))| {
+            let rule = if unexplained > bound { Rule::Late } else { Rule::TooBusyToJudge };
+            let at = message.commit.end;
+            (rule, format!("committed at {at:.1?}, waited {wait:.1?}, or {unexplained:.1?} without stalls"))
+        });
+        late.collect()
     }
 
     /// Hosts cannot tell the order of commits that overlap, so either order is right for those.

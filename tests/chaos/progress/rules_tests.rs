@@ -5,6 +5,8 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::history::{History, Message, Receipt, Row, Service};
+use super::plan::Plan;
+use super::report::Report;
 use super::rules::{Rule, judge};
 
 fn at(seconds: u64) -> Duration {
@@ -41,6 +43,37 @@ fn excused_time_does_not_count_and_overlapping_excuses_count_once() {
         history.receivers[0].excused = vec![at(10)..at(22), at(2)..at(15), at(11)..at(12), at(40)..at(50)];
         assert_eq!(broken(&history), expected);
     }
+}
+
+#[test]
+fn a_stall_explains_only_the_unexcused_part_of_a_wait_that_it_covers() {
+    let with_stall = |stall| {
+        let mut history = delivered(&[(10, 20)]);
+        history.receivers[0].excused.push(at(17)..at(20));
+        history.stalls.push(stall);
+        broken(&history)
+    };
+    assert_eq!(with_stall(at(11)..at(13)), [Rule::TooBusyToJudge]);
+    for stall in [at(11)..at(12), at(0)..at(10), at(17)..at(20), at(20)..at(30)] {
+        assert_eq!(with_stall(stall), [Rule::Late]);
+    }
+}
+
+#[test]
+fn a_busy_machine_passes_no_late_message_and_hides_no_loss_or_disorder() {
+    let verdict = |mut history: History| {
+        history.stalls.push(at(0)..at(60));
+        let mut report = Report::new(at(5));
+        report.add(&Plan::new(1), Some(history));
+        report.verdict()
+    };
+    assert_eq!(verdict(delivered(&[(1, 2)])), Ok(()));
+    assert!(verdict(delivered(&[(1, 20)])).unwrap_err().contains("too busy to judge"));
+    assert!(verdict(delivered(&[(1, 30), (2, 20)])).unwrap_err().contains("a rule was broken"));
+    let mut lost = delivered(&[(1, 20), (2, 30)]);
+    lost.receipts.pop();
+    lost.rows.pop();
+    assert!(verdict(lost).unwrap_err().contains("a rule was broken"));
 }
 
 #[test]

@@ -16,7 +16,7 @@ use postrider::local::https::Server;
 use postrider::local::mailbox::Mailbox;
 use postrider::receivers::add;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{AssertSqlSafe, PgConnection, PgPool};
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
 use tokio::net::UdpSocket;
 use tokio::task::{JoinSet, LocalSet};
 use uuid::Uuid;
@@ -25,7 +25,7 @@ use super::history::{History, Row, Service};
 use super::plan::{Kind, Plan, Receiver};
 use super::receivers::{self, Log};
 use super::replicas::{BACKOFF, Shared, Timing, loopback};
-use super::{hosts, logins, operator};
+use super::{hosts, logins, operator, stalls};
 use support::TestDatabase;
 use support::dice::Dice;
 use support::limited::Limited;
@@ -104,10 +104,12 @@ async fn run_as(pool: PgPool, superuser: PgConnectOptions, plan: Plan, timing: T
     let mail = services[plan.of_kind(Kind::Mailbox)[0]].clone();
     services.extend(plan.readers().map(|_| Service { each: mail.each * 2, ..mail }));
     let history = RefCell::new(History { receivers: services, ..History::default() });
+    let for_probes = PgConnection::connect_with(&superuser).await.unwrap();
     let world = Rc::new(World { plan, timing, pool, superuser, receivers, people, replicas, log, history });
     tokio::select! {
         history = play(&world) => history,
         () = receivers::watch(&mailbox, &world.log) => unreachable!(),
+        () = stalls::watch(&world, for_probes) => unreachable!(),
     }
 }
 
@@ -185,13 +187,15 @@ async fn play(world: &Rc<World>) -> History {
         replica.shut_down().await;
     }
     world.pool.close().await;
-    History { rows, receipts: world.log.receipts.lock().unwrap().clone(), ..world.history.take() }
+    let receipts = world.log.receipts.lock().unwrap().clone();
+    History { rows, receipts, duration: world.log.now(), ..world.history.take() }
 }
 
-/// Waits until nothing is pending, or until the queue has stood still for longer than anything excuses.
+/// Waits until nothing is pending, or until the queue has stood still for longer than anything excuses. With the
+/// strict bound, a message that a busy machine delays would count as lost.
 async fn drain(world: &World) {
     let (mut least, mut since) = (i64::MAX, world.log.now());
-    while least > 0 && world.log.now() < since + world.timing.lease + world.timing.bound {
+    while least > 0 && world.log.now() < since + world.timing.lease + Timing::GENEROUS.bound {
         let count = sqlx::query_scalar("select count(*) from postrider.deliveries where status = 'pending'");
         let pending: i64 = count.fetch_one(&world.pool).await.unwrap();
         if pending < least {
