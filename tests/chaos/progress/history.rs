@@ -32,6 +32,8 @@ pub struct History {
 pub struct Service {
     /// The time that one message may take, with the receiver's answer and its rate.
     pub each: Duration,
+    /// A further wait that any message may have. It does not add up over messages.
+    pub allowance: Duration,
     /// The times when it is held or unwell, or waits for the deadline of an aborted attempt.
     pub excused: Vec<Range<Duration>>,
     /// The time of each replay, and the number of copies that later messages wait for.

@@ -105,7 +105,7 @@ impl<'a> Seen<'a> {
             ideal = ideal.max(healthy_time(service, message.commit.end)) + service.each;
             let until = first.map(|place| self.receipts[place].at).or(service.removed_at)?;
             let copies: u32 = service.copies.iter().filter(|(at, _)| *at < until).map(|(_, copies)| copies).sum();
-            let expected = ideal + service.each * copies;
+            let expected = ideal + service.each * copies + service.allowance;
             Some((message, healthy_time(service, until).saturating_sub(expected)))
         });
         waits.collect()

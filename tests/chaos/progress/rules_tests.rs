@@ -37,6 +37,13 @@ fn a_message_is_late_only_past_the_bound() {
 }
 
 #[test]
+fn an_allowance_does_not_add_up_over_messages() {
+    let mut history = delivered(&[(1, 9), (1, 10)]);
+    history.receivers[0].allowance = at(3);
+    assert_eq!(broken(&history), [Rule::Late]);
+}
+
+#[test]
 fn excused_time_does_not_count_and_overlapping_excuses_count_once() {
     for (arrival, expected) in [(26, vec![]), (27, vec![Rule::Late])] {
         let mut history = delivered(&[(1, arrival)]);

@@ -32,6 +32,8 @@ use support::limited::Limited;
 
 /// How often replicas learn of each other.
 const HEARTBEAT: Duration = Duration::from_secs(3);
+/// Urgent mail may take this much longer at a relay that is at its limit (guarantee 10).
+const AT_A_LIMIT: Duration = Duration::from_secs(5);
 
 pub type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -102,7 +104,7 @@ async fn run_as(pool: PgPool, superuser: PgConnectOptions, plan: Plan, timing: T
     let mut services: Vec<_> = plan.receivers.iter().map(|planned| service(&plan, planned, timing)).collect();
     // The newsletter gives way to the other mail, which takes less than half of what the relay allows.
     let mail = services[plan.of_kind(Kind::Mailbox)[0]].clone();
-    services.extend(plan.readers().map(|_| Service { each: mail.each * 2, ..mail }));
+    services.extend(plan.readers().map(|_| Service { each: mail.each * 2, allowance: Duration::ZERO, ..mail }));
     let history = RefCell::new(History { receivers: services, ..History::default() });
     let for_probes = PgConnection::connect_with(&superuser).await.unwrap();
     let world = Rc::new(World { plan, timing, pool, superuser, receivers, people, replicas, log, history });
@@ -121,7 +123,8 @@ fn service(plan: &Plan, planned: &Receiver, timing: Timing) -> Service {
     // A replica that starts first and has no relay claims mail until it learns of the other one, and defers it.
     let deferred = (planned.kind == Kind::Mailbox && plan.replicas[0].no_relay).then_some(Duration::ZERO..HEARTBEAT);
     let excused = trouble.chain(deferred).collect();
-    Service { each: spacing.max(planned.answers_after) + timing.each, excused, ..Service::default() }
+    let allowance = if planned.kind == Kind::Mailbox && plan.readers().is_some() { AT_A_LIMIT } else { Duration::ZERO };
+    Service { each: spacing.max(planned.answers_after) + timing.each, allowance, excused, ..Service::default() }
 }
 
 async fn register(connection: &mut PgConnection, ca: &Ca, log: &Arc<Log>, index: usize, plan: &Receiver) -> Registered {
