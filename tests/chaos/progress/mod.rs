@@ -62,8 +62,10 @@ fn run_all(seeds: &[u64], timing: Timing) -> Report {
             report.lock().unwrap().add(&Plan::new(seed), history.ok());
         }
     };
+    // With more seeds at once, the run itself would keep the machine busy.
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
-        for worker in (0..AT_ONCE).take(seeds.len()) {
+        for worker in (0..AT_ONCE).take(seeds.len().min(cores + 1)) {
             scope.spawn(move || {
                 std::thread::sleep(STAGGER * worker);
                 work();
