@@ -176,7 +176,7 @@ endif
 ## ONLY=locks,standby leaves out all others.
 chaos: prerequisites
 	POSTRIDER_CHAOS_LONG="$(LONG)" POSTRIDER_CHAOS_SEED="$(SEED)" POSTRIDER_CHAOS_ONLY="$(ONLY)" \
-		$(CARGO) test $(CARGO_FLAGS) --test chaos -- \
+		$(CARGO) test $(CARGO_FLAGS) --workspace --test chaos -- \
 		--exact nothing_is_lost_unexplained_or_out_of_order_whatever_breaks --nocapture
 
 .PHONY: failovers patroni
@@ -188,11 +188,11 @@ failovers: prerequisites patroni
 patroni: peers
 	@scripts/install-patroni.sh
 
-## Test under faults: Check that the real channels make progress. SEEDS=100 takes four minutes on an idle machine. SEED=17
-## repeats one.
+## Test under faults: Check that the real channels make progress. SEEDS=100 takes some eight minutes on two cores.
+## SEED=17,36 repeats those seeds.
 progress: prerequisites
 	POSTRIDER_PROGRESS_SEEDS="$(or $(SEEDS),100)" POSTRIDER_PROGRESS_SEED="$(SEED)" \
-		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test chaos -- progress::real_channels --nocapture
+		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test chaos -- progress::real_channels --nocapture
 
 ## Test an upgrade: Upgrade each release's database while a host logs in, and print the longest login. ROWS=5000000 needs 5
 ## GB in /var/tmp.
