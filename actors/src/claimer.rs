@@ -70,8 +70,6 @@ pub(crate) struct ClaimerState<E: Send + Sync + 'static> {
     all_again_at: Instant,
     stepping: bool,
     draining: bool,
-    /// An actor has died, and the process may follow. So no outcome waits for others until the next recording.
-    hurries: bool,
     _news: Task,
     _poll: Option<Timer>,
     _retry: Option<Timer>,
@@ -132,7 +130,6 @@ impl<Q: Queue> Actor for Claimer<Q> {
             all_again_at: Instant::now(),
             stepping: false,
             draining: false,
-            hurries: self.calls.ledger.unrecorded() > 0,
             _news: news,
             _poll: None,
             _retry: None,
@@ -162,7 +159,6 @@ impl<Q: Queue> Actor for Claimer<Q> {
             ClaimerMsg::SenderGone { sender, actor } => {
                 if state.sender(sender, actor).is_some() {
                     state.senders.remove(&sender);
-                    state.hurries = true;
                     state.step_soon();
                 }
             }
@@ -244,8 +240,7 @@ impl<Q: Queue> Claimer<Q> {
 
     /// Returns how long the outcomes may still wait for others. `None` if they must be recorded now.
     fn gather(&self, state: &mut ClaimerState<Q::Effect>) -> Option<Duration> {
-        state.hurries &= self.calls.ledger.unrecorded() > 0;
-        if state.draining || state.hurries || state.recording.lasts() {
+        if state.draining || state.recording.lasts() {
             return None;
         }
         let mut has_freed = false;

@@ -123,8 +123,11 @@ pub fn end_waits_before(running: &RunningAttempt, expires: Instant) {
     let _ = running.0.expires.set(expires);
 }
 
+/// The end of a delivery's life that is too short for a wait, a poll and an attempt.
+pub const LAST_SECONDS: Duration = Duration::from_secs(2);
+
 /// A wait takes at most half of the time that is `left`. In the last two seconds it stays, so that the delivery fails with
 /// its own error.
 pub fn in_time(wait: Duration, left: Duration) -> Duration {
-    if left > Duration::from_secs(2) { wait.min(left / 2) } else { wait }
+    if left > LAST_SECONDS { wait.min(left / 2) } else { wait }
 }

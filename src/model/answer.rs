@@ -15,10 +15,10 @@ pub(crate) enum Answer {
     Refused,
     /// The receiver works and said no, perhaps only to this message.
     Declined,
-    /// The receiver had no capacity for any message.
-    Overloaded,
-    /// The receiver could not be found or trusted, or did not trust this sender.
-    Down,
+    /// The receiver got the request and did not finish it. It may be overloaded, or only this message takes it too long.
+    Strained,
+    /// The receiver could not be reached, or asked for less. Any other message would have met the same.
+    Unavailable,
     /// The attempt failed, and only its channel knows whose fault that was.
     Unclear,
     /// The attempt says nothing about the receiver. It was never asked, or the fault is this process's own.
@@ -26,16 +26,17 @@ pub(crate) enum Answer {
 }
 
 impl Answer {
-    pub(crate) fn of(verdict: &Verdict) -> Self {
+    /// `was_sent`: the last request of the attempt is known to have gone out.
+    pub(crate) fn of(verdict: &Verdict, was_sent: bool) -> Self {
         match *verdict {
             Verdict::Succeeded => Self::Accepted,
-            Verdict::Retry { reason, .. } => Self::of_outcome(&Outcome::retry(reason)),
-            Verdict::Failed { reason } => Self::of_outcome(&Outcome::failed(reason)),
+            Verdict::Retry { reason, .. } => Self::of_outcome(&Outcome::retry(reason), was_sent),
+            Verdict::Failed { reason } => Self::of_outcome(&Outcome::failed(reason), was_sent),
             Verdict::Defer { .. } | Verdict::Cancelled { .. } => Self::NotAsked,
         }
     }
 
-    pub(crate) fn of_outcome(outcome: &Outcome) -> Self {
+    pub(crate) fn of_outcome(outcome: &Outcome, was_sent: bool) -> Self {
         match *outcome {
             Outcome::Succeeded => Self::Accepted,
             Outcome::Deferred { .. } | Outcome::Cancelled { .. } => Self::NotAsked,
@@ -43,13 +44,19 @@ impl Answer {
             Outcome::Failed { .. } => Self::Refused,
             Outcome::Retry { reason: Reason::Code(code), .. } => match code.get() {
                 0 => Self::Unclear, // a kind that a channel declares
-                429 | 502..=504 => Self::Overloaded,
+                429 | 503 => Self::Unavailable,
+                502 | 504 => Self::Strained,
                 _ => Self::Declined,
             },
             Outcome::Retry { reason, .. } => match reason {
-                Reason::Protocol => Self::Declined,
-                Reason::Timeout | Reason::Connection => Self::Overloaded,
-                Reason::Dns | Reason::Tls | Reason::AuthenticationFailed | Reason::InvalidKey => Self::Down,
+                Reason::Protocol | Reason::AuthenticationFailed | Reason::InvalidKey => Self::Declined,
+                Reason::Dns | Reason::Connection | Reason::Tls | Reason::Timeout => {
+                    if was_sent {
+                        Self::Strained
+                    } else {
+                        Self::Unavailable
+                    }
+                }
                 _ => Self::Unclear,
             },
         }
@@ -58,11 +65,6 @@ impl Answer {
     /// Whether the receiver has dealt with the message, one way or the other.
     pub(crate) const fn is_final(self) -> bool {
         matches!(self, Self::Accepted | Self::Refused)
-    }
-
-    /// Whether any other message would have met the same.
-    pub(crate) const fn is_about_all(self) -> bool {
-        matches!(self, Self::Overloaded | Self::Down)
     }
 }
 

@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
 use super::connect::is_tls;
+use super::last_code::note_sent;
 use super::metered::{Allowance, Metered, OverLimit};
 use super::reply::MAX_BODY_BYTES;
 
@@ -84,6 +85,7 @@ impl Link {
     ///
     /// All heads and the body together may have at most [`MAX_HEAD_BYTES`] + [`MAX_BODY_BYTES`].
     pub(super) async fn exchange(mut self, request: Request<Full<Bytes>>) -> Result<Answer, NoAnswer> {
+        note_sent(true);
         self.allowance.begin_answer(MAX_HEAD_BYTES + MAX_BODY_BYTES);
         let (result, stands) = {
             let mut response = std::pin::pin!(self.sender.try_send_request(request));
@@ -99,7 +101,10 @@ impl Link {
                 Ok(Answer { response, link: stands.then_some(self) })
             }
             Err(mut error) => Err(match error.take_message() {
-                Some(request) => NoAnswer::Unsent(Box::new(request)),
+                Some(request) => {
+                    note_sent(false);
+                    NoAnswer::Unsent(Box::new(request))
+                }
                 None => NoAnswer::Failed(reason_of(&error.into_error())),
             }),
         }

@@ -177,6 +177,7 @@ impl HttpsClient {
         headers: HeaderMap,
         body: Bytes,
     ) -> Result<Reply, Reason> {
+        super::last_code::note_sent(false);
         let start = Instant::now();
         let deadline = start + self.total_timeout;
         let request = request(method, destination, headers, body)?;

@@ -1,4 +1,5 @@
-//! Remembers the code of the last answer in an attempt, or the cause of its TLS error, for the delivery's history.
+//! Remembers the code of the last answer in an attempt, or the cause of its TLS error, for the delivery's history. Also remembers
+//! whether the last request went out.
 //!
 //! The outcome of a success has no place for a code. The HTTPS and SMTP clients note it here, so every channel that uses
 //! them keeps its codes without any code of its own.
@@ -9,26 +10,39 @@ use postrider_actors::ReplyCode;
 
 use crate::model::cause::Cause;
 
+/// The facts about an attempt's last request.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct LastRequest {
+    pub(crate) code: Option<ReplyCode>,
+    pub(crate) cause: Option<Cause>,
+    /// It had a connection, so a failure may be about its message.
+    pub(crate) was_sent: bool,
+}
+
 tokio::task_local! {
-    static LAST: Cell<(Option<ReplyCode>, Option<Cause>)>;
+    static LAST: Cell<LastRequest>;
 }
 
 /// Notes how a request ended; `None` if it got no answer. Does nothing outside [`with_last_code`].
 pub(crate) fn note_code(code: Option<ReplyCode>) {
-    let _ = LAST.try_with(|last| last.set((code, last.get().1)));
+    let _ = LAST.try_with(|last| last.set(LastRequest { code, ..last.get() }));
 }
 
 /// Notes why the attempt failed; `None` if the cause has no name.
-pub(crate) fn note_cause(fault: Option<Cause>) {
-    let _ = LAST.try_with(|last| last.set((last.get().0, fault)));
+pub(crate) fn note_cause(cause: Option<Cause>) {
+    let _ = LAST.try_with(|last| last.set(LastRequest { cause, ..last.get() }));
+}
+
+pub(super) fn note_sent(was_sent: bool) {
+    let _ = LAST.try_with(|last| last.set(LastRequest { was_sent, ..last.get() }));
 }
 
 /// The fault that this attempt noted last.
 pub(crate) fn last_cause() -> Option<Cause> {
-    LAST.try_with(|last| last.get().1).ok().flatten()
+    LAST.try_with(|last| last.get().cause).ok().flatten()
 }
 
-/// Runs an attempt. Also returns the code of the answer to its last request, and the last cause of a failure.
-pub(crate) async fn with_last_code<T>(attempt: impl Future<Output = T>) -> (T, (Option<ReplyCode>, Option<Cause>)) {
+/// Runs an attempt, and also returns what it has noted.
+pub(crate) async fn with_last_code<T>(attempt: impl Future<Output = T>) -> (T, LastRequest) {
     LAST.scope(Cell::default(), async { (attempt.await, LAST.with(Cell::get)) }).await
 }

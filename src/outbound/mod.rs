@@ -44,7 +44,7 @@ pub(crate) use dns::Names;
 pub use exchange::{MAX_HEAD_BYTES, MAX_HEADERS};
 pub use https::{HttpsClient, HttpsConfig, HttpsSetupError};
 pub use judge::{classify, judge};
-pub(crate) use last_code::{last_cause, note_cause, note_code, with_last_code};
+pub(crate) use last_code::{LastRequest, last_cause, note_cause, note_code, with_last_code};
 pub use private_networks::NotPrivate;
 pub use reply::{MAX_BODY_BYTES, Reply, ReplyBody};
 pub use resolver::MAX_ADDRESSES_TRIED;

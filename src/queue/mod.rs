@@ -346,7 +346,7 @@ impl Queue for PgQueue {
             tracing::debug!(%error, %channel, "cannot tell hosts that they need not notify");
         }
         let claiming = Claiming { queue: self, channel, state, lease, search, server, mark: Mark::default() };
-        let leases = self.meters.time(Call::Claim, retry_on_deadlock(|| claiming.once(slots))).await?;
+        let leases = self.meters.time(Call::Claim, retry_on_deadlock(|| claiming.claim_and_confirm(slots))).await?;
         self.meters.of(channel).claimed(leases.len());
         Ok(leases)
     }

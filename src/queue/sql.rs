@@ -37,14 +37,6 @@ macro_rules! was_asked_to_wait {
 }
 pub(super) use was_asked_to_wait;
 
-/// Whether the deliveries or the retries of a lane `l` are paused, because its receiver fails every attempt.
-macro_rules! is_failing {
-    () => {
-        "(postrider.lane_state(l) = 'paused' or l.next_retry_at is not null)"
-    };
-}
-pub(super) use is_failing;
-
 /// One row with the facts about the channel `$1` that each claim needs. The order chooses the index.
 macro_rules! channel_facts {
     () => {

@@ -4,5 +4,4 @@ create or replace function postrider.lane_state(lane postrider.delivery_lanes) r
 return case when lane.stands and lane.failures >= 32 then 'paused'
             when lane.stands then 'stopped'
             when lane.resumed_at > statement_timestamp() - interval '20 s' then 'starting'
-            when lane.next_retry_at is not null then 'retries_paused'
             else 'free' end;

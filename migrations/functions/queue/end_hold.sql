@@ -8,7 +8,7 @@ begin
     values (old.channel, old.owner, true, case when not old.is_probed then statement_timestamp() end,
             case when old.kind = 'operator' then statement_timestamp() end)
         on conflict (channel, owner) do update
-       set stands = true, failures = 0, probes = 0, next_retry_at = null,
+       set stands = true, failures = 0, probes = 0,
            -- The next probe can be an hour away. A pause that the receiver asked for stays.
            turn_at = case when l.failures > 0 then least(l.turn_at, statement_timestamp()) else l.turn_at end,
            released_at = greatest(l.released_at, excluded.released_at),

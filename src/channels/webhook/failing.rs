@@ -40,7 +40,7 @@ impl Failures {
     ) -> Option<Effect> {
         let id = target.credentials.id;
         let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
-        match Answer::of_outcome(outcome) {
+        match Answer::of_outcome(outcome, true) {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
             Answer::Accepted if failing_for.is_some() => {
                 targets.forget(id);

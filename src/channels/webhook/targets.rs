@@ -1,8 +1,7 @@
 //! Gets the endpoints that attempts need. A message is never signed by a state that is older than itself, so one that follows a
 //! rotation has the new secret.
 //!
-//! The claim of a new message brings its endpoint along. For a backlog, one statement reads many endpoints, and they are kept for a
-//! second.
+//! One statement reads the endpoints of all attempts that wait, and they are kept for a second.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,39 +11,17 @@ use postrider_actors::{Lease, QueueError};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::EndpointId;
 use super::credentials::{Credentials, credential_columns};
-use super::{EndpointId, Webhook};
 use crate::queue::Reads;
 
 /// A change of an endpoint reaches attempts after this time at the latest.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
-/// Selects a [`Target`] as JSON, for the endpoints whose id meets the condition.
-macro_rules! targets {
-    ($condition:literal) => {
-        concat!(
-            "select pg_catalog.row_to_json(t)::text
-               from (select ", credential_columns!(), ", e.customer_url,
-                            pg_catalog.date_part('epoch', pg_catalog.statement_timestamp())::bigint as now,
-                            pg_catalog.date_part('epoch', pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for
-                       from postrider.webhook_endpoints e where e.id ", $condition, ") t"
-        )
-    };
-}
-
-/// A caller of `enqueue` may have chosen an owner that is no UUID. The order leaves a kept plan only the primary key.
-const WITH_CLAIMS: &str = concat!(
-    "case when d.status_since > pg_catalog.statement_timestamp() - interval '1 s'
-           and pg_catalog.translate(d.owner, '123456789abcdef', '000000000000000') = '00000000-0000-0000-0000-000000000000'
-          then (",
-    targets!(">= d.owner::uuid and e.id <= d.owner::uuid order by e.id"),
-    ") end"
-);
-
 /// The part of an endpoint that a send needs.
-#[derive(Debug, serde::Deserialize)]
+#[derive(Debug, sqlx::FromRow)]
 pub(crate) struct Target {
-    #[serde(flatten)]
+    #[sqlx(flatten)]
     pub(super) credentials: Credentials,
     /// The database's time, in seconds since 1970. Receivers refuse a message whose time is minutes off.
     pub(crate) now: i64,
@@ -77,16 +54,11 @@ struct Known {
 
 impl Targets {
     pub(crate) fn new(reads: Reads) -> Self {
-        reads.bring_with_claims(&Webhook::channel_name(), WITH_CLAIMS);
         Self { reads, known: Mutex::default(), reading: tokio::sync::Mutex::default() }
     }
 
     /// The endpoint of a delivery, or `None` if it was removed.
     pub(super) async fn of(&self, lease: &Lease) -> Result<Option<Arc<Target>>, QueueError> {
-        if let Some(target) = self.reads.take_brought(lease, KEPT_FOR).and_then(|text| serde_json::from_str(&text).ok())
-        {
-            return Ok(Some(Arc::new(target)));
-        }
         // An owner that is not a UUID gives the nil id, which no endpoint has.
         let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
         let target = match self.get(id, lease.age).await? {
@@ -144,8 +116,18 @@ impl Targets {
 }
 
 async fn read(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<Target>, sqlx::Error> {
-    let texts: Vec<String> = sqlx::query_scalar(targets!("= any ($1)")).bind(ids).fetch_all(connection).await?;
-    texts.iter().map(|text| serde_json::from_str(text).map_err(|error| sqlx::Error::Decode(error.into()))).collect()
+    sqlx::query_as(concat!(
+        "select ",
+        credential_columns!(),
+        ", e.customer_url,
+                pg_catalog.date_part('epoch', pg_catalog.statement_timestamp())::bigint as now,
+                pg_catalog.date_part('epoch', pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for
+           from postrider.webhook_endpoints e
+          where e.id = any ($1)"
+    ))
+    .bind(ids)
+    .fetch_all(connection)
+    .await
 }
 
 #[cfg(test)]

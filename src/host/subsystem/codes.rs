@@ -23,6 +23,6 @@ impl Transport<Effect> for KeepingCodes {
 }
 
 async fn keep_code(attempt: impl Future<Output = Attempted<Effect>>) -> Attempted<Effect> {
-    let (Attempted { outcome, effect }, (code, cause)) = with_last_code(attempt).await;
-    Attempted { outcome, effect: Effect::with_code(effect, code, cause) }
+    let (Attempted { outcome, effect }, last) = with_last_code(attempt).await;
+    Attempted { outcome, effect: Some(effect.unwrap_or_else(Effect::none).with_last_request(last)) }
 }

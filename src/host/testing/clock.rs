@@ -24,7 +24,7 @@ pub async fn let_pass(connection: &mut PgConnection, time: Duration) -> Result<(
         "update postrider.delivery_releases set held_until = held_until - $1",
         "update postrider.delivery_holds set held_since = held_since - $1",
         "update postrider.delivery_lanes
-            set turn_at = turn_at - $1, resumed_at = resumed_at - $1, tokens_at = tokens_at - $1, next_retry_at = next_retry_at - $1,
+            set turn_at = turn_at - $1, resumed_at = resumed_at - $1, tokens_at = tokens_at - $1,
                 released_at = released_at - $1, operator_released_at = operator_released_at - $1",
         "update postrider.channels
             set held_since = held_since - $1, released_at = released_at - $1, watched_until = watched_until - $1",

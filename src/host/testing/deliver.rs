@@ -147,7 +147,7 @@ fn attempt(
 /// How long until the next delivery is due, or the next owner may go on. `None` if nothing is pending.
 async fn next_due(pool: &PgPool, channels: &[&str]) -> Result<Option<Duration>, sqlx::Error> {
     let micros: Option<i64> = sqlx::query_scalar(
-        "select (extract(epoch from min(greatest(d.due_at, d.ready_at, l.turn_at, l.next_retry_at)) - pg_catalog.statement_timestamp())
+        "select (extract(epoch from min(greatest(d.due_at, d.ready_at, l.turn_at)) - pg_catalog.statement_timestamp())
                  * 1000000)::bigint
            from postrider.deliveries d
            left join postrider.delivery_lanes l on l.channel = d.channel and l.owner = d.owner

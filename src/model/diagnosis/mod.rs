@@ -123,8 +123,6 @@ pub(crate) enum Obstacle {
     /// Other deliveries to its receiver fail, so the receiver gets few.
     Failing(Option<Fault>),
     AskedToWait,
-    /// The delivery's URL is down, and its receiver has a new one.
-    OldUrl,
     /// An operator or a customer has set a rate.
     Rate,
     /// None of these: the channel is working through its backlog.
@@ -317,11 +315,6 @@ fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
             far_end,
             Severity::Warning,
             "no action is needed, because sending starts again when the wait ends",
-        ),
-        Obstacle::OldUrl => waits(&format!("the former URL of {noun} is down")).of(
-            Party::Operator,
-            Severity::Warning,
-            "give the waiting deliveries the current URL, on the receiver's page or with `set --redirect-waiting`",
         ),
         Obstacle::Rate => waits(&format!("{noun} has a rate limit, and has reached it")).of(
             Party::Operator,

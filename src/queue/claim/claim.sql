@@ -1,14 +1,13 @@
 -- Leases due deliveries, each under a claim token of its own. due.rs explains what it costs.
 --
 -- $1: the channel   $2: the lease   $3, $4: the id and token of this process's last suspect
--- $5: attempts are counted over all replicas   $12: the mark that all new tokens begin with; see give_back.rs
+-- $5: attempts are counted over all replicas   $6: the mark that all new tokens begin with; see give_back.rs
+-- $7: the total of slots   $8 to $11: the shares, as columns
 --
--- The words in braces become true or false, so that PostgreSQL leaves the unused branches out of its plan.
--- longest_due: $6, $7: the slots, and the cursor
--- shares: $8 to $11: the shares of owners, as columns   $16: the total of slots, if it is less than the sum of the shares
--- listed: $13: deliveries that were chosen one by one, because their owners are held or paused
--- for_people: $14: the bytes above which a body is large   $15: a large delivery may begin
--- The channel can also give an expression for the `receiver`: see `Reads::bring_with_claims`.
+-- The words in braces become true or false, so that PostgreSQL leaves the unused conditions out of its plan.
+-- by_owner: each share is one owner's. Otherwise there is one share, of the whole channel
+-- listed: $12: deliveries that need no turn, although their owners are held or paused
+-- for_people: $13: the bytes above which a body is large   $14: a large delivery may begin
 with channel as materialized (
     select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,
            exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
@@ -23,49 +22,26 @@ suspects as materialized (
                         where last.id = $3 and last.claim_token = $4 and last.due_at > statement_timestamp()) as may_begin),
 
 found as (
-    -- If no owner can be paced: the longest due of the channel.
-    select oldest.ctid, oldest.ready_at, oldest.event_id, oldest.is_suspect
-      from (select d.ctid, d.ready_at, d.event_id, d.claim_token is not null and d.lapsed_leases > 0 as is_suspect
-              from postrider.deliveries d
-             where {longest_due} and d.channel = $1 and d.status = 'pending' and d.claimable
-               and (select not (channel.is_held or channel.has_lanes) from channel)
-               and d.ready_at >= coalesce($7, '-infinity'::timestamptz) and d.ready_at <= statement_timestamp()
-               -- Only a case fixes the order. The tokens of all leases that still run could fill the server's lock table.
-               and case when d.due_at > statement_timestamp() then false
-                        when {for_people} and not $15 and (
-                             select octet_length(b.content) > $14 from postrider.bodies b where b.id = d.event_id) then false
-                        -- Past its maximum age it waits for no other, because it will only fail.
-                        when {for_people} and postrider.earlier_mail(
-                             of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14,
-                             is_claim => true) is not null
-                             and (least(d.expires_at, (
-                                  select a + c.max_age
-                                    from postrider.age_start(since => d.status_since, channel => $1, owner => d.owner) a, postrider.channels c
-                                   where c.name = $1)) < statement_timestamp()) is not true then false
-                        when d.claim_token is null then true
-                        when d.lapsed_leases > 0 and (select not suspects.may_begin from suspects) then false
-                        -- If this lock is taken, the sending process still has to write the outcome: see outcome/locked.rs.
-                        else pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)) end
-             order by d.ready_at
-             limit $6
-               for update skip locked) oldest
-     where {longest_due}
-     union all
-    -- Otherwise: the longest due of each owner that has a share, by the same rules.
+    -- The longest due of each share.
    (select first.ctid, first.ready_at, first.event_id, first.is_suspect
       from unnest($8::text[], $9::bigint[], $10::timestamptz[], $11::boolean[]) as s (owner, most, ready_from, is_allowed)
      cross join lateral (
            select d.ctid, d.ready_at, d.event_id, d.claim_token is not null and d.lapsed_leases > 0 as is_suspect
              from postrider.deliveries d
-            where {shares} and (d.status = 'pending' and (d.claimable or d.parked)) is true
-              and d.channel = $1 and d.owner collate "C" = s.owner
+            -- Each form is the condition of its index.
+            where case when {by_owner}
+                       then (d.status = 'pending' and (d.claimable or d.parked)) is true
+                            and d.channel = $1 and d.owner collate "C" = s.owner
+                       else d.channel = $1 and d.status = 'pending' and d.claimable end
               and (select not channel.is_held from channel)
               and d.ready_at >= coalesce(s.ready_from, '-infinity'::timestamptz) and d.ready_at <= statement_timestamp()
+              -- Only a case fixes the order. The tokens of all leases that still run could fill the server's lock table.
               and case when d.due_at > statement_timestamp() then false
-                       when {for_people} and not $15 and (
-                            select octet_length(b.content) > $14 from postrider.bodies b where b.id = d.event_id) then false
+                       when {for_people} and not $14 and (
+                            select octet_length(b.content) > $13 from postrider.bodies b where b.id = d.event_id) then false
+                       -- Past its maximum age it waits for no other, because it will only fail.
                        when {for_people} and postrider.earlier_mail(
-                            of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $14,
+                            of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $13,
                             is_claim => true) is not null
                             and (least(d.expires_at, (
                                  select a + c.max_age
@@ -73,13 +49,14 @@ found as (
                                   where c.name = $1)) < statement_timestamp()) is not true then false
                        when d.claim_token is null then true
                        when d.lapsed_leases > 0 and (select not suspects.may_begin from suspects) then false
+                       -- If this lock is taken, the sending process still has to write the outcome: see outcome/locked.rs.
                        else pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)) end
             order by d.ready_at
             limit s.most
               for update skip locked) first
-     -- The owner may have been held or paced since its share was dealt.
-     where {shares}
-       and case when (select not channel.has_lanes from channel) then true
+     -- An owner may have been held or paced since the shares were dealt.
+     where case when (select not channel.has_lanes from channel) then true
+                when not {by_owner} then false
                 when s.is_allowed
                 then (select h.is_probed from postrider.delivery_holds h where h.channel = $1 and h.owner = s.owner) is not false
                 else not coalesce((select true from postrider.delivery_holds h where h.channel = $1 and h.owner = s.owner),
@@ -87,19 +64,19 @@ found as (
                                   (select postrider.lane_state(l) <> 'free'
                                      from postrider.delivery_lanes l where l.channel = $1 and l.owner = s.owner),
                                   false) end
-     limit $16)
+     limit $7)
      union all
     select listed.ctid, listed.ready_at, listed.event_id, false
       from (select d.ctid, d.ready_at, d.event_id
               from postrider.deliveries d
-             where {listed} and d.id = any ($13::uuid[]) and (select not channel.is_held from channel)
+             where {listed} and d.id = any ($12::uuid[]) and (select not channel.is_held from channel)
                and case when not (d.status = 'pending' and d.claimable and d.due_at <= statement_timestamp()) then false
                         when (select not h.is_probed and (d.id = any (h.tests)) is not true
                                 from postrider.delivery_holds h where h.channel = $1 and h.owner = d.owner) then false
                         when d.claim_token is null then true
                         when d.lapsed_leases > 0 then false
                         else pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)) end
-             limit cardinality($13::uuid[])
+             limit cardinality($12::uuid[])
                for update skip locked) listed
      where {listed}),
 
@@ -107,12 +84,12 @@ found as (
 due as materialized (
     select f.ctid, f.ready_at,
            f.is_suspect or ({for_people} and (
-               select octet_length(b.content) > $14 from postrider.bodies b where b.id = f.event_id) is true) as is_single
+               select octet_length(b.content) > $13 from postrider.bodies b where b.id = f.event_id) is true) as is_single
       from found f),
 
 claimed as (
     update postrider.deliveries d
-       set claim_token = encode($12::bytea || tidsend(d.ctid), 'hex')::uuid,
+       set claim_token = encode($6::bytea || tidsend(d.ctid), 'hex')::uuid,
            attempt = d.attempt + 1,
            lapsed_leases = case when d.claim_token is null then 0 else least(d.lapsed_leases + 1, 6) end,
            -- After a lease that ran out, the next one is longer, so that a delivery that kills its workers backs off.
@@ -139,16 +116,13 @@ claimed as (
            -- Past its own maximum age it counts as older than any channel allows.
            (date_part('epoch', case when d.expires_at <= statement_timestamp() then interval '1000 years'
                                     else statement_timestamp() - d.status_since end) * 1000000)::bigint as age_micros,
+           d.expires_at,
            case when {for_people}
                 then (select octet_length(b.content) from postrider.bodies b where b.id = d.event_id) end as body_bytes,
-           case when {for_people}
-                then (date_part('epoch', least(d.expires_at, d.status_since + (select c.max_age from postrider.channels c where c.name = $1))
-                                         - statement_timestamp()) * 1000000)::bigint end as left_micros,
            -- An earlier attempt may have reached the receiver.
            {for_people} and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
                as was_unanswered,
-           d.last_error is not null as has_error, d.event_id,
-           {receiver} as receiver)
+           d.last_error is not null as has_error, d.event_id)
 
 select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.server, claimed.*, beside.searched_at,
        -- Evaluated once, before the commit.

@@ -23,27 +23,25 @@ use std::sync::{Arc, OnceLock};
 use sqlx::{AssertSqlSafe, FromRow, PgConnection, Row};
 
 use crate::queue::claim::{Claiming, claimed_row};
-use crate::queue::rows::{from_micros, interval};
+use crate::queue::rows::interval;
 use crate::queue::scheduler::{ChannelFacts, LARGE, Take, Taken};
 
 /// The forms of `claim.sql` that one channel has used.
 #[derive(Debug, Default)]
 pub(in crate::queue) struct Forms {
-    pub(super) receiver: OnceLock<&'static str>,
-    texts: [OnceLock<Arc<str>>; 16],
+    texts: [OnceLock<Arc<str>>; 8],
 }
 
 impl Forms {
     fn of(&self, take: &Take) -> Arc<str> {
         let branches = [
-            ("{longest_due}", take.longest_due > 0),
-            ("{shares}", !take.shares.is_empty()),
+            ("{by_owner}", take.is_by_owner),
             ("{listed}", !take.listed.is_empty()),
             ("{for_people}", take.room_for_large.is_some()),
         ];
         let form = branches.iter().fold(0, |form, (_, is_used)| form * 2 + usize::from(*is_used));
         Arc::clone(self.texts[form].get_or_init(|| {
-            let text = include_str!("claim.sql").replace("{receiver}", self.receiver.get().unwrap_or(&"null::text"));
+            let text = include_str!("claim.sql").to_owned();
             branches.iter().fold(text, |text, (word, is_used)| text.replace(word, &is_used.to_string())).into()
         }))
     }
@@ -60,17 +58,15 @@ impl Claiming<'_> {
             .bind(take.suspect.map(|(delivery, _)| delivery.as_uuid()))
             .bind(take.suspect.map(|(_, token)| token.as_uuid()))
             .bind(take.is_counted)
-            .bind(i64::try_from(take.longest_due).unwrap_or(i64::MAX))
-            .bind(take.from)
+            .bind(self.mark)
+            .bind(i64::try_from(take.slots).unwrap_or(i64::MAX))
             .bind(owners)
             .bind(most)
             .bind(from)
             .bind(are_allowed)
-            .bind(self.mark)
             .bind(&take.listed)
             .bind(take.room_for_large.map(|_| LARGE))
             .bind(take.room_for_large)
-            .bind(take.of_all.and_then(|slots| i64::try_from(slots).ok()))
             .fetch_all(connection)
             .await?;
         let beside = rows.first().ok_or(sqlx::Error::RowNotFound)?;
@@ -83,12 +79,10 @@ impl Claiming<'_> {
             let Some(mut one) = claimed_row::read(row, 4, self.channel)? else { continue };
             if take.room_for_large.is_some() {
                 one.facts.body_bytes = row.try_get::<Option<_>, _>("body_bytes")?.unwrap_or(0);
-                one.facts.left = row.try_get::<Option<_>, _>("left_micros")?.map(from_micros);
                 one.facts.was_unanswered = row.try_get("was_unanswered")?;
                 one.facts.has_error = row.try_get("has_error")?;
                 one.facts.event = row.try_get("event_id")?;
             }
-            one.receiver = row.try_get("receiver")?;
             claimed.push(one);
         }
         let facts = ChannelFacts { has_lanes, has_postponed };

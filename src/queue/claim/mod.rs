@@ -2,7 +2,6 @@
 //! Before those, the claim gives back unused leases, asks how many attempts the channel's rate limit allows, and unblocks the
 //! ordering keys that could not be unblocked earlier.
 
-mod brought;
 pub(super) mod claimed_row;
 pub(super) mod due;
 pub(super) mod give_back;
@@ -45,11 +44,11 @@ pub(super) struct Claiming<'a> {
 impl Claiming<'_> {
     /// Claims, and hands out leases only when the standby has the claim, if commits must wait for one. If the standby
     /// does not confirm in time, the leases are given back.
-    pub(super) async fn once(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
+    pub(super) async fn claim_and_confirm(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
         let during = Use::Claims.during();
         self.queue.give_back_once(self.channel, &[]).await?;
         self.queue.standby.is_there(during)?;
-        let leases = self.unconfirmed(slots).await?;
+        let leases = self.claim_twice_if_needed(slots).await?;
         let Some(server) = self.server.get().filter(|_| !leases.is_empty()) else { return Ok(leases) };
         let owed = self.state.unreturned.owe(leases.iter().map(|lease| (lease.delivery.id, lease.token)).collect());
         if let Err(unconfirmed) = self.queue.standby.confirm(during, *server).await {
@@ -63,13 +62,13 @@ impl Claiming<'_> {
 
     /// Claims without waiting for a standby. If it is the first claim to see lanes or keys that are still to be
     /// unblocked, a second one takes these into account and fills the remaining slots.
-    async fn unconfirmed(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
+    async fn claim_twice_if_needed(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
         let known = || self.state.scheduler(|scheduler, _| (scheduler.takes_turns(), scheduler.facts().has_postponed));
-        let (before, mut leases, after) = (known(), self.under_new_mark(slots).await?, known());
+        let (before, mut leases, after) = (known(), self.claim_under_new_mark(slots).await?, known());
         let is_news = (!before.0 && after.0) || (!before.1 && after.1);
         if let Some(left) = NonZeroUsize::new(slots.get() - leases.len()).filter(|_| is_news) {
             // The first claim has committed, so keep its leases if this one fails.
-            match self.under_new_mark(left).await {
+            match self.claim_under_new_mark(left).await {
                 Ok(more) => leases.extend(more),
                 Err(error) if leases.is_empty() => return Err(error),
                 Err(_) => self.state.look_in(Duration::ZERO),
@@ -78,21 +77,27 @@ impl Claiming<'_> {
         Ok(leases)
     }
 
-    async fn under_new_mark(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
+    /// If the answer is lost, the next claim finds the leases by this mark and gives them back.
+    async fn claim_under_new_mark(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
         let mut held = self.queue.kept(self.channel, Use::Claims, Plans::Once).await?;
         let (mark, connection) = (new_mark(), held.get()?);
         let answer = async {
             self.queue.give_back_marked(&mut *connection, self.channel).await?;
-            self.state.unanswered.marked(mark, Self { mark, ..self }.within_rate(connection, slots)).await
+            self.state.unanswered.marked(mark, Self { mark, ..self }.claim_within_rate(connection, slots)).await
         };
         let answer = answer.await;
         held.end(answer)
     }
 
-    async fn within_rate(self, connection: &mut PgConnection, slots: NonZeroUsize) -> Result<Vec<Lease>, sqlx::Error> {
+    /// Claims for as many slots as the channel's rate allows, and returns the unused part of that budget.
+    async fn claim_within_rate(
+        self,
+        connection: &mut PgConnection,
+        slots: NonZeroUsize,
+    ) -> Result<Vec<Lease>, sqlx::Error> {
         let Self { state, channel, .. } = self;
         state.scheduler(|scheduler, _| scheduler.looks());
-        let Some(rate) = state.policy.limits.channel_per_second else { return self.claim(connection, slots).await };
+        let Some(rate) = state.policy.limits.channel_per_second else { return self.run_plan(connection, slots).await };
         let granted = match budget::take(&mut *connection, channel, rate, slots.get() as f64).await? {
             Ok(granted) => granted,
             Err(wait) => {
@@ -100,7 +105,7 @@ impl Claiming<'_> {
                 return Ok(Vec::new());
             }
         };
-        let leases = self.claim(&mut *connection, granted).await?;
+        let leases = self.run_plan(&mut *connection, granted).await?;
         let unused = granted.get() - leases.len();
         if unused > 0 {
             let _ = budget::take(connection, channel, rate, -(unused as f64)).await?;
@@ -111,11 +116,11 @@ impl Claiming<'_> {
     }
 
     /// Plans, runs and reports one statement after another.
-    async fn claim(self, connection: &mut PgConnection, slots: NonZeroUsize) -> Result<Vec<Lease>, sqlx::Error> {
+    async fn run_plan(self, connection: &mut PgConnection, slots: NonZeroUsize) -> Result<Vec<Lease>, sqlx::Error> {
         if self.state.scheduler(|scheduler, _| scheduler.facts().has_postponed) {
             self.complete_postponed(&mut *connection).await?;
         }
-        let mut claim = self.state.scheduler(|scheduler, now| scheduler.claim(slots.get(), self.search, now));
+        let mut claim = self.state.scheduler(|scheduler, now| scheduler.begin_claim(slots.get(), self.search, now));
         let mut next = self.state.scheduler(|scheduler, now| scheduler.plan(&mut claim, now));
         while let Some(statement) = next.take_if(|statement| !matches!(statement, Statement::AskLanes(_))) {
             next = self.step(&mut *connection, statement, &mut claim).await?;
@@ -158,7 +163,6 @@ impl Claiming<'_> {
                 let (found, last) = search::sweep(connection, channel, &after, largest).await?;
                 Report::Swept(found, last)
             }
-            Statement::Compare(all) => Report::Compared(search::compare(connection, channel, &all).await?),
             Statement::AskLanes(owners) => {
                 let is_counted = self.state.policy.limits.owner_in_flight.is_some();
                 Report::Lanes(lanes::ask(connection, channel, names(&owners), is_counted).await?)
@@ -169,7 +173,6 @@ impl Claiming<'_> {
             Statement::Probe(owners) => {
                 Report::Probes(probes::probes(connection, channel, names(&owners), max_age).await?)
             }
-            Statement::Choose(choices) => Report::Chosen(probes::choose(connection, channel, &choices, max_age).await?),
             Statement::Take(take) => Report::Taken(self.take(connection, &take).await?),
             Statement::WriteLanes(turns) => {
                 lanes::write(connection, channel, &turns).await.map(|()| Report::Written)?

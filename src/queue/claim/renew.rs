@@ -21,8 +21,9 @@ impl Reads {
         let Some((facts, claimed_at)) = state.scheduler(|scheduler, _| scheduler.facts_of(lease.token)) else {
             return (None, RowFacts::default());
         };
-        let left = ends.and_then(|ends| (ends - facts.claimed_at).to_std().ok()).into_iter().chain(facts.left).min();
-        (left.and_then(|left| claimed_at.checked_add(left)), facts)
+        let expires_at = ends.filter(|ends| *ends >= facts.claimed_at).into_iter().chain(facts.expires_at).min();
+        let left = RowFacts { expires_at, ..facts }.time_left(state.policy.max_age.unwrap_or(Duration::MAX));
+        (claimed_at.checked_add(left), facts)
     }
 
     /// Gives a running attempt `time` from now. Returns false if its lease is already lost. The old time limit then stays,

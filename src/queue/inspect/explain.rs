@@ -22,10 +22,8 @@ const LATE: TimeDelta = TimeDelta::seconds(30);
 /// are counted.
 const LOOKED_AT: i64 = 1_000;
 
-/// The errors of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new variant.
+/// The error of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new variant.
 const RECEIVER_FAILING: &str = "receiver_failing";
-const RETRIES_PAUSED: &str = "retries_paused";
-const DESTINATION_DOWN: &str = "destination_down";
 
 /// One reason. Several may hold at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,8 +61,7 @@ pub enum Why {
     /// It is tried again at this time, after this many attempts. The last one ended with this error.
     ///
     /// With 0 attempts and the error `receiver_failing`, it is due but its owner is paused, because the receiver fails
-    /// every attempt. With `retries_paused`, only the owner's retries are, and with `destination_down`, only the
-    /// deliveries to its destination. The time is then that of the next probe.
+    /// every attempt. The time is then that of the next probe.
     Backoff(DateTime<Utc>, i32, String),
     /// It must not be sent before this time.
     Delayed(DateTime<Utc>),
@@ -144,16 +141,6 @@ impl Why {
             }
             Self::Backoff(_, 0, error) if error == RECEIVER_FAILING => {
                 "Its receiver fails every attempt, so it gets one delivery a second. The others follow when one succeeds."
-                    .to_owned()
-            }
-            Self::Backoff(_, 0, error) if error == RETRIES_PAUSED => {
-                "Its receiver has refused every recent message, so it gets one retry a second. The others follow when a \
-                 delivery succeeds, or after half of the time that they have left."
-                    .to_owned()
-            }
-            Self::Backoff(_, 0, error) if error == DESTINATION_DOWN => {
-                "Its URL is down, and the receiver has another one. The old URL gets one delivery at a time. The receiver's \
-                 `set --redirect-waiting` moves them to the new one."
                     .to_owned()
             }
             Self::Backoff(until, attempts, error) => {
@@ -237,8 +224,6 @@ struct Standing {
     turn_at: Option<DateTime<Utc>>,
     was_asked_to_wait: bool,
     is_failing: bool,
-    next_retry_at: Option<DateTime<Utc>>,
-    has_dead_destination: bool,
     now: DateTime<Utc>,
 }
 
@@ -363,9 +348,7 @@ async fn look(connection: &mut PgConnection, id: Uuid) -> Result<Option<Standing
                 case when h.owner is null then c.held_by else h.held_by end as held_by, h.kind as hold_kind,
                 h.is_probed is true as is_probed,
                 l.turn_at, ", was_asked_to_wait!(), " is true as was_asked_to_wait, 
-                postrider.lane_state(l) = 'paused' as is_failing, l.next_retry_at,
-                (l.dead_destination = pg_catalog.hashtext(d.destination)) is true as has_dead_destination,
-                pg_catalog.statement_timestamp() as now
+                postrider.lane_state(l) = 'paused' as is_failing, pg_catalog.statement_timestamp() as now
            from postrider.deliveries d
            left join postrider.channels c on c.name = d.channel
            left join postrider.delivery_orderings o on o.channel = d.channel and o.ordering_key = d.ordering_key
@@ -414,8 +397,7 @@ impl Standing {
         let about_others = to.len();
         let later = |time: &DateTime<Utc>| *time > self.now;
         // A probe is under way only for a moment, but a replica that probes moves the lane's turn.
-        let is_spared = self.is_failing || self.has_dead_destination || self.next_retry_at.is_some();
-        let is_probed = is_spared && self.turn_at.is_some_and(|at| at + LATE > self.now);
+        let is_probed = self.is_failing && self.turn_at.is_some_and(|at| at + LATE > self.now);
         let by = self.held_by.clone().unwrap_or_default();
         match (self.held_since, self.hold_kind) {
             (Some(since), Some(HoldKind::Automatic)) => {
@@ -426,12 +408,6 @@ impl Standing {
             (None, _) if self.was_asked_to_wait => to.extend(self.turn_at.map(Why::AskedToWait)),
             (None, _) if self.is_failing && !later(&self.due_at) => {
                 to.extend(self.turn_at.map(|probe| Why::Backoff(probe, 0, RECEIVER_FAILING.to_owned())));
-            }
-            (None, _) if self.has_dead_destination && is_probed && !later(&self.due_at) => {
-                to.push(Why::Backoff(self.now, 0, DESTINATION_DOWN.to_owned()));
-            }
-            (None, _) if self.attempt > self.attempts_at_retry && !later(&self.due_at) => {
-                to.extend(self.next_retry_at.map(|probe| Why::Backoff(probe, 0, RETRIES_PAUSED.to_owned())));
             }
             (None, _) => {}
         }

@@ -9,7 +9,7 @@ use crate::queue::operate::act::{Act, with_receivers};
 use crate::queue::operate::redirect::follow_receivers;
 use crate::queue::operate::single::{OperateError, Operator, lock, note};
 use crate::queue::owners::probes::put_first;
-use crate::queue::sql::{is_failing, key_times};
+use crate::queue::sql::key_times;
 
 /// The most deliveries that one call makes due.
 const ROWS: i64 = 1000;
@@ -45,8 +45,7 @@ macro_rules! wait_ended {
     ($condition:literal, $is_forgiven:expr) => {
         concat! {
             "update postrider.delivery_lanes l
-                set turn_at = pg_catalog.statement_timestamp(), failures = case when ", $is_forgiven, " then 0 else l.failures end,
-                    stands = l.stands or ", $is_forgiven, ", next_retry_at = case when not ", $is_forgiven, " then l.next_retry_at end
+                set turn_at = pg_catalog.statement_timestamp(), failures = case when ", $is_forgiven, " then 0 else l.failures end
               where (channel, owner) in (
                     select l.channel, l.owner
                       from postrider.delivery_lanes l
@@ -203,7 +202,7 @@ async fn make_batch_due(
                                     where d.last_error is not null and d.status in ('pending', 'failed') and d.channel = $1
                                       and d.status = 'pending' and d.last_error = $3 and d.owner = l.owner
                                     limit 1))",
-        is_failing!()
+        "postrider.lane_state(l) = 'paused'"
     ))
     .bind(channel.as_str())
     .bind(owner)

@@ -5,10 +5,12 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use postrider_actors::{Attempted, Ended, ErrorKind, Outcome, Reason, ReplyCode, Verdict};
+use postrider_actors::{Attempted, Ended, ErrorKind, Outcome, Reason, Verdict};
 use sqlx::PgConnection;
 
+use crate::model::answer::Answer;
 use crate::model::cause;
+use crate::outbound::LastRequest;
 use crate::queue::connection::database_error::fault;
 use crate::queue::outcome::transaction_guard::NotCommitted;
 
@@ -78,34 +80,30 @@ type Closure = dyn for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync
 pub struct Effect {
     /// `None` if the effect only carries values for the row. Such an outcome is recorded like one without an effect.
     closure: Option<Arc<Closure>>,
-    /// The code of the receiver's answer. It travels here because hosts build the engine's types, which can gain no field.
-    code: Option<ReplyCode>,
-    cause: Option<cause::Cause>,
+    /// It travels here because hosts build the engine's types, which can gain no field.
+    last: LastRequest,
     /// Why a success needed no send.
     not_sent: Option<&'static ErrorKind>,
 }
 
 impl Effect {
-    const NONE: Self = Self { closure: None, code: None, cause: None, not_sent: None };
+    /// An effect that writes nothing.
+    pub(crate) fn none() -> Self {
+        Self { closure: None, last: LastRequest::default(), not_sent: None }
+    }
 
     /// Creates an effect that runs `apply` on the recording connection.
     pub fn new(apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static) -> Self {
-        Self { closure: Some(Arc::new(apply)), ..Self::NONE }
+        Self { closure: Some(Arc::new(apply)), ..Self::none() }
     }
 
-    /// Adds the code of the receiver's answer, or the cause of a TLS error, to an attempt's effect.
-    pub(crate) fn with_code(
-        effect: Option<Self>,
-        code: Option<ReplyCode>,
-        cause: Option<cause::Cause>,
-    ) -> Option<Self> {
-        let is_needed = effect.is_some() || code.is_some() || cause.is_some();
-        is_needed.then(|| Self { code, cause, ..effect.unwrap_or(Self::NONE) })
+    pub(crate) fn with_last_request(self, last: LastRequest) -> Self {
+        Self { last, ..self }
     }
 
     /// A success without a send, for one of the reasons in [`not_sent`](crate::model::not_sent).
     pub(crate) fn not_sent(why: &'static ErrorKind, effect: Option<Self>) -> Attempted<Self> {
-        let effect = Self { not_sent: Some(why), ..effect.unwrap_or(Self::NONE) };
+        let effect = Self { not_sent: Some(why), ..effect.unwrap_or_else(Self::none) };
         Attempted { outcome: Outcome::Succeeded, effect: Some(effect) }
     }
 
@@ -129,6 +127,11 @@ pub(super) fn effect_of(ended: &Ended<Effect>) -> Option<&Effect> {
     ended.effect.as_ref().filter(|effect| effect.has_closure())
 }
 
+/// What an attempt says about its receiver.
+pub(in crate::queue) fn answer_of(ended: &Ended<Effect>) -> Answer {
+    Answer::of(&ended.verdict, ended.effect.as_ref().is_some_and(|effect| effect.last.was_sent))
+}
+
 /// The HTTP status or SMTP code that the receiver answered with.
 pub(super) fn code_of(ended: &Ended<Effect>) -> Option<i16> {
     let in_reason = match ended.verdict {
@@ -137,14 +140,14 @@ pub(super) fn code_of(ended: &Ended<Effect>) -> Option<i16> {
         | Verdict::Cancelled { reason: Reason::Code(code) } => Some(code).filter(|code| code.get() > 0),
         _ => None,
     };
-    in_reason.or_else(|| ended.effect.as_ref()?.code)?.get().try_into().ok()
+    in_reason.or_else(|| ended.effect.as_ref()?.last.code)?.get().try_into().ok()
 }
 
 /// The cause of the error. One of TLS may stem from an earlier request of the attempt, so it counts only for `tls`.
 pub(super) fn cause_of(ended: &Ended<Effect>) -> Option<cause::Cause> {
     match ended.verdict {
         Verdict::Retry { reason, .. } | Verdict::Defer { reason, .. } | Verdict::Failed { reason } => {
-            ended.effect.as_ref()?.cause.filter(|cause| !cause.is_of_tls() || reason == Reason::Tls)
+            ended.effect.as_ref()?.last.cause.filter(|cause| !cause.is_of_tls() || reason == Reason::Tls)
         }
         _ => None,
     }

@@ -71,7 +71,7 @@ next as (
            d.lapsed_leases >= 2 as suspect,
            (date_part('epoch', case when d.expires_at <= statement_timestamp() then interval '1000 years'
                                     else statement_timestamp() - d.status_since end) * 1000000)::bigint as age_micros,
-           e.token as after),
+           d.expires_at, e.token as after),
 
 counted as (
     update postrider.delivery_orderings k

@@ -31,7 +31,7 @@ pub(super) async fn note_late(
 }
 
 async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended<Effect>]) -> Result<(), QueueError> {
-    let (ids, words, _, errors, took, codes) = columns(late);
+    let (ids, words, errors, took, codes) = columns(late);
     let mut held = queue.kept(channel, over, Plans::EachTime).await?;
     let written = sqlx::query(
         "update postrider.deliveries d

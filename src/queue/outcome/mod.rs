@@ -102,7 +102,7 @@ async fn note_answers(recording: Recording<'_>, ended: &[Ended<Effect>], settled
     }
     let noted = retry_on_deadlock(|| async {
         let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
-        let answer = answers::note_answers(held.get()?, &channel.name, &heard, state.policy.limits.hold_after).await;
+        let answer = answers::note_answers(held.get()?, channel, &heard, state.policy.limits.hold_after).await;
         held.end(answer)
     });
     match noted.await {
@@ -172,7 +172,7 @@ async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Res
         is_counted: limits.owner_in_flight.is_some(),
         yielding: state.scheduler(|scheduler, _| owners.filter(|one| scheduler.must_yield(one)).collect()),
     };
-    let writing = write(held.get()?, channel, outcomes, &queue.replica, Some(going_on));
+    let writing = write(held.get()?, channel, outcomes, queue, Some(going_on));
     let written = state.unanswered.marked(mark, writing).await;
     let written = held.end(written)?;
     note_postponed(queue, channel, written.released);
@@ -210,7 +210,7 @@ pub(in crate::queue) async fn write_free_within(
     let locked = lock_free(&mut *transaction, outcomes).await?;
     let free: Vec<&Ended<Effect>> =
         outcomes.iter().copied().filter(|one| !locked.contains(&one.token.as_uuid())).collect();
-    let mut written = write(&mut *transaction, channel, &free, &queue.replica, None).await?;
+    let mut written = write(&mut *transaction, channel, &free, queue, None).await?;
     (written.locked, written.released) = (locked, unblock(transaction, &written.to_unblock).await?);
     note_postponed(queue, channel, written.released);
     Ok(written)
@@ -243,7 +243,7 @@ pub(in crate::queue) async fn record_with_effect(
     let mut transaction = connection.begin().await?;
     sqlx::raw_sql(LOCK_TIMEOUT).execute(&mut *transaction).await?;
     // The key goes on only after the effect, because hosts that record to it wait for its row.
-    let written = match write(&mut transaction, channel, &[one], &queue.replica, None).await {
+    let written = match write(&mut transaction, channel, &[one], queue, None).await {
         Err(error) if is_lock_timeout(&error) => {
             transaction.rollback().await?;
             return Ok(WithEffect::Locked);

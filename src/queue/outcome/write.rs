@@ -17,10 +17,10 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ClaimToken, Ended, Settled, Status, Verdict};
-use sqlx::postgres::types::PgInterval;
 use sqlx::{FromRow, PgConnection, Row};
 use uuid::Uuid;
 
+use crate::queue::PgQueue;
 use crate::queue::claim::claimed_row;
 use crate::queue::claim::give_back::Mark;
 use crate::queue::ordering::unblock::{EndedOrdered, Released};
@@ -75,10 +75,13 @@ pub(super) async fn write(
     connection: &mut PgConnection,
     channel: &ChannelPolicy,
     outcomes: &[&Ended<Effect>],
-    replica: &str,
+    queue: &PgQueue,
     going_on: Option<GoingOn<'_>>,
 ) -> Result<Written, sqlx::Error> {
-    let (ids, words, waits, errors, took, codes) = columns(outcomes);
+    let (ids, words, errors, took, codes) = columns(outcomes);
+    let waits: Vec<_> = queue.channel(&channel.name).scheduler(|scheduler, now| {
+        outcomes.iter().map(|one| interval(scheduler.wait_after(one, channel.max_age, now))).collect()
+    });
     let going_on = going_on.filter(|_| outcomes.iter().any(|one| one.ordered));
     let statement = sqlx::query(if going_on.is_some() { WRITE_AND_GO_ON } else { include_str!("outcome.sql") })
         .bind(ids)
@@ -88,7 +91,7 @@ pub(super) async fn write(
         .bind(errors)
         .bind(took)
         .bind(codes)
-        .bind(replica)
+        .bind(&*queue.replica)
         .bind(interval(channel.max_age));
     let statement = match &going_on {
         Some(GoingOn { lease, mark, is_counted, yielding }) => {
@@ -117,24 +120,24 @@ pub(super) async fn write(
     Ok(written)
 }
 
-/// The deliveries, their words in the history, their waits, errors, milliseconds and codes.
-type Columns = (Vec<Uuid>, Vec<&'static str>, Vec<PgInterval>, Vec<Option<String>>, Vec<i32>, Vec<Option<i16>>);
+/// The deliveries, their words in the history, their errors, milliseconds and codes.
+type Columns = (Vec<Uuid>, Vec<&'static str>, Vec<Option<String>>, Vec<i32>, Vec<Option<i16>>);
 
 pub(super) fn columns(outcomes: &[&Ended<Effect>]) -> Columns {
     let row = |one: &&Ended<Effect>| {
-        let (word, wait, reason) = match one.verdict {
-            Verdict::Succeeded => ("succeeded", Duration::ZERO, one.effect.as_ref().and_then(Effect::why_not_sent)),
-            Verdict::Failed { reason } => ("failed", Duration::ZERO, Some(reason)),
-            Verdict::Cancelled { reason } => ("cancelled", Duration::ZERO, Some(reason)),
-            Verdict::Retry { reason, wait, .. } => ("retried", wait, Some(reason)),
-            Verdict::Defer { reason, wait } => ("deferred", wait, Some(reason)),
+        let (word, reason) = match one.verdict {
+            Verdict::Succeeded => ("succeeded", one.effect.as_ref().and_then(Effect::why_not_sent)),
+            Verdict::Failed { reason } => ("failed", Some(reason)),
+            Verdict::Cancelled { reason } => ("cancelled", Some(reason)),
+            Verdict::Retry { reason, .. } => ("retried", Some(reason)),
+            Verdict::Defer { reason, .. } => ("deferred", Some(reason)),
         };
         let error = reason.map(|reason| match cause_of(one) {
             Some(fault) => format!("{reason} {}", fault.as_str()),
             None => reason.to_string(),
         });
         let took = one.timing.sent_in.unwrap_or_default().as_millis().try_into().unwrap_or(i32::MAX);
-        (one.delivery.as_uuid(), word, interval(wait), error, took, code_of(one))
+        (one.delivery.as_uuid(), word, error, took, code_of(one))
     };
     outcomes.iter().map(row).collect()
 }

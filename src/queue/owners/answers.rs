@@ -4,41 +4,29 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use postrider_actors::ChannelName;
+use postrider_actors::{ChannelName, ChannelPolicy};
 use sqlx::PgConnection;
 
-use crate::queue::rows::interval;
-use crate::queue::scheduler::{BETWEEN_PROBES, Change, FAILURES, FIRST_PROBE, Heard, LONGEST_WAIT};
-use crate::queue::sql::was_asked_to_wait;
+use crate::queue::rows::{from_micros, interval};
+use crate::queue::scheduler::{BETWEEN_PROBES, Change, FAILURES, FIRST_PROBE, Heard, wait_of_owner};
+use crate::queue::sql::is_ready;
 
 /// Stops owners whose receivers asked for a wait, and pauses those that fail every attempt. If the channel holds owners automatically, also counts
 /// failures, and holds and releases owners. The outcomes are recorded already. If this fails, a later answer says the same
 /// again. Returns true if an owner has a lane now.
 pub(in crate::queue) async fn note_answers(
     connection: &mut PgConnection,
-    channel: &ChannelName,
+    policy: &ChannelPolicy,
     heard: &BTreeMap<&str, Heard>,
     hold_after: Option<NonZeroU32>,
 ) -> Result<bool, sqlx::Error> {
+    let channel = &policy.name;
     let locked = locked(&mut *connection, channel, heard.keys().copied().collect()).await?;
     let heard = || heard.iter().filter(|(owner, _)| !locked.iter().any(|locked| locked == *owner));
-    let asked: Vec<(&str, Duration)> =
-        heard().filter_map(|(owner, heard)| Some((*owner, heard.asked?.min(LONGEST_WAIT)))).collect();
-    if !asked.is_empty() {
-        let (owners, waits): (Vec<&str>, Vec<_>) = asked.iter().map(|(owner, wait)| (*owner, interval(*wait))).unzip();
-        sqlx::query(
-            "insert into postrider.delivery_lanes as l (channel, owner, turn_at, stands)
-             select $1, a.owner, statement_timestamp() + a.wait, true
-               from unnest($2::text[], $3::interval[]) as a (owner, wait)
-              order by a.owner
-                 on conflict (channel, owner) do update
-                set turn_at = greatest(l.turn_at, excluded.turn_at), stands = true",
-        )
-        .bind(channel.as_str())
-        .bind(owners)
-        .bind(waits)
-        .execute(&mut *connection)
-        .await?;
+    let (asking, waits): (Vec<&str>, Vec<Duration>) =
+        heard().filter_map(|(owner, heard)| Some((*owner, heard.asked?))).unzip();
+    if !asking.is_empty() {
+        stop(&mut *connection, policy, &asking, waits).await?;
     }
     let is_well = |heard: &Heard| heard.change == Some(Change::Recover) || (hold_after.is_some() && heard.has_answered);
     let answered: Vec<&str> = heard().filter(|(_, heard)| is_well(heard)).map(|(owner, _)| *owner).collect();
@@ -52,39 +40,67 @@ pub(in crate::queue) async fn note_answers(
     if let Some(hold_after) = counts_to {
         count_failures(&mut *connection, channel, &owners, &failures, hold_after).await?;
     }
-    let mut has_lanes = !asked.is_empty() || counts_to.is_some();
-    for (change, statement) in [(Change::PauseAll, PAUSE_ALL), (Change::PauseRetries, PAUSE_RETRIES)] {
-        let owners: Vec<&str> =
-            heard().filter(|(_, heard)| heard.change == Some(change)).map(|(owner, _)| *owner).collect();
-        if !owners.is_empty() {
-            let pause = sqlx::query(statement).bind(channel.as_str()).bind(owners).bind(interval(BETWEEN_PROBES));
-            let pause = if change == Change::PauseAll { pause.bind(FAILURES.cast_signed()) } else { pause };
-            pause.execute(&mut *connection).await?;
-            has_lanes = true;
-        }
+    let down: Vec<&str> =
+        heard().filter(|(_, heard)| heard.change == Some(Change::Pause)).map(|(owner, _)| *owner).collect();
+    if !down.is_empty() {
+        pause(connection, channel, &down).await?;
     }
-    Ok(has_lanes)
+    Ok(!asking.is_empty() || counts_to.is_some() || !down.is_empty())
 }
 
-/// A slow start is never interrupted, so a receiver that refuses only some messages gets through them.
-const PAUSE_ALL: &str = "
-    insert into postrider.delivery_lanes as l (channel, owner, failures, stands, turn_at)
-    select $1, f.owner, $4, true, statement_timestamp() + $3 from unnest($2::text[]) as f (owner) order by f.owner
-        on conflict (channel, owner) do update
-       set failures = greatest(l.failures, excluded.failures), stands = true, turn_at = greatest(l.turn_at, excluded.turn_at),
-           next_retry_at = null
-     where postrider.lane_state(l) <> 'starting'";
+/// Makes owners wait as their receivers have `asked`, but not until one of their next deliveries has expired.
+async fn stop(
+    connection: &mut PgConnection,
+    policy: &ChannelPolicy,
+    owners: &[&str],
+    asked: Vec<Duration>,
+) -> Result<(), sqlx::Error> {
+    let times_left: Vec<i64> = sqlx::query_scalar(concat!(
+        "select (date_part('epoch', coalesce(first.expires_at - statement_timestamp(), $3)) * 1000000)::bigint
+           from unnest($2::text[]) with ordinality as o (owner, nth)
+          cross join lateral (
+                select min(least(d.expires_at, a + $3)) as expires_at
+                  from (select d.expires_at, d.status_since
+                          from postrider.deliveries d
+                         where ",
+        is_ready!("$1", "o.owner"),
+        " order by d.ready_at limit 256) d,
+                       postrider.age_start(since => d.status_since, channel => $1, owner => o.owner) a) first
+          order by o.nth"
+    ))
+    .bind(policy.name.as_str())
+    .bind(owners)
+    .bind(interval(policy.max_age))
+    .fetch_all(&mut *connection)
+    .await?;
+    let waits =
+        asked.into_iter().zip(times_left).map(|(asked, left)| interval(wait_of_owner(asked, from_micros(left))));
+    sqlx::query(
+        "insert into postrider.delivery_lanes as l (channel, owner, turn_at, stands)
+         select $1, a.owner, statement_timestamp() + a.wait, true
+           from unnest($2::text[], $3::interval[]) as a (owner, wait)
+          order by a.owner
+             on conflict (channel, owner) do update
+            set turn_at = greatest(l.turn_at, excluded.turn_at), stands = true",
+    )
+    .bind(policy.name.as_str())
+    .bind(owners)
+    .bind(Vec::from_iter(waits))
+    .execute(connection)
+    .await
+    .map(drop)
+}
 
-/// This ends a pause of all deliveries, but no wait that the receiver asked for.
-const PAUSE_RETRIES: &str = concat!(
-    "insert into postrider.delivery_lanes as l (channel, owner, next_retry_at)
-     select $1, f.owner, statement_timestamp() + $3 from unnest($2::text[]) as f (owner) order by f.owner
-         on conflict (channel, owner) do update
-        set next_retry_at = coalesce(l.next_retry_at, excluded.next_retry_at),
-            stands = l.stands and (postrider.lane_state(l) = 'stopped' or ",
-    was_asked_to_wait!(),
-    ") where postrider.lane_state(l) <> 'starting'"
-);
+/// A slow start is never interrupted, so a receiver that is unavailable only for some messages gets through them.
+async fn pause(connection: &mut PgConnection, channel: &ChannelName, owners: &[&str]) -> Result<(), sqlx::Error> {
+    sqlx::query(
+        "insert into postrider.delivery_lanes as l (channel, owner, failures, stands, turn_at)
+         select $1, f.owner, $4, true, statement_timestamp() + $3 from unnest($2::text[]) as f (owner) order by f.owner
+             on conflict (channel, owner) do update
+            set failures = greatest(l.failures, excluded.failures), stands = true, turn_at = greatest(l.turn_at, excluded.turn_at)
+          where postrider.lane_state(l) <> 'starting'",
+    ).bind(channel.as_str()).bind(owners).bind(interval(BETWEEN_PROBES)).bind(FAILURES.cast_signed()).execute(connection).await.map(drop)
+}
 
 /// Owners whose lanes another session has locked. They are skipped, because a later answer says the same again.
 async fn locked(
@@ -118,7 +134,7 @@ async fn forget_failures(
         "with well as materialized (
              select l.owner
                from postrider.delivery_lanes l
-              where l.channel = $1 and l.owner = any ($2) and (l.failures > 0 or l.next_retry_at is not null)
+              where l.channel = $1 and l.owner = any ($2) and l.failures > 0
               order by l.owner
                 for update),
          released as (
@@ -130,8 +146,7 @@ async fn forget_failures(
                      where h.channel = $1 and h.is_probed
                        for update of h skip locked))
          update postrider.delivery_lanes l
-            set failures = 0, stands = l.stands or l.next_retry_at is not null, next_retry_at = null,
-                turn_at = case when l.failures > 0 then least(l.turn_at, statement_timestamp()) else l.turn_at end
+            set failures = 0, turn_at = least(l.turn_at, statement_timestamp())
            from well
           where l.channel = $1 and l.owner = well.owner",
     )

@@ -8,7 +8,7 @@ use sqlx::postgres::PgRow;
 use sqlx::{PgConnection, Row};
 
 use crate::queue::rows::{from_micros, interval, unsigned};
-use crate::queue::scheduler::{BETWEEN_PROBES, Lane, LaneState, Turn};
+use crate::queue::scheduler::{Lane, LaneState, Turn};
 use crate::queue::sql::marked_attempts;
 
 /// Locks lanes in the transaction of a claim, and leaves out those that another session has locked. An owner without a lane gets
@@ -27,7 +27,6 @@ pub(in crate::queue) async fn ask(
     let lanes = sqlx::query(concat!(
         "select o.owner, case when h.is_probed then 'probed' when not h.is_probed then 'held' else coalesce(l.state, 'free') end as state,
                 coalesce(date_part('epoch', l.turn_at - statement_timestamp()) * 1000000, 0)::bigint as until_turn,
-                (date_part('epoch', l.next_retry_at - statement_timestamp()) * 1000000)::bigint as until_retry,
                 coalesce(date_part('epoch', statement_timestamp() - l.resumed_at), 0) as resumed, coalesce(l.begun, 0) as begun,
                 coalesce(l.tokens, 1) as tokens, coalesce(date_part('epoch', statement_timestamp() - l.tokens_at), 0) as counted,
                 coalesce(l.probes, 0) as probes, coalesce(r.per_second, 0) as per_second, r.only_lowers is true as only_lowers,
@@ -38,7 +37,7 @@ pub(in crate::queue) async fn ask(
                 case when $3 then ", marked_attempts!("$1", "o.owner"), "::integer else 0 end as under_way
            from unnest($2::text[]) as o (owner)
            left join lateral (
-                select l.owner, postrider.lane_state(l) as state, l.turn_at, l.next_retry_at, l.resumed_at, l.begun, l.tokens,
+                select l.owner, postrider.lane_state(l) as state, l.turn_at, l.resumed_at, l.begun, l.tokens,
                        l.tokens_at, l.probes
                   from postrider.delivery_lanes l
                  where l.channel = $1 and l.owner = o.owner
@@ -64,7 +63,6 @@ fn lane(row: &PgRow) -> Result<Lane, sqlx::Error> {
             _ => LaneState::Free,
         },
         until_turn: from_micros(row.try_get("until_turn")?),
-        until_retry: row.try_get::<Option<_>, _>("until_retry")?.map(from_micros),
         resumed: row.try_get("resumed")?,
         begun: count("begun")?,
         tokens: row.try_get("tokens")?,
@@ -86,26 +84,23 @@ pub(in crate::queue) async fn write(
         .iter()
         .map(|(owner, turn)| (&**owner, interval(turn.wait), turn.stands, turn.resumes, i64::from(turn.begun)));
     let (owners, waits, stands, resumes, begun): (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>) = columns.collect();
-    let until_retry = |turn: &Turn| turn.has_retried.then(|| interval(BETWEEN_PROBES));
-    let columns =
-        turns.iter().map(|(_, turn)| (turn.tokens, i64::from(turn.probes), until_retry(turn), turn.dead.as_deref()));
-    let (tokens, probes, until_retry, dead): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = columns.collect();
+    let (tokens, probes): (Vec<_>, Vec<_>) =
+        turns.iter().map(|(_, turn)| (turn.tokens, i64::from(turn.probes))).unzip();
     let write = sqlx::query(
         "insert into postrider.delivery_lanes as l
-                (channel, owner, turn_at, stands, resumed_at, begun, tokens, probes, next_retry_at, dead_destination)
+                (channel, owner, turn_at, stands, resumed_at, begun, tokens, probes)
          select $1, t.owner, statement_timestamp() + t.wait, t.stands, case when t.resumes then statement_timestamp() end,
-                least(t.begun, 1000000000), t.tokens, t.probes, statement_timestamp() + t.until_retry, hashtext(t.dead)
-           from unnest($2::text[], $3::interval[], $4::boolean[], $5::boolean[], $6::bigint[], $7::double precision[], $8::bigint[],
-                       $9::interval[], $10::text[]) as t (owner, wait, stands, resumes, begun, tokens, probes, until_retry, dead)
+                least(t.begun, 1000000000), t.tokens, t.probes
+           from unnest($2::text[], $3::interval[], $4::boolean[], $5::boolean[], $6::bigint[], $7::double precision[], $8::bigint[])
+                as t (owner, wait, stands, resumes, begun, tokens, probes)
              on conflict (channel, owner) do update
             set turn_at = excluded.turn_at, stands = excluded.stands, resumed_at = coalesce(excluded.resumed_at, l.resumed_at),
-                begun = excluded.begun, tokens = excluded.tokens, tokens_at = excluded.tokens_at, probes = excluded.probes,
-                next_retry_at = coalesce(excluded.next_retry_at, l.next_retry_at), dead_destination = excluded.dead_destination
+                begun = excluded.begun, tokens = excluded.tokens, tokens_at = excluded.tokens_at, probes = excluded.probes
           -- An answer may just have created the lane, with a pause.
           where l.turn_at <= statement_timestamp()",
     );
     let write = write.bind(channel.as_str()).bind(owners).bind(waits).bind(stands).bind(resumes).bind(begun);
-    write.bind(tokens).bind(probes).bind(until_retry).bind(dead).execute(transaction).await.map(drop)
+    write.bind(tokens).bind(probes).execute(transaction).await.map(drop)
 }
 
 /// Deletes the lanes that have nothing left to remember. A lane stays while its owner has pending deliveries, because their

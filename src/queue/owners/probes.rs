@@ -1,4 +1,4 @@
-//! Chooses the deliveries that are still attempted while their owner is paused, or while one of the owner's destinations is down.
+//! Chooses the deliveries that are still attempted while their owner is paused.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
-use crate::queue::scheduler::{Choice, Chosen, Probe, ROWS};
-use crate::queue::sql::{is_failing, is_ready};
+use crate::queue::scheduler::Probe;
+use crate::queue::sql::is_ready;
 
 /// A probe is chosen among this many deliveries at each end of the owner's line.
 const LOOKED_AT: i64 = 32;
@@ -77,51 +77,6 @@ pub(in crate::queue) async fn probes(
         .collect())
 }
 
-/// Answers each [`Choice`]. It skips suspects, and deliveries that another session has locked.
-pub(in crate::queue) async fn choose(
-    connection: &mut PgConnection,
-    channel: &ChannelName,
-    choices: &[Choice],
-    max_age: Option<Duration>,
-) -> Result<Vec<Chosen>, sqlx::Error> {
-    let columns =
-        choices.iter().map(|one| (&*one.owner, one.from, i64::from(one.most), one.retries_wait, one.dead.as_deref()));
-    let (owners, from, most, retries_wait, dead): (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>) = columns.collect();
-    // Deliveries with the same position are read together, or the next step could not begin after them.
-    let chosen = sqlx::query_as(concat!(
-        "select o.owner, chosen.ids, chosen.first, chosen.last_read, statement_timestamp()
-           from unnest($2::text[], $3::timestamptz[], $4::bigint[], $5::boolean[], $6::text[])
-                as o (owner, ready_from, most, retries_wait, dead)
-          cross join lateral (select a from postrider.age_start(since => null, channel => $1, owner => o.owner) a offset 0) restarted
-          cross join lateral (
-                with seen as materialized (
-                    select d.ctid, d.id, d.ready_at,
-                           case when d.due_at > statement_timestamp() or (d.claim_token is not null and d.lapsed_leases > 0) then false
-                                when life.ends <= statement_timestamp() then true
-                                when d.destination = o.dead then false
-                                else not o.retries_wait or d.attempt = d.attempts_at_retry
-                                     or d.claim_token is not null or d.last_error = 'sender_died'
-                                     or d.due_at + (life.ends - d.due_at) / 2 <= statement_timestamp() end as may_go
-                      from postrider.deliveries d
-                     cross join lateral (select least(d.expires_at, greatest(d.status_since, restarted.a) + $7)) as life (ends)
-                     where ",
-        is_ready!("$1", "o.owner"),
-        " and d.ready_at >= coalesce(o.ready_from, '-infinity') and d.ready_at <= statement_timestamp()
-                     order by d.ready_at
-                     fetch first $8 rows with ties)
-                select coalesce(array_agg(free.id), '{}'), min(free.ready_at),
-                       case when count(*) = o.most then max(free.ready_at) else (select max(seen.ready_at) from seen having count(*) >= $8) end
-                  from (select s.id, s.ready_at
-                          from seen s
-                         where case when s.may_go then (select true from postrider.deliveries d where d.ctid = s.ctid for update skip locked) end
-                         limit o.most) free) chosen (ids, first, last_read)"
-    ));
-    let chosen = chosen.bind(channel.as_str()).bind(owners).bind(from).bind(most).bind(retries_wait);
-    let chosen = chosen.bind(dead).bind(max_age.map(interval)).bind(ROWS as i64);
-    let one = |(owner, ids, first, last_read, at)| Chosen { owner, ids, first, last_read, at };
-    Ok(chosen.fetch_all(connection).await?.into_iter().map(one).collect())
-}
-
 /// Makes a due delivery the next probe, if its owner is paused, and returns whether it did. The caller has locked it. It is then
 /// ready before it is due, which tells it from the backlog.
 pub(crate) async fn put_first(connection: &mut PgConnection, id: DeliveryId) -> Result<bool, sqlx::Error> {
@@ -135,9 +90,8 @@ pub(crate) async fn put_first(connection: &mut PgConnection, id: DeliveryId) -> 
           where chosen.id = $1
             and (chosen.status = 'pending' and chosen.claimable and chosen.claim_token is null
                  and chosen.due_at <= pg_catalog.statement_timestamp()) is true
-            and (select ",
-        is_failing!(),
-        " from postrider.delivery_lanes l where l.channel = chosen.channel and l.owner = chosen.owner)"
+            and (select postrider.lane_state(l) = 'paused'
+                   from postrider.delivery_lanes l where l.channel = chosen.channel and l.owner = chosen.owner)"
     ))
     .bind(id.as_uuid())
     .persistent(false)

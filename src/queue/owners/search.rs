@@ -8,7 +8,7 @@ use postrider_actors::ChannelName;
 use sqlx::{FromRow, PgConnection, Row};
 
 use crate::queue::rows::unsigned;
-use crate::queue::scheduler::{COMPARED, ChannelFacts, Compared, Comparison, Found, Newest, Position, ROWS};
+use crate::queue::scheduler::{ChannelFacts, Found, Newest, Position, ROWS};
 use crate::queue::sql::{channel_facts, is_paced, is_ready};
 
 pub(in crate::queue) async fn newest(
@@ -87,30 +87,4 @@ pub(in crate::queue) async fn sweep(
         Some(Found { owner, first, last: DateTime::UNIX_EPOCH, seen: 1, is_paced: is_paced? })
     };
     Ok((visited.into_iter().filter_map(due).collect(), last))
-}
-
-/// Looks for deliveries to other destinations than those that are down.
-pub(in crate::queue) async fn compare(
-    connection: &mut PgConnection,
-    channel: &ChannelName,
-    comparisons: &[Comparison],
-) -> Result<Vec<Compared>, sqlx::Error> {
-    let compared = sqlx::query_as(concat!(
-        "select o.owner, read.has_other, read.reached
-           from unnest($2::text[], $3::text[], $4::timestamptz[]) with ordinality as o (owner, destination, before, nth)
-          cross join lateral (
-                select bool_or(last.destination <> o.destination) is true as has_other,
-                       case when count(*) = $5 then min(last.ready_at) end as reached
-                  from (select d.destination, d.ready_at from postrider.deliveries d where ",
-        is_ready!("$1", "o.owner"),
-        " and d.ready_at < coalesce(o.before, statement_timestamp()) order by d.ready_at desc limit $5) last) read
-          order by o.nth"
-    ))
-    .bind(channel.as_str())
-    .bind(Vec::from_iter(comparisons.iter().map(|one| &*one.owner)))
-    .bind(Vec::from_iter(comparisons.iter().map(|one| &*one.destination)))
-    .bind(Vec::from_iter(comparisons.iter().map(|one| one.before)))
-    .bind(COMPARED as i64);
-    let compared = compared.fetch_all(connection).await?.into_iter();
-    Ok(compared.map(|(owner, has_other, reached)| Compared { owner, has_other, reached }).collect())
 }

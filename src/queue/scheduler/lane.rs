@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::positions::LONGEST_REST;
 use super::statement::Position;
 use crate::model::limits::Limits;
 
@@ -16,11 +17,8 @@ const FIRST_SECOND: f64 = 10.0;
 pub(in crate::queue) const BETWEEN_PROBES: Duration = Duration::from_secs(1);
 /// The time from the start of an automatic hold to its first probe. It doubles after each probe that fails.
 pub(in crate::queue) const FIRST_PROBE: Duration = Duration::from_secs(60);
-const LONGEST_PROBE: Duration = Duration::from_secs(3600);
-/// The rest of an owner at its limit. The replica whose attempt ends goes on at once.
-const WHILE_FULL: Duration = Duration::from_secs(1);
-/// The rest of an owner that is held, and so the time until its release is noticed.
-const WHILE_HELD: Duration = Duration::from_secs(2);
+/// An owner waits no longer than this, for a Retry-After or for such a probe.
+pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
 /// The kind of an owner's hold, or else the result of `postrider.lane_state`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -42,8 +40,6 @@ pub(in crate::queue) struct Lane {
     pub(in crate::queue) owner: Arc<str>,
     pub(in crate::queue) state: LaneState,
     pub(in crate::queue) until_turn: Duration,
-    /// If its retries are paused, the time until one of them may go.
-    pub(in crate::queue) until_retry: Option<Duration>,
     /// Seconds since its slow start began, and the attempts since then.
     pub(in crate::queue) resumed: f64,
     pub(in crate::queue) begun: u32,
@@ -71,10 +67,6 @@ pub(in crate::queue) struct Turn {
     pub(in crate::queue) begun: u32,
     pub(in crate::queue) tokens: f64,
     pub(in crate::queue) probes: u32,
-    /// One of its paused retries has gone.
-    pub(in crate::queue) has_retried: bool,
-    /// Only for operators. Each replica finds it for itself.
-    pub(in crate::queue) dead: Option<Arc<str>>,
 }
 
 /// The deliveries that one claim may take from a paced owner.
@@ -83,11 +75,8 @@ pub(super) struct Allowance {
     pub(super) most: u32,
     /// If it allows none, the time until it may allow some.
     pub(super) wait: Duration,
+    /// `Free` before the lane's turn.
     pub(super) state: LaneState,
-    pub(super) until_retry: Option<Duration>,
-    pub(super) dead: Option<Arc<str>>,
-    /// If only some deliveries may go, these are the ones.
-    pub(super) chosen: Vec<Uuid>,
     /// If a probe goes, its position.
     pub(super) probe_from: Option<Position>,
     /// Deliveries that need no turn: test messages, and expired ones.
@@ -103,31 +92,22 @@ impl Allowance {
         Self { wait, ..Self::default() }
     }
 
-    pub(super) fn has_turn(&self) -> bool {
-        self.turn.is_some()
-    }
-
-    pub(super) fn wants_probe(&self) -> bool {
-        self.has_turn() && (self.state == LaneState::Paused || self.until_retry == Some(Duration::ZERO))
-    }
-
     /// The lane's values after a claim that `took` so many. `None` if it stays as it is, and so keeps its turn.
     pub(super) fn after(&self, took: u32) -> Option<Turn> {
-        let (turn, is_probe) = (self.turn.clone()?, took > 0 && self.probe_from.is_some() && self.chosen.is_empty());
-        let has_changed = if took > 0 { self.is_limited || is_probe } else { !turn.stands && !turn.wait.is_zero() };
+        let turn = self.turn.clone()?;
+        let has_changed = if took > 0 { self.is_limited } else { !turn.stands && !turn.wait.is_zero() };
         let (begun, tokens) = (turn.begun.saturating_add(took), (turn.tokens - f64::from(took)).max(0.0));
-        let (has_retried, dead) = (is_probe && self.until_retry.is_some(), self.dead.clone());
-        has_changed.then_some(Turn { begun, tokens, has_retried, dead, ..turn })
+        has_changed.then_some(Turn { begun, tokens, ..turn })
     }
 }
 
 impl Lane {
     pub(super) fn allowance(self, limits: &Limits) -> Allowance {
-        let Self { state, until_retry, .. } = self;
+        let state = self.state;
         // A test takes the place of a probe.
         let is_held = state == LaneState::Held || !self.tests.is_empty();
         if is_held || !self.until_turn.is_zero() {
-            let wait = if is_held { WHILE_HELD } else { self.until_turn };
+            let wait = if is_held { LONGEST_REST } else { self.until_turn };
             return Allowance { passing: self.tests, ..Allowance::none(wait) };
         }
         let rate = match (self.per_second, limits.owner_per_second) {
@@ -136,16 +116,8 @@ impl Lane {
         };
         let (most, turn) = self.turn(rate.map(|rate| f64::from(rate.get())));
         let room = limits.owner_in_flight.map_or(u32::MAX, |most| most.get().saturating_sub(self.under_way));
-        let (wait, is_limited) = (if most == 0 { turn.wait } else { WHILE_FULL }, most < u32::MAX);
-        Allowance {
-            most: most.min(room),
-            wait,
-            state,
-            until_retry,
-            turn: Some(turn),
-            is_limited,
-            ..Allowance::default()
-        }
+        let (wait, is_limited) = (if most == 0 { turn.wait } else { LONGEST_REST }, most < u32::MAX);
+        Allowance { most: most.min(room), wait, state, turn: Some(turn), is_limited, ..Allowance::default() }
     }
 
     /// The most attempts that may begin, and the lane's values before they do.
@@ -153,7 +125,7 @@ impl Lane {
         let probe = |wait, probes| (1, Turn { wait, probes, stands: true, tokens: self.tokens, ..Turn::default() });
         let (since, begun) = match self.state {
             LaneState::Held | LaneState::Probed => {
-                let wait = FIRST_PROBE.saturating_mul(2 << self.probes.min(6)).min(LONGEST_PROBE);
+                let wait = FIRST_PROBE.saturating_mul(2 << self.probes.min(6)).min(LONGEST_WAIT);
                 return probe(wait, self.probes.saturating_add(1).min(100));
             }
             LaneState::Paused => return probe(BETWEEN_PROBES, 0),

@@ -10,6 +10,7 @@ mod lane;
 mod plan;
 mod positions;
 mod receiver;
+mod retry_after;
 #[cfg(test)]
 mod simulation;
 mod statement;
@@ -28,12 +29,14 @@ pub(super) use self::attention::PROMISE;
 pub(super) use self::lane::{BETWEEN_PROBES, FIRST_PROBE, Lane, LaneState, Turn};
 pub(super) use self::plan::Claim;
 use self::positions::Cursors;
-pub(super) use self::receiver::{Change, FAILURES, Heard, LONGEST_WAIT};
+pub(super) use self::receiver::{Change, FAILURES, Heard};
+use self::retry_after::wait_of_delivery;
+pub(super) use self::retry_after::wait_of_owner;
 pub(super) use self::statement::*;
 use self::turns::{Prefer, Turns};
 use self::window::Began;
-use crate::model::answer::Answer;
 use crate::model::limits::Limits;
+use crate::queue::outcome::effect::{Effect, answer_of};
 
 /// A body with more bytes is large. The first byte is not content.
 pub(super) const LARGE: i32 = (1 << 20) + 1;
@@ -78,14 +81,12 @@ pub(super) struct Scheduler {
 #[derive(Debug)]
 struct Attempt {
     owner: Arc<str>,
-    destination: String,
     /// `None` once its owner's slot is free again.
     began: Option<Began>,
     /// An attempt whose outcome is never recorded counts until then.
     lease_ends: Instant,
     claimed_at: Instant,
     facts: RowFacts,
-    receiver: Option<String>,
 }
 
 impl Scheduler {
@@ -94,22 +95,20 @@ impl Scheduler {
     }
 
     /// Counts leases that a claim or a handover has committed.
-    fn begin(&mut self, claimed: Vec<Claimed>, lease: Duration, now: Instant) -> Vec<Lease> {
+    fn begin_attempts(&mut self, claimed: Vec<Claimed>, lease: Duration, now: Instant) -> Vec<Lease> {
         if let Some(wait) = self.attention.claimed(claimed.len(), now) {
             self.look_in(wait, now);
         }
         // All of them count first, so that each sees how much of its window is in use.
         let owners: Vec<_> = claimed.iter().map(|one| self.turns.add_attempt(&one.lease.delivery.owner)).collect();
-        let begin = |(Claimed { lease: mut granted, facts, receiver }, owner): (Claimed, Arc<str>)| {
-            let destination = granted.delivery.destination.clone();
-            let began = self.turns.begin(&owner, &destination);
-            if self.turns.receiver(&owner).is_some_and(|receiver| receiver.is_spared()) {
+        let begin = |(Claimed { lease: mut granted, facts }, owner): (Claimed, Arc<str>)| {
+            let began = self.turns.begin(&owner);
+            if self.turns.receiver(&owner).is_some_and(|receiver| receiver.is_paused) {
                 // The wait of a probe says nothing about this process, and must not raise the alert for slow claims.
                 granted.waited = Duration::ZERO;
             }
             self.suspect = facts.is_suspect.then_some((granted.delivery.id, granted.token)).or(self.suspect);
-            let attempt =
-                Attempt { owner, destination, began, lease_ends: now + lease, claimed_at: now, facts, receiver };
+            let attempt = Attempt { owner, began, lease_ends: now + lease, claimed_at: now, facts };
             self.attempts.insert(granted.token, attempt);
             granted
         };
@@ -117,21 +116,17 @@ impl Scheduler {
     }
 
     /// Learns from the answers whose outcomes are recorded. Returns what the lanes of their owners must be told.
-    pub(super) fn hear<'a, E>(
+    pub(super) fn hear<'a>(
         &mut self,
-        ended: &'a [Ended<E>],
+        ended: &'a [Ended<Effect>],
         settled: &[Settled],
         now: Instant,
     ) -> BTreeMap<&'a str, Heard> {
         let mut heard = BTreeMap::<_, Heard>::new();
         for (one, _) in ended.iter().zip(settled).filter(|(_, settled)| matches!(settled, Settled::Recorded(_))) {
-            let (answer, attempt) = (Answer::of(&one.verdict), self.attempts.get(&one.token));
-            let destination = attempt.map_or("", |attempt| &attempt.destination);
-            let receiver =
-                self.turns.receiver(&one.owner).filter(|receiver| self.policy.adapts || receiver.is_spared());
-            let Some(change) = receiver.map_or(Some(None), |receiver| receiver.hear(destination, answer, now)) else {
-                continue;
-            };
+            let answer = answer_of(one);
+            let receiver = self.turns.receiver(&one.owner).filter(|receiver| self.policy.adapts || receiver.is_paused);
+            let change = receiver.and_then(|receiver| receiver.hear(answer, now));
             let asked = if let Verdict::Retry { owner_waits, .. } = one.verdict { owner_waits } else { None };
             if asked.is_some() || change.is_some() || self.policy.limits.hold_after.is_some() {
                 heard.entry(one.owner.as_str()).or_default().add(answer, asked, change);
@@ -141,9 +136,9 @@ impl Scheduler {
     }
 
     /// Frees the slots of attempts that have ended, after their lanes were told. Returns the leases of their `successors`.
-    pub(super) fn end<E>(
+    pub(super) fn end(
         &mut self,
-        ended: &[Ended<E>],
+        ended: &[Ended<Effect>],
         settled: &[Settled],
         successors: Vec<Claimed>,
         lease: Duration,
@@ -157,29 +152,29 @@ impl Scheduler {
                 self.cursors.go_back(Some(attempt.facts.ready_at), true);
                 self.turns.go_back(Some(attempt.facts.ready_at));
             }
-            self.free_slot(one.token, Some((one.verdict, one.timing.sent_in.unwrap_or_default())), now);
+            self.free_slot(one.token, Some(one), now);
             // No sooner, because the next suspect may end this process before the outcome is written.
             if *settled != Settled::Unrecorded {
                 self.forget(one.token, now);
             }
         }
-        let leases = if successors.is_empty() { Vec::new() } else { self.begin(successors, lease, now) };
+        let leases = if successors.is_empty() { Vec::new() } else { self.begin_attempts(successors, lease, now) };
         self.look_at_next_turn(now);
         leases
     }
 
     /// Frees the slot of a success before it is recorded, unless other deliveries or replicas wait for that recording, as a
     /// person's next mail would.
-    pub(super) fn lets_wait<E>(&mut self, ended: &Ended<E>, now: Instant) -> bool {
+    pub(super) fn lets_wait(&mut self, ended: &Ended<Effect>, now: Instant) -> bool {
         let Policy { limits, adapts, .. } = self.policy;
         let waits = adapts
             && limits.owner_in_flight.or(limits.hold_after).is_none()
             && ended.verdict == Verdict::Succeeded
             && !ended.ordered
             && self.attempts.get(&ended.token).is_some_and(|attempt| !attempt.facts.is_suspect)
-            && !self.turns.receiver(&ended.owner).is_some_and(|receiver| receiver.is_spared());
+            && !self.turns.receiver(&ended.owner).is_some_and(|receiver| receiver.is_paused);
         if waits {
-            self.free_slot(ended.token, Some((ended.verdict, ended.timing.sent_in.unwrap_or_default())), now);
+            self.free_slot(ended.token, Some(ended), now);
             if self.turns.must_yield(&ended.owner) {
                 self.look_in(Duration::ZERO, now);
             }
@@ -187,12 +182,13 @@ impl Scheduler {
         waits
     }
 
-    /// Gives an attempt's slot to another delivery of its owner. Without a verdict, the window keeps its size.
-    pub(super) fn free_slot(&mut self, token: ClaimToken, end: Option<(Verdict, Duration)>, now: Instant) {
-        if let Some(Attempt { owner, destination, began, .. }) = self.attempts.get_mut(&token)
+    /// Gives an attempt's slot to another delivery of its owner. Without an outcome, the window keeps its size.
+    pub(super) fn free_slot(&mut self, token: ClaimToken, ended: Option<&Ended<Effect>>, now: Instant) {
+        if let Some(Attempt { owner, began, .. }) = self.attempts.get_mut(&token)
             && let Some(began) = began.take()
         {
-            self.turns.end(owner, destination, began, end, now);
+            let end = ended.map(|ended| (answer_of(ended), ended.timing.sent_in.unwrap_or_default()));
+            self.turns.end(owner, began, end, now);
         }
     }
 
@@ -219,9 +215,16 @@ impl Scheduler {
         self.attempts.get(&token).map(|attempt| (attempt.facts, attempt.claimed_at))
     }
 
-    /// The settings that a claim has brought along, and its time.
-    pub(super) fn take_receiver(&mut self, token: ClaimToken) -> Option<(String, Instant)> {
-        self.attempts.get_mut(&token).and_then(|attempt| attempt.receiver.take().zip(Some(attempt.claimed_at)))
+    /// The time until the next attempt of a delivery.
+    pub(super) fn wait_after(&self, ended: &Ended<Effect>, max_age: Duration, now: Instant) -> Duration {
+        match (ended.verdict, self.attempts.get(&ended.token)) {
+            (Verdict::Retry { wait, owner_waits: Some(asked), .. }, Some(attempt)) => {
+                let left = attempt.facts.time_left(max_age).saturating_sub(now - attempt.claimed_at);
+                wait_of_delivery(wait, asked, left)
+            }
+            (Verdict::Retry { wait, .. } | Verdict::Defer { wait, .. }, _) => wait,
+            _ => Duration::ZERO,
+        }
     }
 
     /// Whether a key of this owner must give its slot back, and gets no handover.
@@ -305,7 +308,7 @@ mod tests {
             scheduler
                 .room_for_large(now)
                 .unwrap()
-                .then(|| scheduler.begin(vec![Claimed { lease, facts, receiver: None }], LEASE, now)[0].token)
+                .then(|| scheduler.begin_attempts(vec![Claimed { lease, facts }], LEASE, now)[0].token)
         };
         (0..10).map_while(begin).collect()
     }

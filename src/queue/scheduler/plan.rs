@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use postrider_actors::{DeliveryId, Lease, Search};
 
+use super::attention::A_MOMENT;
 use super::lane::{Allowance, LaneState};
 use super::statement::*;
 use super::turns::Prefer;
@@ -16,18 +17,14 @@ use super::{LARGE, Scheduler};
 const WHILE_SOME_ARE_DUE: Duration = Duration::from_millis(100);
 /// A claim asks so many more lanes than it has slots, because some allow nothing. Likewise for the rows of the latest mail.
 const SPARE: usize = 64;
-/// The rest of an owner whose lane another session is using. It needs no longer than this.
-const WHILE_LOCKED: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     Find,
     Sweep,
-    Compare,
     AskLanes,
     Expire,
     Probe,
-    Choose,
     TakeLongestDue,
     TakeLatest,
     TakeShares,
@@ -47,7 +44,6 @@ pub(in crate::queue) struct Claim {
     /// The position at which it searches.
     from: Position,
     room_for_large: Option<bool>,
-    is_full_search: bool,
     /// The owners whose lanes were asked.
     asked: BTreeMap<Arc<str>, Allowance>,
     shares: Vec<Share>,
@@ -65,8 +61,9 @@ impl Claim {
         if self.in_turns { ROWS } else { self.slots.saturating_add(SPARE) }
     }
 
-    fn owners(&self, is_wanted: impl Fn(&Allowance) -> bool) -> Option<Vec<Arc<str>>> {
-        some(self.asked.iter().filter(|(_, allowance)| is_wanted(allowance)).map(|(owner, _)| Arc::clone(owner)))
+    /// The owners whose lanes have this state, and whose turn it is.
+    fn owners(&self, state: LaneState) -> Option<Vec<Arc<str>>> {
+        some(self.asked.iter().filter(|(_, allowance)| allowance.state == state).map(|(owner, _)| Arc::clone(owner)))
     }
 
     /// For each owner, the number of deliveries that were taken and the position of the last one.
@@ -86,7 +83,7 @@ fn some<T>(items: impl IntoIterator<Item = T>) -> Option<Vec<T>> {
 
 impl Scheduler {
     /// Begins a claim for this many free slots.
-    pub(in crate::queue) fn claim(&mut self, slots: usize, search: Search, now: Instant) -> Claim {
+    pub(in crate::queue) fn begin_claim(&mut self, slots: usize, search: Search, now: Instant) -> Claim {
         let (in_turns, prefer, is_full_search) = (self.takes_turns(), self.prefers(now), search == Search::All);
         if is_full_search {
             let lost = self.attempts.iter().filter(|(_, attempt)| attempt.lease_ends <= now);
@@ -99,8 +96,8 @@ impl Scheduler {
             (false, Prefer::LongestWaiting) => &[Step::TakeLongestDue],
             (false, Prefer::Latest) => &[Step::Find, Step::TakeLatest],
             (true, _) => {
-                use Step::{AskLanes, Choose, Compare, Expire, Find, Probe, Sweep, TakeShares, WriteLanes};
-                &[Find, Sweep, Compare, AskLanes, Expire, Probe, Choose, TakeShares, WriteLanes]
+                use Step::{AskLanes, Expire, Find, Probe, Sweep, TakeShares, WriteLanes};
+                &[Find, Sweep, AskLanes, Expire, Probe, TakeShares, WriteLanes]
             }
         };
         let room_for_large = self.room_for_large(now);
@@ -120,7 +117,6 @@ impl Scheduler {
             began: now,
             from,
             room_for_large,
-            is_full_search,
             asked,
             shares,
             claimed,
@@ -141,29 +137,31 @@ impl Scheduler {
 
     /// `None` if the step has nothing to do.
     fn statement(&mut self, step: Step, claim: &mut Claim, now: Instant) -> Option<Statement> {
-        let take = Take { suspect: self.suspect, room_for_large: claim.room_for_large, ..Take::default() };
+        let take = Take {
+            slots: claim.slots,
+            is_by_owner: true,
+            suspect: self.suspect,
+            room_for_large: claim.room_for_large,
+            ..Take::default()
+        };
         let (from, slots, largest) = (claim.from, claim.slots, claim.largest());
         Some(match step {
             Step::Find => Statement::Find { from, rows: claim.rows(), largest },
             Step::Sweep => Statement::Sweep { after: self.turns.next_sweep(now)?, largest },
-            Step::Compare if claim.is_full_search => Statement::Compare(some(self.turns.comparisons(now))?),
-            Step::Compare => return None,
             Step::AskLanes => {
                 let owners = some(self.turns.paced(claim.prefer, slots.saturating_add(SPARE), now))?;
-                claim.asked.extend(owners.iter().map(|owner| (Arc::clone(owner), Allowance::none(WHILE_LOCKED))));
+                claim.asked.extend(owners.iter().map(|owner| (Arc::clone(owner), Allowance::none(A_MOMENT))));
                 Statement::AskLanes(owners)
             }
-            Step::Expire => Statement::Expire(claim.owners(|one| one.has_turn() && one.state == LaneState::Probed)?),
-            Step::Probe => Statement::Probe(claim.owners(Allowance::wants_probe)?),
-            Step::Choose => {
-                let choices =
-                    claim.asked.iter_mut().filter_map(|(owner, allowance)| self.turns.choice(owner, allowance, now));
-                Statement::Choose(some(choices)?)
+            Step::Expire => Statement::Expire(claim.owners(LaneState::Probed)?),
+            Step::Probe => Statement::Probe(claim.owners(LaneState::Paused)?),
+            Step::TakeLongestDue => {
+                let whole_channel = Share { most: slots.try_into().unwrap_or(u32::MAX), from, ..Share::default() };
+                Statement::Take(Take { shares: vec![whole_channel], is_by_owner: false, ..take })
             }
-            Step::TakeLongestDue => Statement::Take(Take { longest_due: slots, from, ..take }),
             // The very latest may have to wait for an earlier mail, and must not keep the slots from the others.
-            Step::TakeLatest => Statement::Take(Take { shares: claim.shares.clone(), of_all: Some(slots), ..take }),
-            Step::TakeShares => Statement::Take(self.shares(claim, take, now)?),
+            Step::TakeLatest => Statement::Take(Take { shares: claim.shares.clone(), ..take }),
+            Step::TakeShares => Statement::Take(self.take_in_turns(claim, take, now)?),
             Step::WriteLanes => {
                 let taken = claim.taken();
                 let took = |owner: &str| taken.get(owner).map_or(0, |(took, _)| *took);
@@ -174,21 +172,14 @@ impl Scheduler {
         })
     }
 
-    fn shares(&mut self, claim: &mut Claim, mut take: Take, now: Instant) -> Option<Take> {
+    fn take_in_turns(&mut self, claim: &mut Claim, mut take: Take, now: Instant) -> Option<Take> {
         // The other half is for probes and for other owners.
         take.listed.extend(claim.asked.values().flat_map(|one| &one.passing).take(claim.slots.div_ceil(2)));
         for (owner, allowance) in claim.asked.iter().filter(|(_, allowance)| allowance.most == 0) {
             self.turns.rest(owner, claim.began, now + allowance.wait);
         }
-        let allowed = |owner: &str| claim.asked.get(owner).map_or(0, |allowance| allowance.most);
-        claim.shares = self.turns.deal(claim.prefer, claim.slots - take.listed.len(), allowed, now);
-        for share in &claim.shares {
-            match claim.asked.get(&share.owner) {
-                Some(one) if !one.chosen.is_empty() => take.listed.extend(one.chosen.iter().take(share.most as usize)),
-                Some(one) => take.shares.push(Share { from: one.probe_from.unwrap_or(share.from), ..share.clone() }),
-                None => take.shares.push(share.clone()),
-            }
-        }
+        claim.shares = self.turns.deal(claim.prefer, claim.slots - take.listed.len(), &claim.asked, now);
+        take.shares = claim.shares.clone();
         take.is_counted = self.policy.limits.owner_in_flight.is_some();
         (!take.shares.is_empty() || !take.listed.is_empty()).then_some(take)
     }
@@ -196,12 +187,11 @@ impl Scheduler {
     /// Learns from the result of the statement that was planned last.
     pub(in crate::queue) fn report(&mut self, claim: &mut Claim, report: Report, now: Instant) {
         match report {
-            Report::Found(newest) => self.found(claim, newest, now),
+            Report::Found(newest) => self.note_found(claim, newest, now),
             Report::Swept(found, last) => self.turns.swept(&found, last, now - claim.step.1, now),
-            Report::Compared(all) => all.iter().for_each(|compared| self.turns.compared(compared, now)),
             Report::Lanes(lanes) => {
                 for lane in lanes {
-                    self.turns.receiver(&lane.owner).into_iter().for_each(|receiver| receiver.note_lane(&lane));
+                    self.turns.receiver(&lane.owner).into_iter().for_each(|receiver| receiver.note_lane(lane.state));
                     claim.asked.insert(Arc::clone(&lane.owner), lane.allowance(&self.policy.limits));
                 }
             }
@@ -214,19 +204,12 @@ impl Scheduler {
                         (Some(from.filter(|_| !self.policy.is_for_people)), expired);
                 }
             }
-            Report::Chosen(all) => {
-                for chosen in all {
-                    let both = self.turns.receiver(&chosen.owner).zip(claim.asked.get_mut(chosen.owner.as_str()));
-                    let Some((receiver, allowance)) = both else { continue };
-                    receiver.chosen(chosen, allowance, now);
-                }
-            }
-            Report::Taken(taken) => self.taken(claim, taken, now),
+            Report::Taken(taken) => self.note_taken(claim, taken, now),
             Report::Written => {}
         }
     }
 
-    fn found(&mut self, claim: &mut Claim, Newest { mut found, at, facts }: Newest, now: Instant) {
+    fn note_found(&mut self, claim: &mut Claim, Newest { mut found, at, facts }: Newest, now: Instant) {
         self.facts = facts;
         if claim.in_turns {
             self.cursors.of(false).advance(at, None);
@@ -236,12 +219,12 @@ impl Scheduler {
         } else {
             // Each owner gets a slot, and spends it on the longest due.
             found.sort_by_key(|one| std::cmp::Reverse(one.last));
-            let share = |one: Found| Share { owner: one.owner.into(), most: 1, from: None, is_allowed: false };
+            let share = |one: Found| Share { owner: one.owner.into(), most: 1, ..Share::default() };
             claim.shares = found.into_iter().map(share).collect();
         }
     }
 
-    fn taken(
+    fn note_taken(
         &mut self,
         claim: &mut Claim,
         Taken { mut claimed, facts, singles_left, searched_at }: Taken,
@@ -270,7 +253,7 @@ impl Scheduler {
     /// Counts the attempts of a claim that has committed, and returns their leases.
     pub(in crate::queue) fn finish(&mut self, claim: Claim, lease: Duration, now: Instant) -> Vec<Lease> {
         if claim.in_turns {
-            self.turns.served(&claim.shares, &claim.taken());
+            self.turns.served(&claim.shares, &claim.taken(), now);
         }
         // In a backlog of mail, every second claim prefers the latest. That search slows down as finished deliveries gather
         // there, so it then rests for as long as it took.
@@ -282,7 +265,7 @@ impl Scheduler {
         if !claim.claimed.is_empty() {
             self.look_in(WHILE_SOME_ARE_DUE, now);
         }
-        let leases = self.begin(claim.claimed, lease, now);
+        let leases = self.begin_attempts(claim.claimed, lease, now);
         self.look_at_next_turn(now);
         leases
     }

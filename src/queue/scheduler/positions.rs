@@ -8,16 +8,15 @@ use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
 
-use super::statement::{Chosen, Position};
+use super::statement::Position;
 
 /// A delivery may be committed this long after the time at which it was ready. A cursor stays this far behind.
 pub(super) const LATE_COMMIT: Duration = Duration::from_secs(2);
 /// The rest after a sweep, as a multiple of its duration.
 const RESTS: u32 = 20;
-/// The rest is no longer than this, unless sweeps would then take more than a third of the time.
-const LONGEST_REST: Duration = Duration::from_secs(1);
-/// The shortest rest after a lap, and the rest for each of its steps that found nothing.
-const BETWEEN_LAPS: (Duration, Duration) = (Duration::from_secs(10), Duration::from_millis(60));
+/// A sweep rests no longer than this, unless sweeps would then take more than a third of the time. An owner that is held or at its
+/// limit rests as long.
+pub(super) const LONGEST_REST: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Cursor(pub(super) Position);
@@ -91,38 +90,6 @@ impl Sweep {
         if self.after.is_none() {
             let took = std::mem::take(&mut self.took);
             self.rests_until = Some(now + (took * RESTS).min(LONGEST_REST).max(took * 2));
-        }
-    }
-}
-
-/// A walk along the line of an owner if only some of its deliveries may go. At its end it goes on with new ones, and later starts
-/// over, for those that were committed late or have waited long enough.
-#[derive(Debug, Default)]
-pub(super) struct Lap {
-    pub(super) cursor: Cursor,
-    /// The time of its first step. It ends there, or deliveries that keep coming would never let it start over.
-    end: Position,
-    empty_steps: u32,
-    again_at: Option<Instant>,
-}
-
-impl Lap {
-    pub(super) fn step(&mut self, now: Instant) -> Position {
-        if self.again_at.is_some_and(|at| at <= now) {
-            *self = Self::default();
-        }
-        self.cursor.0
-    }
-
-    pub(super) fn stepped(&mut self, chosen: &Chosen, now: Instant) {
-        if let Some(last) = chosen.last_read {
-            self.empty_steps += u32::from(chosen.first.is_none());
-            self.cursor.0 = chosen.first.or(Some(last + Duration::from_micros(1)));
-        } else {
-            self.cursor.advance(chosen.at, chosen.first);
-        }
-        if chosen.last_read.is_none() || self.cursor.0 >= Some(*self.end.get_or_insert(chosen.at)) {
-            self.again_at.get_or_insert(now + BETWEEN_LAPS.0.max(BETWEEN_LAPS.1 * self.empty_steps));
         }
     }
 }

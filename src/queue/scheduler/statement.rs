@@ -15,9 +15,6 @@ pub(in crate::queue) type Position = Option<DateTime<Utc>>;
 /// The deliveries or owners that one search reads.
 pub(in crate::queue) const ROWS: usize = 256;
 
-/// The deliveries that one comparison of destinations reads.
-pub(in crate::queue) const COMPARED: usize = 64;
-
 /// A claim runs them in this order. Most claims need only `Take`, or `Find` and `Take`.
 #[derive(Debug)]
 pub(in crate::queue) enum Statement {
@@ -32,16 +29,12 @@ pub(in crate::queue) enum Statement {
         after: String,
         largest: Option<i32>,
     },
-    /// Looks for deliveries to other destinations than those that are down.
-    Compare(Vec<Comparison>),
     /// Reads and locks lanes. The rest of the claim is one transaction.
     AskLanes(Vec<Arc<str>>),
     /// Fails the expired deliveries of owners that are held automatically.
     Expire(Vec<Arc<str>>),
     /// Chooses the probes of paused owners.
     Probe(Vec<Arc<str>>),
-    /// Lists the deliveries that a pause of retries or a dead destination does not concern.
-    Choose(Vec<Choice>),
     /// Leases deliveries.
     Take(Take),
     WriteLanes(Vec<(Arc<str>, Turn)>),
@@ -52,13 +45,10 @@ pub(in crate::queue) enum Report {
     Found(Newest),
     /// The owners with a due delivery, and the last of all owners that were read, if more may follow.
     Swept(Vec<Found>, Option<String>),
-    /// In the order of the comparisons.
-    Compared(Vec<Compared>),
     /// A lane is left out if another session has locked it.
     Lanes(Vec<Lane>),
     Expired(Vec<DeliveryId>),
     Probes(Vec<Probe>),
-    Chosen(Vec<Chosen>),
     Taken(Taken),
     Written,
 }
@@ -91,22 +81,6 @@ pub(in crate::queue) struct Found {
     pub(in crate::queue) is_paced: bool,
 }
 
-/// Asks whether an owner has a delivery to another destination, among the last [`COMPARED`] that were ready `before` a time or now.
-#[derive(Debug)]
-pub(in crate::queue) struct Comparison {
-    pub(in crate::queue) owner: Arc<str>,
-    pub(in crate::queue) destination: Arc<str>,
-    pub(in crate::queue) before: Option<DateTime<Utc>>,
-}
-
-#[derive(Debug)]
-pub(in crate::queue) struct Compared {
-    pub(in crate::queue) owner: String,
-    pub(in crate::queue) has_other: bool,
-    /// The position of the earliest delivery that was read. `None` if fewer than [`COMPARED`] were read.
-    pub(in crate::queue) reached: Position,
-}
-
 #[derive(Debug)]
 pub(in crate::queue) struct Probe {
     pub(in crate::queue) owner: String,
@@ -115,38 +89,14 @@ pub(in crate::queue) struct Probe {
     pub(in crate::queue) expired: Vec<Uuid>,
 }
 
-/// Asks for the first `most` deliveries that may go, among [`ROWS`] of an owner's line.
-#[derive(Debug)]
-pub(in crate::queue) struct Choice {
-    pub(in crate::queue) owner: Arc<str>,
-    pub(in crate::queue) from: Position,
-    pub(in crate::queue) most: u32,
-    /// A retry may go only when it has waited for half of the time that it had left.
-    pub(in crate::queue) retries_wait: bool,
-    /// Deliveries to this destination may go only to expire.
-    pub(in crate::queue) dead: Option<Arc<str>>,
-}
-
-#[derive(Debug)]
-pub(in crate::queue) struct Chosen {
-    pub(in crate::queue) owner: String,
-    pub(in crate::queue) ids: Vec<Uuid>,
-    /// The position of the first of them.
-    pub(in crate::queue) first: Option<DateTime<Utc>>,
-    /// The position of the last delivery that was read, unless the line ends there.
-    pub(in crate::queue) last_read: Option<DateTime<Utc>>,
-    pub(in crate::queue) at: DateTime<Utc>,
-}
-
 #[derive(Debug, Default)]
 pub(in crate::queue) struct Take {
-    /// So many of the channel's longest due, `from` there on. None are taken if the channel has lanes.
-    pub(in crate::queue) longest_due: usize,
-    pub(in crate::queue) from: Position,
-    /// The longest due of each of these owners, in this order, and no more than `of_all` together.
+    /// The longest due of each share, in this order, and no more than `slots` together.
     pub(in crate::queue) shares: Vec<Share>,
-    pub(in crate::queue) of_all: Option<usize>,
-    /// Deliveries that were chosen one by one.
+    pub(in crate::queue) slots: usize,
+    /// If not, the only share is of the whole channel. It takes nothing if the channel has lanes.
+    pub(in crate::queue) is_by_owner: bool,
+    /// Deliveries that need no turn.
     pub(in crate::queue) listed: Vec<Uuid>,
     /// Other replicas count these attempts.
     pub(in crate::queue) is_counted: bool,
@@ -156,7 +106,7 @@ pub(in crate::queue) struct Take {
 }
 
 /// The slots that an owner gets in one claim.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(in crate::queue) struct Share {
     pub(in crate::queue) owner: Arc<str>,
     pub(in crate::queue) most: u32,
@@ -179,8 +129,6 @@ pub(in crate::queue) struct Taken {
 pub(in crate::queue) struct Claimed {
     pub(in crate::queue) lease: Lease,
     pub(in crate::queue) facts: RowFacts,
-    /// The settings of its receiver, if the channel asks for them.
-    pub(in crate::queue) receiver: Option<String>,
 }
 
 /// The facts about a claimed delivery that its lease does not carry.
@@ -190,13 +138,22 @@ pub(crate) struct RowFacts {
     pub(in crate::queue) claimed_at: DateTime<Utc>,
     /// The delivery's last two leases ran out.
     pub(in crate::queue) is_suspect: bool,
+    pub(in crate::queue) age: Duration,
+    /// The end of the delivery's own maximum age.
+    pub(in crate::queue) expires_at: Option<DateTime<Utc>>,
     /// The remaining facts are read only if the owners are people.
     pub(in crate::queue) body_bytes: i32,
-    /// The time from the claim until it expires.
-    pub(in crate::queue) left: Option<Duration>,
     /// An earlier attempt may have reached the receiver.
     pub(crate) was_unanswered: bool,
     /// An earlier attempt has failed or was deferred.
     pub(crate) has_error: bool,
     pub(crate) event: Option<Uuid>,
+}
+
+impl RowFacts {
+    /// The time from the claim until the delivery expires, in a channel with this maximum age.
+    pub(in crate::queue) fn time_left(&self, max_age: Duration) -> Duration {
+        let own = self.expires_at.map_or(max_age, |at| (at - self.claimed_at).to_std().unwrap_or_default());
+        own.min(max_age.saturating_sub(self.age))
+    }
 }

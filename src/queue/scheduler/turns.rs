@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
-use postrider_actors::Verdict;
 
 use super::Policy;
 use super::lane::Allowance;
 use super::positions::Sweep;
 use super::receiver::Receiver;
-use super::statement::{Choice, Compared, Comparison, Found, Position, Share};
+use super::statement::{Found, Position, Share};
 use super::window::{Began, Condition, LARGEST, Window};
+use crate::model::answer::Answer;
 
 /// If more owners than this are in line, the sweep waits, and each owner that was served makes room for the next.
 const MOST_IN_LINE: usize = 10_000;
@@ -23,8 +23,8 @@ const FAILING_PART: u32 = 4;
 /// For this many slots, each attempt of an owner needs one more slot to be free. The busiest owners then always leave
 /// some slots to an owner that comes later.
 const SLOTS_FOR_A_SPARE: u32 = 128;
-/// The most owners whose destinations one claim compares.
-const MOST_COMPARED: usize = 32;
+/// How long a receiver's window and condition are kept after its last attempt. A failure must outlast the longest usual backoff.
+const KEPT_FOR: Duration = Duration::from_secs(2 * 3600);
 
 /// The owners that a claim serves first, among those with equally many attempts under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +43,6 @@ pub(super) struct Turns {
     load: Load,
     /// The last place in line that was given out.
     places: u64,
-    is_crowded: bool,
     sweep: Sweep,
 }
 
@@ -84,40 +83,52 @@ impl Owner {
 
 /// Dealing slots.
 impl Turns {
-    /// Deals up to `slots`, one by one, each to the owner with the fewest attempts under way. An owner gets no more than it has
-    /// due, than its lane has `allowed`, and than [it has room for](Self::has_room).
+    /// Decides each owner's share. The slots go out one by one, each to the owner with the fewest attempts under way. An owner gets
+    /// no more than it has due, than its lane allows, and than [it has room for](Self::has_room).
     pub(super) fn deal(
-        &mut self,
+        &self,
         prefer: Prefer,
-        slots: usize,
-        allowed: impl Fn(&str) -> u32,
+        mut slots: usize,
+        lanes: &BTreeMap<Arc<str>, Allowance>,
         now: Instant,
     ) -> Vec<Share> {
-        let (mut load, line) = (self.load, self.in_line(now).collect::<Vec<_>>());
-        let order =
-            line.iter().enumerate().map(|(nth, (_, owner, _))| Reverse((owner.under_way, owner.rank(prefer), nth)));
-        let (mut next, mut dealt, mut left) = (order.collect::<BinaryHeap<_>>(), vec![0; line.len()], slots);
-        while let Some(Reverse((under_way, place, nth))) = next.pop().filter(|_| left > 0) {
+        let line: Vec<_> = self.in_line(now).collect();
+        let mut next: BinaryHeap<_> = line
+            .iter()
+            .enumerate()
+            .map(|(nth, (_, owner, _))| Reverse((owner.under_way, owner.rank(prefer), nth)))
+            .collect();
+        let mut dealt = vec![0; line.len()];
+        let mut load = self.load;
+        while slots > 0
+            && let Some(Reverse((under_way, rank, nth))) = next.pop()
+        {
             let (name, owner, waiting) = line[nth];
-            let most = if waiting.is_paced { allowed(name).min(waiting.at_most) } else { waiting.at_most };
-            if dealt[nth] < most && self.has_room(&owner.receiver.window, under_way, &load) {
-                (dealt[nth], left) = (dealt[nth] + 1, left - 1);
-                load[owner.receiver.window.condition as usize] += 1;
-                next.push(Reverse((under_way + 1, place, nth)));
+            let window = &owner.receiver.window;
+            let has_more_due = dealt[nth] < waiting.at_most;
+            let lane_allows = !waiting.is_paced || lanes.get(name).is_some_and(|lane| dealt[nth] < lane.most);
+            if has_more_due && lane_allows && self.has_room(window, under_way, &load) {
+                dealt[nth] += 1;
+                slots -= 1;
+                load[window.condition as usize] += 1;
+                next.push(Reverse((under_way + 1, rank, nth)));
             }
         }
-        let unhindered = line
-            .iter()
-            .filter(|(_, owner, waiting)| owner.receiver.window.condition == Condition::Well && !waiting.is_paced);
-        let is_crowded = line.len() > MOST_IN_LINE && unhindered.count() > MOST_IN_LINE;
         let shares = line.into_iter().zip(dealt).filter(|(_, most)| *most > 0).map(|((name, _, waiting), most)| {
             // The sweep may not have found the earlier deliveries of a late owner yet.
-            let from = waiting.from.filter(|_| prefer == Prefer::LongestWaiting);
+            let front = waiting.from.filter(|_| prefer == Prefer::LongestWaiting);
+            let from = lanes.get(name).and_then(|lane| lane.probe_from).unwrap_or(front);
             Share { owner: Arc::clone(name), most, from, is_allowed: waiting.is_paced }
         });
-        let shares = shares.collect();
-        self.is_crowded = is_crowded;
-        shares
+        shares.collect()
+    }
+
+    /// Whether so many owners could begin at once that the line must not grow.
+    fn is_crowded(&self, now: Instant) -> bool {
+        let unhindered = self
+            .in_line(now)
+            .filter(|(_, owner, waiting)| owner.receiver.window.condition == Condition::Well && !waiting.is_paced);
+        self.owners.len() > MOST_IN_LINE && unhindered.count() > MOST_IN_LINE
     }
 
     /// Whether an owner with `under_way` attempts may begin another: within its window, without taking the last free slots,
@@ -170,19 +181,20 @@ impl Turns {
     }
 
     /// Sends the owners of `shares` to the end of the line, or out of it if nothing else of theirs is due.
-    pub(super) fn served(&mut self, shares: &[Share], taken: &HashMap<&str, (u32, Position)>) {
+    pub(super) fn served(&mut self, shares: &[Share], taken: &HashMap<&str, (u32, Position)>, now: Instant) {
+        let is_crowded = self.is_crowded(now);
         self.places += 1;
         for share in shares {
             let Some(owner) = self.owners.get_mut(&share.owner) else { continue };
-            // A probe or a chosen delivery may have come from the end of the line.
-            let is_in_order = !owner.receiver.is_spared();
-            owner.waiting = owner.waiting.take().filter(|_| !self.is_crowded).and_then(|waiting| {
+            // A probe may have come from the end of the line.
+            let is_in_order = !owner.receiver.is_paused;
+            owner.waiting = owner.waiting.take().filter(|_| !is_crowded).and_then(|waiting| {
                 let (took, last) = *taken.get(&*share.owner)?;
                 let (from, at_most) = (last.filter(|_| is_in_order), waiting.at_most.saturating_sub(took));
                 (took >= share.most && at_most > 0).then_some(Waiting { from, at_most, place: self.places, ..waiting })
             });
         }
-        self.sweep.is_wanted |= self.is_crowded;
+        self.sweep.is_wanted |= is_crowded;
     }
 
     /// How long until a claim may get more, if that does not depend on the end of an attempt.
@@ -229,7 +241,7 @@ impl Turns {
 
     /// The owner that a step of the sweep should begin after, if one is due.
     pub(super) fn next_sweep(&mut self, now: Instant) -> Option<String> {
-        if self.is_crowded { None } else { self.sweep.step(now) }
+        if self.is_crowded(now) { None } else { self.sweep.step(now) }
     }
 
     pub(super) fn swept(&mut self, found: &[Found], last: Option<String>, took: Duration, now: Instant) {
@@ -239,9 +251,8 @@ impl Turns {
 
     /// Makes each owner's next share begin no later than `to`.
     pub(super) fn go_back(&mut self, to: Position) {
-        for Owner { waiting, receiver: Receiver { lap, .. }, .. } in self.owners.values_mut() {
-            waiting.iter_mut().for_each(|waiting| waiting.from = waiting.from.min(to));
-            lap.cursor.0 = lap.cursor.0.min(to);
+        for waiting in self.owners.values_mut().filter_map(|owner| owner.waiting.as_mut()) {
+            waiting.from = waiting.from.min(to);
         }
     }
 
@@ -255,20 +266,15 @@ impl Turns {
             let is_idle = owner.waiting.is_none() && owner.under_way == 0;
             _ = if is_idle { self.idle.insert(name, owner) } else { self.owners.insert(name, owner) };
         }
-        self.idle.retain(|_, owner| {
-            self.policy.adapts && owner.ended_at.is_some_and(|at| at + owner.receiver.kept_for() > now)
-        });
+        self.idle.retain(|_, owner| self.policy.adapts && owner.ended_at.is_some_and(|at| at + KEPT_FOR > now));
     }
 
     fn line_up(&mut self, found: &Found, from: Position, at_most: u32) {
         self.places += 1;
         let (place, is_paced) = (self.places, found.is_paced || self.policy.limits.in_turn());
         let owner = self.owner(found.owner.as_str().into());
-        let (is_paced, is_spared) = (is_paced || owner.receiver.has_dead_destination(), owner.receiver.is_spared());
         let new = Waiting { from, at_most: 0, place, latest: found.last, is_paced, rests_until: None };
         let waiting = owner.waiting.get_or_insert(new);
-        // A new delivery may be one that can go.
-        waiting.rests_until.take_if(|_| is_spared && found.last > waiting.latest);
         waiting.from = waiting.from.min(Some(found.first));
         waiting.latest = waiting.latest.max(found.last);
         waiting.at_most = waiting.at_most.saturating_add(at_most);
@@ -282,35 +288,6 @@ impl Turns {
         self.owners.get_mut(owner).or_else(|| self.idle.get_mut(owner)).map(|owner| &mut owner.receiver)
     }
 
-    /// Looks for a new destination of each owner in line whose destination is down. Retries can be newer than the deliveries to it.
-    /// So besides the newest deliveries, each comparison reads some earlier ones than the last did.
-    pub(super) fn comparisons(&mut self, now: Instant) -> Vec<Comparison> {
-        let waiting = self.owners.iter().filter(|(_, owner)| self.policy.adapts && owner.waiting.is_some());
-        let doubted = waiting.filter_map(|(name, one)| Some((one.receiver.compared, name, one.receiver.down(now)?)));
-        let mut doubted: Vec<_> = doubted.collect();
-        doubted.sort();
-        let both = doubted.into_iter().take(MOST_COMPARED).flat_map(|(compared, owner, down)| {
-            let befores = [None].into_iter().chain(compared.and_then(|(_, reached)| reached).map(Some));
-            befores.map(|before| Comparison { owner: Arc::clone(owner), destination: Arc::clone(down), before })
-        });
-        both.collect()
-    }
-
-    pub(super) fn compared(&mut self, compared: &Compared, now: Instant) {
-        let Some(Owner { receiver, waiting, .. }) = self.owners.get_mut(compared.owner.as_str()) else { return };
-        receiver.compared = Some((now, compared.reached));
-        if let Some(waiting) = waiting.as_mut().filter(|_| compared.has_other) {
-            receiver.set_aside(now);
-            (waiting.is_paced, waiting.rests_until) = (true, None);
-        }
-    }
-
-    pub(super) fn choice(&mut self, name: &Arc<str>, allowance: &mut Allowance, now: Instant) -> Option<Choice> {
-        let may_hang = self.load[Condition::Silent as usize] < self.policy.slots.div_ceil(FAILING_PART);
-        let Owner { receiver, under_way, .. } = self.owners.get_mut(name).filter(|_| allowance.most > 0)?;
-        receiver.choice(name, allowance, receiver.window.size().saturating_sub(*under_way).max(1), may_hang, now)
-    }
-
     pub(super) fn add_attempt(&mut self, name: &str) -> Arc<str> {
         let name = self.owners.get_key_value(name).map_or_else(|| name.into(), |(known, _)| Arc::clone(known));
         self.owner(Arc::clone(&name)).under_way += 1;
@@ -318,29 +295,22 @@ impl Turns {
     }
 
     /// Begins an attempt that was added.
-    pub(super) fn begin(&mut self, name: &str, destination: &str) -> Option<Began> {
+    pub(super) fn begin(&mut self, name: &str) -> Option<Began> {
         let owner = self.owners.get_mut(name)?;
-        let began = owner.receiver.begin(destination, owner.under_way);
+        let began = owner.receiver.window.begin(owner.under_way);
         self.load[began.condition as usize] += 1;
         Some(began)
     }
 
-    pub(super) fn end(
-        &mut self,
-        name: &str,
-        destination: &str,
-        began: Began,
-        end: Option<(Verdict, Duration)>,
-        now: Instant,
-    ) {
+    pub(super) fn end(&mut self, name: &str, began: Began, end: Option<(Answer, Duration)>, now: Instant) {
         self.load[began.condition as usize] -= 1;
         let (adapts, largest) = (self.policy.adapts, self.set_most().unwrap_or(LARGEST));
         let Some(owner) = self.owners.get_mut(name) else { return };
         (owner.under_way, owner.ended_at) = (owner.under_way - 1, Some(now));
         owner.waiting.iter_mut().for_each(|waiting| waiting.rests_until = None);
-        if adapts {
-            owner.receiver.end(destination, began, end, largest, now);
-        } else if owner.under_way == 0 && owner.waiting.is_none() {
+        if adapts && let Some((answer, took)) = end {
+            owner.receiver.window.end(began, answer, took, largest);
+        } else if !adapts && owner.under_way == 0 && owner.waiting.is_none() {
             self.owners.remove(name);
         }
     }

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use postrider_actors::{Reason, Verdict};
-
 use crate::model::answer::Answer;
 
-/// The window of a receiver that this process does not know yet.
+/// The window of a receiver that this process does not know yet, and the least of one that can be reached.
 const FIRST: f64 = 4.0;
 /// The largest window, unless slots or a limit for each owner are set.
 pub(super) const LARGEST: u32 = 64;
@@ -40,8 +38,6 @@ pub(super) struct Began {
     /// At least half of it was in use, so a success says something about its size.
     was_used: bool,
     pub(super) condition: Condition,
-    /// The attempt went to a destination that counted as dead.
-    pub(super) is_probe: bool,
 }
 
 impl Default for Window {
@@ -60,26 +56,15 @@ impl Window {
         (self.size, self.doubles) = (self.size.max(FIRST), true);
     }
 
-    /// Forgets a destination that is down. The attempts under way change nothing any more.
-    pub(super) const fn start_afresh(&mut self) {
-        self.recover();
-        (self.condition, self.falls) = (Condition::Well, self.falls.wrapping_add(1));
-    }
-
     /// `under_way` includes the attempt that begins.
     pub(super) const fn begin(&self, under_way: u32) -> Began {
-        Began { falls: self.falls, was_used: under_way >= self.size() / 2, condition: self.condition, is_probe: false }
+        Began { falls: self.falls, was_used: under_way >= self.size() / 2, condition: self.condition }
     }
 
     /// The window doubles with each round of successes, and after its first fall it grows by one. Attempts that began
     /// before a fall change nothing, so one overload halves it once.
-    pub(super) fn end(&mut self, began: Began, verdict: &Verdict, took: Duration, largest: u32) {
+    pub(super) fn end(&mut self, began: Began, answer: Answer, took: Duration, largest: u32) {
         let counts = began.falls == self.falls;
-        let answer = Answer::of(verdict);
-        if counts && matches!(answer, Answer::Refused | Answer::Declined) {
-            // The receiver has time to say no, so an earlier overload is over.
-            self.size = self.size.max((self.size + 1.0).min(FIRST));
-        }
         match answer {
             Answer::Accepted => {
                 (self.condition, self.has_just_succeeded) = (Condition::Well, true);
@@ -91,14 +76,17 @@ impl Window {
             Answer::Refused => self.condition = Condition::Well,
             Answer::NotAsked => {}
             failure => {
-                let is_slow = matches!(verdict, Verdict::Retry { reason: Reason::Timeout, .. }) || took >= SLOW_FAILURE;
-                let is_silent = !std::mem::take(&mut self.has_just_succeeded) && is_slow;
+                let is_silent = !std::mem::take(&mut self.has_just_succeeded) && took >= SLOW_FAILURE;
                 self.condition = if is_silent { Condition::Silent } else { Condition::Refusing };
-                if counts && failure == Answer::Overloaded {
+                if counts && matches!(failure, Answer::Strained | Answer::Unavailable) {
                     (self.size, self.falls) = ((self.size / 2.0).max(1.0), self.falls.wrapping_add(1));
                     self.doubles = false;
                 }
             }
+        }
+        if matches!(answer, Answer::Refused | Answer::Declined | Answer::Strained) {
+            // The failure may be this message's alone, and the others must get past it.
+            self.size = self.size.max(FIRST);
         }
     }
 }
@@ -106,15 +94,16 @@ impl Window {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use postrider_actors::Outcome;
+
     use super::*;
 
     /// Fills the window, ends all attempts with this error or without one, and returns the new size.
     fn round(window: &mut Window, error: Option<&str>) -> u32 {
-        let retry =
-            |error: &str| Verdict::Retry { reason: error.parse().unwrap(), wait: SLOW_FAILURE, owner_waits: None };
+        let retry = |error: &str| Answer::of_outcome(&Outcome::retry(error.parse().unwrap()), false);
         let began = window.begin(window.size());
         for _ in 0..window.size() {
-            window.end(began, &error.map_or(Verdict::Succeeded, retry), Duration::ZERO, LARGEST);
+            window.end(began, error.map_or(Answer::Accepted, retry), Duration::ZERO, LARGEST);
         }
         window.size()
     }
@@ -133,7 +122,7 @@ mod tests {
     #[test]
     fn a_receiver_that_refuses_messages_after_an_overload_gets_its_first_window_back() {
         let mut window = Window::default();
-        assert_eq!(["503", "503", "422", "422", "422"].map(|error| round(&mut window, Some(error))), [2, 1, 2, 4, 4]);
+        assert_eq!(["503", "503", "422", "502", "504"].map(|error| round(&mut window, Some(error))), [2, 1, 4, 4, 4]);
     }
 
     #[test]
@@ -146,10 +135,10 @@ mod tests {
 
     #[test]
     fn one_timeout_after_a_success_makes_no_receiver_silent() {
-        let timeout = Verdict::Retry { reason: Reason::Timeout, wait: SLOW_FAILURE, owner_waits: None };
+        let timeout = Answer::Strained;
         let mut window = Window::default();
-        let conditions = [timeout, Verdict::Succeeded, timeout, timeout].map(|verdict| {
-            window.end(window.begin(1), &verdict, Duration::ZERO, LARGEST);
+        let conditions = [timeout, Answer::Accepted, timeout, timeout].map(|answer| {
+            window.end(window.begin(1), answer, SLOW_FAILURE, LARGEST);
             window.condition
         });
         assert_eq!(conditions, [Condition::Silent, Condition::Well, Condition::Refusing, Condition::Silent]);
@@ -159,7 +148,7 @@ mod tests {
     fn a_window_that_is_not_used_does_not_grow() {
         let mut window = Window::default();
         for _ in 0..100 {
-            window.end(window.begin(1), &Verdict::Succeeded, Duration::ZERO, LARGEST);
+            window.end(window.begin(1), Answer::Accepted, Duration::ZERO, LARGEST);
         }
         assert_eq!(window.size(), 4);
     }

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use postrider::queue::{self, Waiting, Why};
-use postrider::{NewDelivery, Subsystem, SubsystemConfig};
+use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel};
-use postrider_actors::{Backoff, DeliveryId, EngineConfig, Outcome, Reason, Status};
+use postrider_actors::{Backoff, DeliveryId, EngineConfig, Outcome, Queue, Reason, Search, Status, Verdict};
 
 use crate::queue::asked::delivery;
 use crate::queue::harness::{Postgres, operator, postgres};
@@ -40,10 +40,11 @@ struct Site {
 impl Site {
     /// Returns when the owner is paused.
     async fn paused() -> Self {
-        Self::answering(503).await
+        let site = Self::answering(503).await;
+        eventually(SOON, "the owner is paused", async || site.is_paused().await).await;
+        site
     }
 
-    /// Returns when the owner or its retries are paused.
     async fn answering(status: u16) -> Self {
         let (postgres, is_repaired) = (postgres().await, Arc::new(AtomicBool::new(false)));
         let backlog = postgres.ask("laws", vec![delivery("dead", "bad"); BACKLOG]).await;
@@ -53,23 +54,7 @@ impl Site {
             async move { if accepts { Outcome::Succeeded } else { postrider::testing::answer(status) } }
         });
         let subsystem = replica(&postgres, &script).await;
-        let site = Self { postgres, script, is_repaired, backlog, subsystem };
-        let is_paused = async || site.is_paused().await || site.are_retries_paused().await;
-        eventually(SOON, "the owner is paused", is_paused).await;
-        site
-    }
-
-    async fn are_retries_paused(&self) -> bool {
-        self.count("owner in (select owner from postrider.delivery_lanes where next_retry_at is not null)").await > 0
-    }
-
-    /// Returns when the receiver has refused each delivery once with 500, and all retries are due.
-    async fn with_paused_retries() -> Self {
-        let site = Self::answering(500).await;
-        let is_tried = async || site.count("last_error = '500' and claim_token is null").await == BACKLOG;
-        eventually(SOON, "each has had its first attempt", is_tried).await;
-        site.postgres.let_pass(Duration::from_secs(600)).await;
-        site
+        Self { postgres, script, is_repaired, backlog, subsystem }
     }
 
     async fn is_paused(&self) -> bool {
@@ -192,41 +177,15 @@ async fn making_due_ends_the_pause() {
 }
 
 #[tokio::test]
-async fn a_receiver_that_refuses_some_messages_gets_every_first_attempt_and_one_retry_a_second() {
-    let site = Site::with_paused_retries().await;
-    let (began, second) = (Instant::now(), replica(&site.postgres, &site.script).await);
-    let new = site.postgres.ask("laws", vec![delivery("dead", "bad"); 100]).await;
-    eventually(SOON, "the new ones are tried", async || new.iter().all(|id| site.script.sent(*id) > 0)).await;
-    eventually(SOON, "retries go on", async || site.count("attempt > 1").await >= 4).await;
-    assert!(site.count("attempt > 1").await as u64 <= began.elapsed().as_secs() + 4);
-    let waits = "select id from postrider.deliveries where attempt = 1 and due_at < now() order by ready_at desc";
-    let waits =
-        DeliveryId::from_uuid(sqlx::query_scalar(waits).fetch_one(site.postgres.database.pool()).await.unwrap());
-    let (now, why) = queue::explain(&mut site.postgres.connect().await, waits, &[]).await.unwrap().unwrap();
-    assert!(why[0].sentence(now).contains("one retry a second"), "{why:?}");
-
-    let among = [vec![delivery("dead", "good")], vec![delivery("dead", "bad"); 200]].concat();
-    let good = site.postgres.ask("laws", among).await[0];
-    eventually(SOON, "the accepted one is sent", async || site.script.sent(good) == 1).await;
-    eventually(SOON, "the retries follow", async || site.count("attempt > 1").await > 150).await;
-    second.shut_down().await;
-    site.subsystem.shut_down().await;
-}
-
-#[tokio::test]
-async fn a_paused_retry_goes_after_half_of_the_time_that_it_had_left() {
-    let site = Site::with_paused_retries().await;
-    site.postgres.let_pass(channel().max_age / 2).await;
+async fn messages_that_get_502_are_tried_and_retried_even_if_an_earlier_release_has_paused_them() {
+    let site = Site::answering(502).await;
+    let is_tried = async || site.count("last_error = '502' and claim_token is null").await == BACKLOG;
+    eventually(SOON, "each has had its first attempt", is_tried).await;
+    let pause = "insert into postrider.delivery_lanes (channel, owner, next_retry_at, dead_destination)
+                 select channel, owner, now() + '1 day', hashtext(destination) from postrider.deliveries limit 1";
+    sqlx::query(pause).execute(site.postgres.database.pool()).await.unwrap();
+    site.postgres.let_pass(Duration::from_secs(600)).await;
     eventually(SOON, "all are retried", async || site.count("attempt > 1").await == BACKLOG).await;
-    site.subsystem.shut_down().await;
-}
-
-#[tokio::test]
-async fn making_due_ends_the_pause_of_retries() {
-    let site = Site::with_paused_retries().await;
-    let (connection, retries) = (&mut site.postgres.connect().await, Waiting::Retries(None));
-    queue::make_all_due(connection, &channel().name, Some("dead"), retries, &operator()).await.unwrap();
-    eventually(SOON, "the backlog is retried", async || site.count("attempt > 1").await > 150).await;
     site.subsystem.shut_down().await;
 }
 
@@ -244,38 +203,22 @@ async fn a_receiver_that_was_down_and_now_refuses_messages_gets_their_first_atte
     site.subsystem.shut_down().await;
 }
 
-/// The old destination fails slowly, so no pause begins.
-fn only_the_new_destination_answers() -> Script {
-    Script::new(|lease| async move {
-        if lease.delivery.destination == "new" {
-            return Outcome::Succeeded;
-        }
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        Outcome::retry(Reason::Timeout)
-    })
-}
-
 #[tokio::test]
-async fn a_delivery_to_a_new_destination_is_found_in_the_middle_of_a_backlog() {
-    let (postgres, script) = (postgres().await, only_the_new_destination_answers());
-    postgres.ask("laws", vec![delivery("moved", "old"); BACKLOG]).await;
-    let new = postgres.ask("laws", vec![NewDelivery::new("moved", "new", &()).unwrap()]).await[0];
-    postgres.ask("laws", vec![delivery("moved", "old"); 100]).await;
-    let subsystem = replica(&postgres, &script).await;
-    eventually(SOON, "it is sent", async || script.sent(new) == 1).await;
-    subsystem.shut_down().await;
-}
-
-#[tokio::test]
-async fn deliveries_to_a_new_destination_do_not_wait_for_the_backlog_of_one_that_is_down() {
-    let (postgres, script) = (postgres().await, only_the_new_destination_answers());
-    let old = postgres.ask("laws", vec![delivery("moved", "old"); BACKLOG]).await;
-    let subsystem = replica(&postgres, &script).await;
-    let new = postgres.ask("laws", vec![NewDelivery::new("moved", "new", &()).unwrap(); 100]).await;
-    eventually(SOON, "the new ones are sent", async || new.iter().all(|id| script.sent(*id) == 1)).await;
-    let before = script.log().len();
-    eventually(SOON, "the old destination is still probed", async || script.log().len() >= before + 2).await;
-    let (now, why) = queue::explain(&mut postgres.connect().await, old[BACKLOG - 1], &[]).await.unwrap().unwrap();
-    assert!(why[0].sentence(now).starts_with("Its URL is down"), "{why:?}");
-    subsystem.shut_down().await;
+async fn a_retry_after_outlasts_neither_its_delivery_nor_another_of_the_owner() {
+    // The seconds that the answered delivery and another one have left, and the waits of that delivery and of the owner.
+    for (own, other, expected) in [(3000, 3000, (2000, 2000)), (1000, 3000, (500, 500)), (3000, 600, (2000, 300))] {
+        let postgres = postgres().await;
+        let expiring = |seconds| delivery("shop", "logout").with_max_age(Duration::from_secs(seconds)).unwrap();
+        postgres.ask("laws", vec![expiring(own)]).await;
+        let lease =
+            postgres.queue.claim(&channel().name, 1.try_into().unwrap(), SOON, Search::All).await.unwrap().remove(0);
+        postgres.ask("laws", vec![expiring(other)]).await;
+        let wait = Duration::from_secs(2000);
+        let verdict = Verdict::Retry { reason: "503".parse().unwrap(), wait, owner_waits: Some(wait) };
+        let _ = postgres.queue.record(&channel(), &[lease.ended(verdict)]).await.unwrap();
+        let waits = "select round(extract(epoch from d.due_at - now()), -2)::int, round(extract(epoch from l.turn_at - now()), -2)::int
+                       from postrider.deliveries d, postrider.delivery_lanes l where d.attempt = 1 and d.status = 'pending'";
+        let waits: (i32, i32) = sqlx::query_as(waits).fetch_one(postgres.database.pool()).await.unwrap();
+        assert_eq!(waits, expected);
+    }
 }

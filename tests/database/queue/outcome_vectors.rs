@@ -96,17 +96,17 @@ async fn measure(postgres: &Postgres, ended: &Attempt, jitter: f64) -> Option<(S
         .unwrap();
     let channel =
         ChannelPolicy { max_age: Duration::from_secs_f64(ended.max_age), ..postrider_actors::laws::channel() };
-    let slots = 1.try_into().unwrap();
-    let lease =
-        postgres.queue.claim(&channel.name, slots, Duration::from_secs(60), Search::All).await.unwrap().remove(0);
-    assert_eq!(lease.attempt_since_retry, attempt);
-    let verdict = Backoff::default().verdict(ended.outcome, attempt, &Jitter::from_fn(move || jitter));
-    // The queue counts the age when it records the outcome. Subtract the time that a recording takes, so that "exactly
+    // The queue counts the age when it records the outcome. Subtract the time that the claim and the recording take, so that "exactly
     // at MAX_AGE" is not past it. An age one second past it still is.
     let (age, began) = ((ended.age - PRECISION).max(0.0), Instant::now());
     let aged =
         "update postrider.deliveries set status_since = clock_timestamp() - $2 * interval '1 second' where id = $1";
     sqlx::query(aged).bind(id.as_uuid()).bind(age).execute(postgres.database.pool()).await.unwrap();
+    let slots = 1.try_into().unwrap();
+    let lease =
+        postgres.queue.claim(&channel.name, slots, Duration::from_secs(60), Search::All).await.unwrap().remove(0);
+    assert_eq!(lease.attempt_since_retry, attempt);
+    let verdict = Backoff::default().verdict(ended.outcome, attempt, &Jitter::from_fn(move || jitter));
     let _ = postgres.queue.record(&channel, &[lease.ended(verdict)]).await.unwrap();
     // All deliveries have the same owner, which a Retry-After pauses.
     sqlx::query("delete from postrider.delivery_lanes").execute(postgres.database.pool()).await.unwrap();

@@ -117,7 +117,6 @@ impl<'a> Obstacles<'a> {
         match pacing.as_deref() {
             Some("asked_to_wait") => Obstacle::AskedToWait,
             Some("failing") => Obstacle::Failing(self.last_faults.get(&(channel.clone(), owner.clone())).cloned()),
-            Some("old_url") => Obstacle::OldUrl,
             Some(_) => Obstacle::Rate,
             None => self.outage(channel).map_or(Obstacle::Backlog, |fault| Obstacle::Failing(Some(fault.clone()))),
         }

@@ -79,13 +79,12 @@ macro_rules! head_of_key {
 }
 pub(super) use head_of_key;
 
-/// How the lane of its owner slows down a due delivery `d`: `asked_to_wait`, `failing`, `old_url`, `rate`, or null.
+/// How the lane of its owner slows down a due delivery `d`: `asked_to_wait`, `failing`, `rate`, or null.
 macro_rules! pacing {
     () => {
         concat! {
             "coalesce((select case when ", was_asked_to_wait!(), " then 'asked_to_wait'
-                                   when postrider.lane_state(l) = 'paused' then 'failing'
-                                   when l.dead_destination = pg_catalog.hashtext(d.destination) then 'old_url' end
+                                   when postrider.lane_state(l) = 'paused' then 'failing' end
                          from postrider.delivery_lanes l where l.channel = d.channel and l.owner = d.owner),
                       (select 'rate' from postrider.owner_rates r where r.channel = d.channel and r.owner = d.owner))"
         }

@@ -12,12 +12,12 @@ mod world;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use postrider_actors::{Outcome, Verdict};
+use postrider_actors::{Backoff, Outcome};
 
-use self::replicas::{Defect, Run, Sent, verdict};
+use self::replicas::{Defect, Run, Sent};
 use self::table::LEASE;
 pub(super) use self::table::lease;
-use self::world::{Fault, MAX_AGE, RETRY_AFTER, TIMEOUT, World};
+use self::world::{DEAD, Fault, MAX_AGE, TIMEOUT, World};
 use crate::model::dice::Dice;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -28,9 +28,15 @@ fn arrival(attempts: &[Sent]) -> Option<Duration> {
     attempts.iter().find(|sent| sent.outcome == Some(Outcome::Succeeded)).map(|sent| sent.ended)
 }
 
+fn asked(sent: &Sent) -> Duration {
+    if let Some(Outcome::Retry { not_before: Some(wait), .. }) = sent.outcome { wait } else { Duration::ZERO }
+}
+
 impl World {
-    /// Whether the plain rule delivers each message: it attempts whatever is due and not held, and retries after the backoff.
-    fn plain(&self) -> Vec<Option<Duration>> {
+    /// When the plain rule delivers each message, and its tries at each receiver. It attempts whatever is due and not held, and
+    /// retries after the backoff, whatever the receiver asks for.
+    fn plain(&self) -> (Vec<Option<Duration>>, Vec<usize>) {
+        let mut tries = vec![0; self.receivers.len()];
         let (dice, mut arrivals) = (&mut Dice::of(!self.seed), Vec::<Option<Duration>>::new());
         for message in &self.messages {
             let held = self.receivers[message.owner].held.clone().unwrap_or_default();
@@ -42,47 +48,55 @@ impl World {
                     (at, since) = (held.end, held.end);
                 }
                 let (outcome, took) = self.attempt(message, number, at);
-                due = match verdict(outcome, number, dice) {
-                    Verdict::Retry { wait, .. } => Some(at + took + wait),
-                    _ => None,
-                };
+                due = Some(at + took + Backoff::default().wait(number, dice.fraction()));
+                tries[message.owner] += usize::from(at < since + MAX_AGE);
                 (at < since + MAX_AGE).then_some((outcome == Outcome::Succeeded).then_some(at + took))
             });
             arrivals.push(attempts.flatten().next());
         }
-        arrivals
+        (arrivals, tries)
+    }
+
+    /// The longest time that an owner's messages take from each other, with a retry each, at the pace that the receiver has shown.
+    fn time_in_line(&self, owner: usize) -> Duration {
+        let receiver = &self.receivers[owner];
+        let faults = || self.messages[receiver.messages.clone()].iter().map(|message| message.declined);
+        let is_spared = receiver.fault.as_ref().is_some_and(|(fault, _)| fault.spares())
+            || faults().any(|(times, fault)| times > 0 && fault.spares());
+        let usual = (receiver.takes + Duration::from_millis(10)) / if is_spared { 3 } else { 4 };
+        let usual = usual.max(receiver.per_second.map_or(Duration::ZERO, |rate| SECOND * 5 / 4 / rate));
+        let each = |(times, fault): (u32, Fault)| match fault {
+            // Attempts that time out use up the window, and a receiver that asks for less gets less.
+            Fault::Silent if times > 0 => TIMEOUT,
+            _ if times > 0 && fault.spares() => SECOND * 2,
+            _ => usual * 2,
+        };
+        let has_slow_start = receiver.fault.is_some() || receiver.held.is_some();
+        NOTICED + faults().map(each).sum() + if has_slow_start { SECOND * 6 } else { Duration::ZERO }
     }
 
     /// The deadline for a message's first attempt. `None` if its receiver is never there for it.
-    fn first_attempt_by(&self, id: usize, run: &Run) -> Option<Duration> {
+    fn first_attempt_by(&self, id: usize, run: &Run, wait: Duration) -> Option<Duration> {
         let message = &self.messages[id];
         let receiver = &self.receivers[message.owner];
         let mut from =
             message.after.map_or(Some(message.committed), |before| arrival(&run.sent[before]))?.max(message.committed);
-        let siblings = receiver.messages;
-        // The owner's other messages may come first, with a retry each, at the pace that the receiver has shown.
-        let is_overloaded = receiver.fault.as_ref().is_some_and(|(fault, _)| *fault != Fault::Broken)
-            || receiver.new_url_down.is_some();
-        let each = (receiver.takes + Duration::from_millis(10)) / if is_overloaded { 3 } else { 4 };
-        let each = each.max(receiver.per_second.map_or(Duration::ZERO, |rate| SECOND * 5 / 4 / rate));
-        let mut wait = NOTICED + each * siblings * 2;
-        if receiver.fault.is_some() || receiver.held.is_some() || receiver.new_url_down.is_some() || siblings > 32 {
-            // A slow start, and a lap for a late commit.
-            wait += SECOND * if message.committed > message.recorded + SECOND { 16 } else { 6 };
-        }
-        let mut stops = Vec::from_iter(receiver.held.clone().into_iter().chain(receiver.new_url_down.clone()));
-        if let Some((fault, during)) = receiver.fault.clone().filter(|(fault, _)| *fault != Fault::Broken) {
+        let mut stops = Vec::from_iter(receiver.held.clone());
+        if let Some((fault, during)) =
+            receiver.fault.clone().filter(|(fault, _)| fault.spares() || *fault == Fault::Silent)
+        {
             let last = match fault {
-                Fault::Silent => TIMEOUT,
-                Fault::Asking => RETRY_AFTER,
-                _ => Duration::ZERO,
+                Fault::Status(_) => Duration::ZERO,
+                Fault::Asking(wait) => {
+                    if wait < MAX_AGE {
+                        wait
+                    } else {
+                        MAX_AGE / 2
+                    }
+                }
+                Fault::Silent | Fault::Unreachable => TIMEOUT,
             };
-            if message.has_new_url {
-                // Three answers show that the old URL is down, to each replica and again after each death.
-                wait += last * 3 * (1 + self.deaths.len() as u32);
-            } else {
-                stops.push(during.start..during.end.saturating_add(last));
-            }
+            stops.push(during.start..during.end.saturating_add(last));
         }
         stops.sort_by_key(|stop| stop.start);
         for stop in stops {
@@ -92,12 +106,13 @@ impl World {
     }
 
     /// The promise that the run has broken for a message.
-    fn violation(&self, id: usize, run: &Run, plain: Option<Duration>) -> Option<&'static str> {
+    fn violation(&self, id: usize, run: &Run, plain: Option<Duration>, by: Option<Duration>) -> Option<&'static str> {
         let (message, attempts) = (&self.messages[id], &run.sent[id]);
         let held = self.receivers[message.owner].held.clone().unwrap_or_default();
         // A claim that its process did not outlive is repeated when its lease ends.
         let leases = LEASE * self.deaths.iter().filter(|death| death.is_process).count() as u32;
         let began = attempts.first().map_or(Duration::MAX, |sent| sent.began);
+        let left = |sent: &Sent| (message.recorded + MAX_AGE).saturating_sub(sent.ended);
         let has_died_in_claim = |by: Duration| {
             began <= by + leases && self.deaths.iter().any(|death| began.abs_diff(death.at + LEASE) < NOTICED * 4)
         };
@@ -108,10 +123,18 @@ impl World {
             Some("a key is out of order")
         } else if attempts.iter().any(|sent| held.contains(&sent.began) && sent.began > held.start + SECOND / 100) {
             Some("a hold is ignored")
-        } else if self.first_attempt_by(id, run).is_some_and(|by| began > by && !has_died_in_claim(by)) {
+        } else if by.is_some_and(|by| began > by && !has_died_in_claim(by)) {
             Some("a first attempt is late")
-        } else if run.expired[id] && plain.is_some() && self.was_left_waiting(id, run) {
+        } else if run.expired[id] && plain.and(by).is_some() && self.was_left_waiting(id, run) {
             Some("a message is lost")
+        } else if !run.expired[id] && attempts.last().is_some_and(|last| asked(last) > MAX_AGE && left(last) > NOTICED)
+        {
+            Some("a wait outlasts its message")
+        } else if attempts
+            .windows(2)
+            .any(|pair| asked(&pair[0]) + SECOND < left(&pair[0]) && pair[1].began < pair[0].ended + asked(&pair[0]))
+        {
+            Some("a Retry-After that fits is ignored")
         } else {
             None
         }
@@ -124,17 +147,15 @@ impl World {
             if last.outcome.is_none() {
                 LEASE
             } else {
-                postrider_actors::Backoff::default().bound(attempts.len() as u32)
+                Backoff::default().bound(attempts.len() as u32).max(asked(last).min(MAX_AGE))
             }
         };
         let due = attempts.last().map_or(message.committed, |last| last.ended + longest(last));
-        message.after.is_none()
-            && due + MAX_AGE / 10 < message.recorded + MAX_AGE
-            && self.first_attempt_by(id, run).is_some()
+        message.after.is_none() && due + MAX_AGE / 10 < message.recorded + MAX_AGE
     }
 
     /// The promise that the run has broken for a receiver.
-    fn excess(&self, owner: usize, run: &Run) -> Option<&'static str> {
+    fn excess(&self, owner: usize, run: &Run, plain_tries: usize) -> Option<&'static str> {
         let receiver = &self.receivers[owner];
         let own = self.messages.iter().zip(&run.sent).filter(|(message, _)| message.owner == owner);
         let mut times: Vec<Duration> = own.flat_map(|(_, attempts)| attempts.iter().map(|sent| sent.began)).collect();
@@ -143,8 +164,12 @@ impl World {
         if times.iter().zip(times.iter().skip(most)).any(|(first, last)| *last - *first < SECOND * 99 / 100) {
             return Some("a rate is exceeded");
         }
-        let is_dead =
-            receiver.fault == Some((Fault::Dead, Duration::ZERO..Duration::MAX)) && receiver.moves_at.is_none();
+        // A death repeats the attempts under way, and chance decides how many backoffs fit into a fault.
+        let repeats = receiver.messages.len() * self.deaths.len();
+        if times.len() > 2 * plain_tries + repeats + 20 {
+            return Some("a receiver gets more than twice the plain rule's tries");
+        }
+        let is_dead = receiver.fault == Some((DEAD, Duration::ZERO..Duration::MAX));
         let unpaused = 100 * self.replicas * (1 + self.deaths.len());
         (is_dead && receiver.held.is_none() && times.len() > unpaused + run.ended.as_secs() as usize)
             .then_some("a dead receiver is not spared")
@@ -154,22 +179,24 @@ impl World {
 /// Returns each broken promise, with its seeds and an example.
 fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'static str, (Vec<u64>, String)> {
     let mut broken = BTreeMap::<_, (Vec<u64>, String)>::new();
-    let (mut messages, mut missed) = (0, [0, 0]);
+    let (mut messages, mut missed, mut beyond_limits) = (0, [0, 0], 0);
     for world in seeds.map(World::of) {
-        let (run, plain) = (replicas::run(&world, defect), world.plain());
+        let (run, (plain, tries)) = (replicas::run(&world, defect), world.plain());
+        let in_line: Vec<_> = (0..world.receivers.len()).map(|owner| world.time_in_line(owner)).collect();
         let mut note = |promise, example: &dyn Fn() -> String| {
             let (seeds, _) =
                 broken.entry(promise).or_insert_with(|| (Vec::new(), format!("{:?} {}", world.deaths, example())));
             seeds.extend((seeds.last() != Some(&world.seed)).then_some(world.seed));
         };
         for (id, message) in world.messages.iter().enumerate() {
-            if let Some(promise) = world.violation(id, &run, plain[id]) {
-                let by = world.first_attempt_by(id, &run);
+            let by = world.first_attempt_by(id, &run, in_line[message.owner]);
+            if let Some(promise) = world.violation(id, &run, plain[id], by) {
                 note(promise, &|| {
                     format!("{:?}\n{message:?} by {by:?}: {:?}", world.receivers[message.owner], run.sent[id])
                 });
             }
-            if plain[id].or(arrival(&run.sent[id])).is_some() {
+            beyond_limits += usize::from(by.is_none() && plain[id].is_some() && arrival(&run.sent[id]).is_none());
+            if by.is_some() && plain[id].or(arrival(&run.sent[id])).is_some() {
                 missed = [
                     missed[0] + usize::from(plain[id].is_none()),
                     missed[1] + usize::from(arrival(&run.sent[id]).is_none()),
@@ -178,7 +205,10 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
             }
         }
         for (owner, receiver) in world.receivers.iter().enumerate().take(12) {
-            world.excess(owner, &run).into_iter().for_each(|promise| note(promise, &|| format!("{receiver:?}")));
+            world
+                .excess(owner, &run, tries[owner])
+                .into_iter()
+                .for_each(|promise| note(promise, &|| format!("{receiver:?}")));
         }
         if !run.has_ended {
             note("a delivery never ends", &|| format!("{:?}", world.receivers));
@@ -194,6 +224,7 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
         "Of {messages} messages that either delivered, the plain rule missed {} and Postrider {}.",
         missed[0], missed[1]
     );
+    println!("{beyond_limits} more expired behind timeouts, or at a receiver that had asked for less.");
     // Chance decides whose last backoff overshoots.
     if missed[1] > missed[0] + 5 + messages / 5000 {
         broken.insert("more is missed than under the plain rule", (Vec::new(), String::new()));
@@ -203,12 +234,7 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
 
 #[test]
 fn no_world_starves_an_owner_or_loses_a_message() {
-    let mut broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..support::sized(10, 100)), None);
-    // The next test finds its planted defects in the worlds 15, 20 and 38. In 67,915, retries to a dead URL hide the only
-    // delivery to the new one.
-    for seed in [15, 20, 38, 67_915] {
-        broken.extend(check(seed..seed + 1, None));
-    }
+    let broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..support::sized(10, 100)), None);
     let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
         format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(12)])
     };
@@ -219,10 +245,10 @@ fn no_world_starves_an_owner_or_loses_a_message() {
 fn the_checks_find_each_planted_defect() {
     // Each search starts at a seed that has found the defect. It goes on from there if the worlds have changed.
     for (defect, promise, first) in [
-        (Defect::EveryPauseIsOfAll, "a first attempt is late", 0),
-        (Defect::NoNewUrlIsSeen, "a first attempt is late", 15),
-        (Defect::LapsNeverStartOver, "a message is lost", 38),
-        (Defect::NoPause, "a dead receiver is not spared", 20),
+        (Defect::EveryFailureIsTheReceivers, "a first attempt is late", 0),
+        (Defect::NoWaitIsCut, "a wait outlasts its message", 0),
+        (Defect::NoBackoff, "a receiver gets more than twice the plain rule's tries", 0),
+        (Defect::NoPause, "a dead receiver is not spared", 0),
     ] {
         let seed = (first..1000).find(|seed| check(*seed..seed + 1, Some(defect)).contains_key(promise));
         println!("{defect:?}: {seed:?}");

@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use postrider_actors::{Backoff, Ended, Lease, Outcome, Reason, Search, Settled, Status, Verdict};
 
-use super::table::{LEASE, Table, time};
-use super::world::{MAX_AGE, World};
+use super::table::{LEASE, Table};
+use super::world::{Fault, MAX_AGE, World};
 use crate::model::dice::Dice;
+use crate::outbound::LastRequest;
 use crate::queue::scheduler::*;
 
 const STATEMENT: Duration = Duration::from_millis(1);
@@ -18,9 +19,9 @@ const END: Duration = Duration::from_secs(600);
 /// A mistake between the scheduler and the database, which the checks must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Defect {
-    EveryPauseIsOfAll,
-    NoNewUrlIsSeen,
-    LapsNeverStartOver,
+    EveryFailureIsTheReceivers,
+    NoWaitIsCut,
+    NoBackoff,
     NoPause,
 }
 
@@ -168,6 +169,15 @@ impl Running<'_> {
                 }
                 let mut ended = lease.ended(verdict(outcome, lease.attempt, &mut self.dice));
                 ended.timing.sent_in = Some(took);
+                let was_sent = self.world.fault(&self.world.messages[id], lease.attempt, self.table.now - took)
+                    != Some(Fault::Unreachable);
+                ended.effect =
+                    Some(Effect::none().with_last_request(LastRequest { was_sent, ..LastRequest::default() }));
+                if let (Some(Defect::EveryFailureIsTheReceivers), Verdict::Retry { reason, .. }) =
+                    (self.defect, &mut ended.verdict)
+                {
+                    *reason = "503".parse().unwrap();
+                }
                 self.record(replica, ended);
             }
         }
@@ -181,7 +191,7 @@ impl Running<'_> {
             && let Some(search) = replica.look.take()
         {
             replica.scheduler.looks();
-            replica.claim = Some((replica.scheduler.claim(slots, search, now), slots));
+            replica.claim = Some((replica.scheduler.begin_claim(slots, search, now), slots));
             self.at(self.table.now + STATEMENT, Event::Step(index));
         }
     }
@@ -189,14 +199,7 @@ impl Running<'_> {
     fn step(&mut self, index: usize) {
         let (now, replica) = (self.now(), &mut self.replicas[index]);
         let (mut claim, slots) = replica.claim.take().unwrap();
-        if let Some(mut statement) = replica.scheduler.plan(&mut claim, now) {
-            match (self.defect, &mut statement) {
-                (Some(Defect::NoNewUrlIsSeen), Statement::Compare(owners)) => owners.clear(),
-                (Some(Defect::LapsNeverStartOver), Statement::Choose(choices)) if self.table.now > MAX_AGE / 3 => {
-                    choices.iter_mut().for_each(|choice| choice.from = choice.from.or(Some(time(self.table.now))));
-                }
-                _ => {}
-            }
+        if let Some(statement) = replica.scheduler.plan(&mut claim, now) {
             replica.scheduler.report(&mut claim, self.table.run(index, statement), now + STATEMENT / 2);
             (replica.claim, self.run.statements) = (Some((claim, slots)), self.run.statements + 1);
             return self.at(self.table.now + STATEMENT, Event::Step(index));
@@ -229,10 +232,12 @@ impl Running<'_> {
         }
     }
 
-    fn record(&mut self, index: usize, ended: Ended<()>) {
+    fn record(&mut self, index: usize, ended: Ended<Effect>) {
         let (id, now, settled) =
             (ended.delivery.as_uuid().as_u128() as usize, self.now(), [Settled::Recorded(Status::Pending)]);
-        self.table.write(id, ended.verdict);
+        let max_age = if self.defect == Some(Defect::NoWaitIsCut) { Duration::MAX } else { MAX_AGE };
+        let wait = self.replicas[index].scheduler.wait_after(&ended, max_age, now);
+        self.table.write(id, ended.verdict, if self.defect == Some(Defect::NoBackoff) { POLL } else { wait });
         let mut successors = Vec::new();
         let is_next = |next: &usize| {
             self.world.messages[*next].after == Some(id) && self.world.messages[*next].committed <= self.table.now
@@ -252,11 +257,7 @@ impl Running<'_> {
         }
         let (ended, scheduler) = (&[ended], &mut self.replicas[index].scheduler);
         for (owner, mut heard) in scheduler.hear(ended, &settled, now) {
-            heard.change = match (self.defect, heard.change) {
-                (Some(Defect::EveryPauseIsOfAll), Some(Change::PauseRetries)) => Some(Change::PauseAll),
-                (Some(Defect::NoPause), _) => None,
-                (_, change) => change,
-            };
+            heard.change.take_if(|_| self.defect == Some(Defect::NoPause));
             self.table.tell(owner, heard);
         }
         let leases = scheduler.end(ended, &settled, successors, LEASE, now);
@@ -264,7 +265,7 @@ impl Running<'_> {
     }
 }
 
-pub(super) fn verdict(outcome: Outcome, attempt: u32, dice: &mut Dice) -> Verdict {
+fn verdict(outcome: Outcome, attempt: u32, dice: &mut Dice) -> Verdict {
     let fraction = dice.fraction();
     Backoff::default().verdict(outcome, attempt, &postrider_actors::Jitter::from_fn(move || fraction))
 }

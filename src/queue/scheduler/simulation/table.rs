@@ -22,7 +22,6 @@ pub(super) struct Row {
     token: Option<u128>,
     attempt: u32,
     lapses: u32,
-    sender_died: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -31,7 +30,6 @@ struct LaneRow {
     stands: bool,
     is_failing: bool,
     resumed_at: Option<Duration>,
-    next_retry_at: Option<Duration>,
     released_at: Duration,
     /// The last write of a claim, and its time.
     turn: Option<(Turn, Duration)>,
@@ -52,7 +50,7 @@ pub(super) struct Table<'a> {
     tokens: u128,
 }
 
-pub(super) fn time(at: Duration) -> DateTime<Utc> {
+fn time(at: Duration) -> DateTime<Utc> {
     DateTime::from_timestamp(at.as_secs() as i64, at.subsec_nanos()).unwrap()
 }
 
@@ -145,10 +143,6 @@ impl<'a> Table<'a> {
         self.age_start(*id) + MAX_AGE < self.now
     }
 
-    fn destination(&self, id: usize) -> &'static str {
-        if self.world.messages[id].has_new_url { "new" } else { "old" }
-    }
-
     pub(super) fn is_held(&self, owner: usize) -> bool {
         self.world.receivers[owner].held.as_ref().is_some_and(|held| held.contains(&self.now))
     }
@@ -165,16 +159,13 @@ impl<'a> Table<'a> {
     }
 
     pub(super) fn is_paced(&self, owner: usize) -> bool {
-        self.is_held(owner)
-            || self.world.receivers[owner].per_second.is_some()
-            || self.state(owner) != LaneState::Free
-            || self.lanes.get(&owner).is_some_and(|lane| lane.next_retry_at.is_some())
+        self.is_held(owner) || self.world.receivers[owner].per_second.is_some() || self.state(owner) != LaneState::Free
     }
 
     pub(super) fn end_hold(&mut self, owner: usize) {
         let lane = self.lanes.entry(owner).or_default();
         lane.turn_at = if lane.is_failing { lane.turn_at.min(self.now) } else { lane.turn_at };
-        (lane.stands, lane.is_failing, lane.next_retry_at, lane.released_at) = (true, false, None, self.now);
+        (lane.stands, lane.is_failing, lane.released_at) = (true, false, self.now);
     }
 
     pub(super) fn run(&mut self, replica: usize, statement: Statement) -> Report {
@@ -202,7 +193,6 @@ impl<'a> Table<'a> {
                 let found = firsts.iter().filter(|id| self.rows[**id].ready_at <= self.now).map(|id| self.found(*id));
                 Report::Swept(found.collect(), firsts.get(ROWS - 1).map(|id| name(self.world.messages[*id].owner)))
             }
-            Statement::Compare(all) => Report::Compared(all.iter().map(|one| self.compare(one)).collect()),
             Statement::AskLanes(_) if self.asking.is_some() => Report::Lanes(Vec::new()),
             Statement::AskLanes(owners) => {
                 self.asking = Some((replica, owners.iter().map(|owner| number(owner)).collect()));
@@ -210,7 +200,6 @@ impl<'a> Table<'a> {
             }
             Statement::Expire(_) => unreachable!("no world holds automatically"),
             Statement::Probe(owners) => Report::Probes(owners.iter().map(|owner| self.probe(owner)).collect()),
-            Statement::Choose(choices) => Report::Chosen(choices.iter().map(|choice| self.choose(choice)).collect()),
             Statement::Take(take) => {
                 Report::Taken(Taken { claimed: self.take(&take), facts, singles_left: false, searched_at: None })
             }
@@ -221,8 +210,6 @@ impl<'a> Table<'a> {
                         (lane.turn_at, lane.stands, lane.turn) =
                             (self.now + turn.wait, turn.stands, Some((turn.clone(), self.now)));
                         lane.resumed_at = turn.resumes.then_some(self.now).or(lane.resumed_at);
-                        lane.next_retry_at =
-                            turn.has_retried.then_some(self.now + BETWEEN_PROBES).or(lane.next_retry_at);
                     }
                 }
                 Report::Written
@@ -243,7 +230,6 @@ impl<'a> Table<'a> {
             owner: name,
             state: if self.is_held(owner) { LaneState::Held } else { self.state(owner) },
             until_turn: row.turn_at.saturating_sub(self.now),
-            until_retry: row.next_retry_at.map(|at| at.saturating_sub(self.now)),
             resumed: row.resumed_at.map_or(0.0, since),
             begun: turn.begun,
             tokens: turn.tokens,
@@ -253,42 +239,12 @@ impl<'a> Table<'a> {
         }
     }
 
-    fn compare(&self, Comparison { owner, destination, before }: &Comparison) -> Compared {
-        let position = |id: &usize| time(self.rows[*id].ready_at);
-        let line = self.ready(&self.by_owner[number(owner)], None).rev();
-        let read: Vec<_> = line.filter(|id| before.is_none_or(|before| position(id) < before)).take(COMPARED).collect();
-        let has_other = read.iter().any(|id| self.destination(*id) != &**destination);
-        Compared { owner: owner.to_string(), has_other, reached: read.get(COMPARED - 1).map(position) }
-    }
-
     fn probe(&self, owner: &str) -> Probe {
         let line = || self.ready(&self.by_owner[number(owner)], None);
         let expired = line().filter(|id| self.is_due(id) && self.is_expired(id)).take(ROWS);
         let expired: Vec<_> = expired.map(|id| Uuid::from_u128(id as u128)).collect();
         let probe = line().rev().take(32).find(|id| self.rows[*id].attempt == 0 || !expired.is_empty());
         Probe { owner: owner.to_owned(), from: probe.map(|id| time(self.rows[id].ready_at)), expired }
-    }
-
-    fn choose(&self, choice: &Choice) -> Chosen {
-        let seen = || self.ready(&self.by_owner[number(&choice.owner)], choice.from).take(ROWS);
-        let may_go = |id: &usize| {
-            let row = &self.rows[*id];
-            let is_spared = row.attempt > 0
-                && row.token.is_none()
-                && !row.sender_died
-                && self.now * 2 < row.due_at + self.age_start(*id) + MAX_AGE;
-            let waits =
-                choice.dead.iter().any(|dead| **dead == *self.destination(*id)) || (choice.retries_wait && is_spared);
-            self.is_due(id) && (row.token.is_none() || row.lapses == 0) && (self.is_expired(id) || !waits)
-        };
-        let ids: Vec<usize> = seen().filter(may_go).take(choice.most as usize).collect();
-        let position = |id: usize| time(self.rows[id].ready_at);
-        let (first, last_read) = (
-            ids.first().copied().map(position),
-            ids.get(choice.most as usize - 1).copied().or(seen().nth(ROWS - 1)).map(position),
-        );
-        let ids = ids.into_iter().map(|id| Uuid::from_u128(id as u128)).collect();
-        Chosen { owner: choice.owner.to_string(), ids, first, last_read, at: time(self.now) }
     }
 
     fn take(&mut self, take: &Take) -> Vec<Claimed> {
@@ -306,28 +262,31 @@ impl<'a> Table<'a> {
     }
 
     pub(super) fn lease(&mut self, id: usize) -> Claimed {
-        let (since, destination, message) =
-            (self.age_start(id), self.destination(id).to_owned(), &self.world.messages[id]);
+        let (since, message) = (self.age_start(id), &self.world.messages[id]);
         let row = &mut self.rows[id];
         self.tokens += 1;
         row.lapses = if row.token.is_some() { row.lapses + 1 } else { 0 };
         (row.token, row.attempt, row.due_at, row.since) = (Some(self.tokens), row.attempt + 1, self.now + LEASE, since);
-        let mut lease = Lease { attempt: row.attempt, age: self.now - since, ..lease(id, message.owner, self.tokens) };
-        lease.delivery.destination = destination;
+        let lease = Lease { attempt: row.attempt, age: self.now - since, ..lease(id, message.owner, self.tokens) };
+
         Claimed {
             lease,
-            facts: RowFacts { ready_at: time(row.ready_at), claimed_at: time(self.now), ..RowFacts::default() },
-            receiver: None,
+            facts: RowFacts {
+                ready_at: time(row.ready_at),
+                claimed_at: time(self.now),
+                age: self.now - since,
+                ..RowFacts::default()
+            },
         }
     }
 
-    pub(super) fn write(&mut self, id: usize, verdict: Verdict) {
+    pub(super) fn write(&mut self, id: usize, verdict: Verdict, wait: Duration) {
         let row = &mut self.rows[id];
         row.token = None;
         let ready_at = match verdict {
-            Verdict::Retry { reason, wait, .. } if self.now + wait <= row.since + MAX_AGE => {
-                (row.due_at, row.sender_died) = (self.now + wait, reason == Reason::SENDER_DIED);
-                Some(if row.sender_died { row.ready_at } else { row.due_at })
+            Verdict::Retry { reason, .. } if self.now + wait <= row.since + MAX_AGE => {
+                row.due_at = self.now + wait;
+                Some(if reason == Reason::SENDER_DIED { row.ready_at } else { row.due_at })
             }
             _ => None,
         };
@@ -341,6 +300,8 @@ impl<'a> Table<'a> {
             return;
         }
         if let Some(asked) = heard.asked {
+            let oldest = self.by_owner[owner].iter().take(ROWS).map(|(_, id)| self.age_start(*id)).min().unwrap_or(now);
+            let asked = wait_of_owner(asked, (oldest + MAX_AGE).saturating_sub(now));
             let lane = self.lanes.entry(owner).or_default();
             (lane.stands, lane.turn_at) = (true, lane.turn_at.max(now + asked));
         }
@@ -348,16 +309,12 @@ impl<'a> Table<'a> {
         match heard.change {
             Some(Change::Recover) => {
                 lane.turn_at = if lane.is_failing { lane.turn_at.min(now) } else { lane.turn_at };
-                (lane.stands, lane.is_failing) = (lane.stands | lane.next_retry_at.take().is_some(), false);
+                lane.is_failing = false;
             }
             _ if state == LaneState::Starting => {}
-            Some(Change::PauseAll) => {
-                (lane.stands, lane.is_failing, lane.next_retry_at) = (true, true, None);
+            Some(Change::Pause) => {
+                (lane.stands, lane.is_failing) = (true, true);
                 lane.turn_at = lane.turn_at.max(now + BETWEEN_PROBES);
-            }
-            Some(Change::PauseRetries) => {
-                lane.stands &= state == LaneState::Stopped || lane.turn_at > now + BETWEEN_PROBES;
-                lane.next_retry_at.get_or_insert(now + BETWEEN_PROBES);
             }
             None => {}
         }

@@ -9,29 +9,41 @@ use crate::model::dice::Dice;
 
 pub(super) const MAX_AGE: Duration = Duration::from_secs(300);
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
-pub(super) const RETRY_AFTER: Duration = Duration::from_secs(5);
 
+/// The way in which a receiver fails all messages for a time, or one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// It answers 503.
-    Dead,
+    Status(u16),
+    /// It gets the request, and does not answer.
     Silent,
-    /// It answers 429 with a Retry-After.
-    Asking,
-    /// It answers 500 to every message.
-    Broken,
+    /// It takes no connection, and says nothing.
+    Unreachable,
+    /// It answers 429 with this Retry-After.
+    Asking(Duration),
+}
+
+pub(super) const DEAD: Fault = Fault::Status(503);
+
+impl Fault {
+    /// Whether a receiver that fails so may get less than under the plain rule.
+    pub(super) fn spares(self) -> bool {
+        matches!(self, Self::Status(429 | 503) | Self::Unreachable | Self::Asking(_))
+    }
+
+    fn of_one_message(dice: &mut Dice) -> Self {
+        let any = 300 + (dice.fraction() * 300.0) as u16;
+        if dice.one_in(6) { Self::Silent } else { Self::Status(dice.pick(&[any, any, 422, 429, 500, 502, 503, 504])) }
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Receiver {
     pub(super) takes: Duration,
     pub(super) fault: Option<(Fault, Range<Duration>)>,
-    /// Messages that are recorded from then on go to a new URL. That answers 503 for a while at most.
-    pub(super) moves_at: Option<Duration>,
-    pub(super) new_url_down: Option<Range<Duration>>,
     pub(super) held: Option<Range<Duration>>,
     pub(super) per_second: Option<u32>,
-    pub(super) messages: u32,
+    /// The numbers of its messages.
+    pub(super) messages: Range<usize>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -39,9 +51,8 @@ pub(super) struct Message {
     pub(super) owner: usize,
     pub(super) recorded: Duration,
     pub(super) committed: Duration,
-    pub(super) has_new_url: bool,
-    /// The receiver answers 422 to so many of its attempts.
-    pub(super) declined: u32,
+    /// So many of its attempts meet this fault.
+    pub(super) declined: (u32, Fault),
     /// The message before it in its ordering key.
     pub(super) after: Option<usize>,
     pub(super) is_ordered: bool,
@@ -81,56 +92,50 @@ impl World {
         for owner in 0..world.receivers.len() {
             let is_ordered = dice.one_in(6);
             if owner < with_backlog {
-                let (at, declined) = (dice.seconds(30.0), dice.pick(&[0, 0, u32::MAX]));
+                let (at, declined) = (dice.seconds(30.0), (dice.pick(&[0, 0, u32::MAX]), Fault::of_one_message(dice)));
                 (0..dice.pick(&[50, 300, 600])).for_each(|_| world.record(owner, at, Duration::ZERO, declined, false));
             }
             let mut times: Vec<_> = (0..dice.pick(&[1, 3, 8])).map(|_| dice.seconds(70.0)).collect();
             times.sort();
             for at in times {
                 let late = if dice.one_in(6) && !is_ordered { dice.seconds(20.0) } else { Duration::ZERO };
-                world.record(owner, at, late, dice.pick(&[0, 0, 0, 1]), is_ordered);
+                world.record(owner, at, late, (dice.pick(&[0, 0, 0, 1]), Fault::of_one_message(dice)), is_ordered);
             }
         }
         // Many owners with one message each, so that a sweep takes several steps.
         for _ in 0..if dice.one_in(20) { 300 } else { 0 } {
             world.receivers.push(Receiver { takes: Duration::from_millis(20), ..Receiver::default() });
-            world.record(world.receivers.len() - 1, Duration::from_secs(15), Duration::ZERO, 0, false);
+            world.record(world.receivers.len() - 1, Duration::from_secs(15), Duration::ZERO, (0, DEAD), false);
         }
         world
     }
 
-    fn record(&mut self, owner: usize, at: Duration, late: Duration, declined: u32, is_ordered: bool) {
-        let has_new_url = self.receivers[owner].moves_at.is_some_and(|moved| moved <= at);
+    fn record(&mut self, owner: usize, at: Duration, late: Duration, declined: (u32, Fault), is_ordered: bool) {
         let after = self
             .messages
             .last()
             .filter(|last| is_ordered && last.is_ordered && last.owner == owner)
             .map(|_| self.messages.len() - 1);
-        self.receivers[owner].messages += 1;
+        let (own, id) = (&mut self.receivers[owner].messages, self.messages.len());
+        *own = id - own.len()..id + 1;
         let recorded = at + Duration::from_micros(self.messages.len() as u64);
         let committed = at + late + Duration::from_millis(5);
-        self.messages.push(Message { owner, recorded, committed, has_new_url, declined, after, is_ordered });
+        self.messages.push(Message { owner, recorded, committed, declined, after, is_ordered });
     }
 
-    /// The fault that a message can meet.
-    pub(super) fn fault(&self, message: &Message) -> Option<(Fault, Range<Duration>)> {
-        let receiver = &self.receivers[message.owner];
-        if message.has_new_url {
-            receiver.new_url_down.clone().map(|during| (Fault::Dead, during))
-        } else {
-            receiver.fault.clone()
-        }
+    /// The fault that an attempt meets.
+    pub(super) fn fault(&self, message: &Message, number: u32, at: Duration) -> Option<Fault> {
+        let of_all = self.receivers[message.owner].fault.clone().filter(|(_, during)| during.contains(&at));
+        of_all.map(|(fault, _)| fault).or((number <= message.declined.0).then_some(message.declined.1))
     }
 
     /// The outcome of an attempt that begins `at` this time, and how long it takes.
     pub(super) fn attempt(&self, message: &Message, number: u32, at: Duration) -> (Outcome, Duration) {
         let status = |code| Reason::Code(ReplyCode::new(code).unwrap());
-        let outcome = match self.fault(message).filter(|(_, during)| during.contains(&at)) {
-            Some((Fault::Silent, _)) => return (Outcome::retry(Reason::Timeout), TIMEOUT),
-            Some((Fault::Dead, _)) => Outcome::retry(status(503)),
-            Some((Fault::Asking, _)) => Outcome::Retry { reason: status(429), not_before: Some(RETRY_AFTER) },
-            Some((Fault::Broken, _)) => Outcome::retry(status(500)),
-            None if number <= message.declined => Outcome::retry(status(422)),
+        let outcome = match self.fault(message, number, at) {
+            Some(Fault::Silent | Fault::Unreachable) => return (Outcome::retry(Reason::Timeout), TIMEOUT),
+            Some(Fault::Status(code)) => Outcome::retry(status(code)),
+            Some(Fault::Asking(wait)) => Outcome::Retry { reason: status(429), not_before: Some(wait) },
             None => Outcome::Succeeded,
         };
         (outcome, self.receivers[message.owner].takes)
@@ -143,17 +148,17 @@ impl Receiver {
             let from = if dice.one_in(2) { Duration::ZERO } else { dice.seconds(40.0) };
             from..from + dice.seconds(longest)
         };
-        let kind = dice.pick(&[Fault::Dead, Fault::Dead, Fault::Silent, Fault::Silent, Fault::Asking, Fault::Broken]);
+        let longest = dice.pick(&[10.0, 100.0, 400.0, 7200.0]);
+        let (asking, any) = (Fault::Asking(dice.seconds(longest)), Fault::of_one_message(dice));
+        let kind = dice.pick(&[DEAD, DEAD, Fault::Silent, Fault::Unreachable, asking, asking, any]);
         // The plain rule has no limit on its slots, so it alone would get a backlog through before a fault that never ends.
         let lasts = if dice.one_in(4) { Duration::ZERO..Duration::MAX } else { during(dice, 80.0) };
         Self {
             takes: Duration::from_millis(dice.pick(&[5, 20, 20, 100, 800])),
             fault: dice.one_in(2).then_some((kind, lasts)),
-            moves_at: dice.one_in(4).then_some(dice.seconds(50.0)),
-            new_url_down: dice.one_in(4).then_some(dice.seconds(70.0)).map(|from| from..from + dice.seconds(10.0)),
             held: dice.one_in(8).then_some(during(dice, 40.0)),
             per_second: dice.one_in(8).then_some(dice.pick(&[10, 50])),
-            messages: 0,
+            messages: 0..0,
         }
     }
 }
