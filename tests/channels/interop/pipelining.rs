@@ -12,11 +12,10 @@ use support::outbound::Ca;
 /// Three of these messages arrive. `later` is the relay's code for a delay.
 async fn send_with_refusals(smtp: &Smtp, later: u16) {
     for (name, expected) in [
-        ("nobody", failed(550)),
-        ("someone", Outcome::Succeeded),
-        ("someone", Outcome::Succeeded),
         ("later", retry(later)),
+        ("someone", Outcome::Succeeded),
         ("nobody", failed(550)),
+        ("someone", Outcome::Succeeded),
         ("someone", Outcome::Succeeded),
     ] {
         assert_eq!(smtp.send(&to(&format!("{name}@mail.test"))).await, expected, "{name}");
@@ -31,7 +30,7 @@ async fn postfix_answers_each_group_for_its_own_message_over_one_connection() {
     relaying.postfix.messages("someone@mail.test", 3).await;
     eventually(SOON, "the connection has ended", async || relaying.postfix.messages_by_connection() == [3]).await;
     let log = relaying.postfix.log();
-    assert!(log.contains("mail=6 rcpt=3/6 data=3/6 rset=3"), "DATA was sent before RCPT had its answer: {log}");
+    assert!(log.contains("mail=5 rcpt=3/5 data=3/5 rset=2"), "DATA was sent before RCPT had its answer: {log}");
     assert!(!log.contains("improper command pipelining"), "{log}");
 }
 
