@@ -132,7 +132,7 @@ impl Facts {
     }
 
     pub(super) fn wait_at_limit(&self) -> Duration {
-        self.age.map_or(AT_A_LIMIT.1, |age| (age / 4).clamp(AT_A_LIMIT.0, AT_A_LIMIT.1))
+        (self.age.unwrap_or(RECENT) / 4).clamp(AT_A_LIMIT.0, AT_A_LIMIT.1)
     }
 
     /// The least wait before a retry. A long one doubles the age, but leaves time for another attempt. Each attempt may be a

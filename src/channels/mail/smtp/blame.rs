@@ -43,7 +43,8 @@ impl Refusals {
         let Streak { mails, witnesses, .. } = self.streaks.entry((why.step, why.is_final())).or_insert(new);
 
         let is_independent = witnesses.iter().all(|other| other.call != mail.call && other.recipient != mail.recipient);
-        *mails += usize::from(is_independent || is_weak_witness);
+        // Before the dot the relay has seen no content, so the recipients of one call raise a doubt too.
+        *mails += usize::from(why.step < Step::Dot || is_independent || is_weak_witness);
         if is_independent && !is_weak_witness && witnesses.len() < WITNESSES {
             witnesses.push(*mail);
         }

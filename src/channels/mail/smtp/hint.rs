@@ -20,8 +20,8 @@ pub(super) enum Hint {
     SenderRefused,
     /// The relay takes mail from this client only for its own domains.
     RelayingDenied,
-    /// The relay has no space left.
-    NoSpace,
+    /// The relay has a fault of its own, such as a full disk.
+    RelayFault,
     /// The address is dead, however many others are too.
     NoMailbox,
     /// The relay's offers rule this message out.
@@ -84,6 +84,9 @@ const PHRASES: &[(&str, Hint)] = &[
     ("remote domains not supported", Hint::RelayingDenied),
     ("relaying denied", Hint::RelayingDenied),
     ("unable to relay", Hint::RelayingDenied),
+    ("4.3.0 ", Hint::RelayFault),
+    ("service unavailable - try again", Hint::RelayFault),
+    ("temporary service failure", Hint::RelayFault),
     ("sending paused", Hint::SenderRefused),
     ("sender verify failed", Hint::SenderRefused),
     ("unrouteable address", Hint::NoMailbox),
@@ -94,7 +97,7 @@ impl Hint {
     pub(super) fn named_in(text: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(text).to_ascii_lowercase();
         let known = PHRASES.iter().find(|(phrase, _)| text.contains(phrase)).map(|(_, hint)| *hint);
-        known.or(Limit::named_in(&text).map(Self::Limit))
+        Limit::named_in(&text).map(Self::Limit).or(known)
     }
 
     /// The error that is recorded in place of the code.
@@ -129,7 +132,7 @@ const HINTS: [(u16, RangeInclusive<u16>, Hint); 18] = [
     // Microsoft 365: the login may not send as this address, or is slowed down after too many other refusals.
     (2, 252..=252, Hint::SenderRefused),
     (2, 251..=255, Hint::Limit(Limit::Quota)),
-    (3, 1..=1, Hint::NoSpace),
+    (3, 1..=1, Hint::RelayFault),
     // Google: the daily limit of the account. In RFC 3463, a congestion.
     (4, 5..=5, Hint::Limit(Limit::Quota)),
     // Microsoft 365: may not send as this address; no connector fits this machine.

@@ -155,7 +155,7 @@ impl Refused {
             _ if self.is_unfit() => Ruling::Unfit,
             _ if self.cause == Some(Cause::Unanswered) => Ruling::Retry,
             _ if is_the_relays => Ruling::Elsewhere,
-            Some(Hint::SenderRefused | Hint::RelayingDenied | Hint::NoSpace) => Ruling::Elsewhere,
+            Some(Hint::SenderRefused | Hint::RelayingDenied | Hint::RelayFault) => Ruling::Elsewhere,
             None | Some(Hint::NoMailbox) if self.is_final() && blame == Blame::Mail => Ruling::Bounce,
             _ => Ruling::Retry,
         }

@@ -131,7 +131,7 @@ impl Smtp {
 
     async fn visit_all(&self, message: &Message, term: &Term<'_>) -> Tried {
         let (facts, order) = (term.context.facts(), self.relay_order.order());
-        let mail = facts.candidate(message.bytes().len(), self.hasher.hash_one(wire::written(message.to())));
+        let mail = facts.candidate(message.bytes().len(), self.hasher.hash_one(message.to().to_string()));
         let is_ready = |relay: &&usize| {
             !self.relay_order.has_failed(**relay)
                 && !self.sharing.budgets[**relay].admission().is_stopped(&mail, Instant::now())
@@ -149,11 +149,24 @@ impl Smtp {
                 false => (term.begin_by() - Instant::now(), order.len() - nth),
             };
             let (share, has_other) = (time / u32::try_from(parts).unwrap_or(u32::MAX), ready > 0);
-            let is_put_off = all.iter().any(|tried| !matches!(tried, Tried::Refused(_, Ruling::Unfit)));
-            match (Visit { smtp: self, relay, message, term, mail, share, has_other }).run().await {
-                // A spare that is set up wrongly refuses every mail, and the earlier relay may still accept this one.
-                Tried::Refused(why, Ruling::Bounce) if is_put_off && !why.names_mailbox() => {
-                    return Tried::Refused(why, Ruling::Retry);
+            let is_standing_in =
+                all.iter().filter(|tried| matches!(tried, Tried::Refused(_, Ruling::Unfit))).count() < relay;
+            match (Visit {
+                smtp: self,
+                relay,
+                budget: &self.sharing.budgets[relay],
+                message,
+                term,
+                mail,
+                share,
+                has_other,
+            })
+            .run()
+            .await
+            {
+                // A spare that is set up wrongly refuses every mail, and an earlier relay may still accept this one.
+                Tried::Refused(why, Ruling::Bounce) if is_standing_in && !why.names_mailbox() => {
+                    all.push(Tried::Refused(why, Ruling::Retry));
                 }
                 tried
                 @ (Tried::Accepted | Tried::Refused(_, Ruling::Bounce | Ruling::Retry) | Tried::ComesBack(..)) => {

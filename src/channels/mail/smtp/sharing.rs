@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use super::budget::{Budget, LOOK_EVERY, SharedBudget};
+use super::budget::{Budget, LOOK_EVERY};
 use super::config::ConnectionLimits;
 use super::connection::Connection;
 use super::pool::Pool;
@@ -19,7 +19,6 @@ use crate::queue::Reads;
 /// The budgets and the kept connections, by the relay's position.
 pub(super) struct Sharing {
     pub(super) budgets: Vec<Budget>,
-    pub(super) shared: Vec<SharedBudget>,
     pub(super) pool: Pool<Connection>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
@@ -28,16 +27,11 @@ impl Sharing {
     pub(super) fn new(relays: &[Relay], limits: ConnectionLimits) -> Self {
         // A name has no login, so further accounts at the same server get a number.
         let names: Vec<String> = relays.iter().map(Relay::to_string).collect();
-        let shared = names.iter().enumerate().map(|(index, name)| {
+        let budgets = names.iter().enumerate().map(|(index, name)| {
             let earlier = names[..index].iter().filter(|other| *other == name).count();
-            SharedBudget::new(if earlier == 0 { name.clone() } else { format!("{name} {}", earlier + 1) })
+            Budget::new(if earlier == 0 { name.clone() } else { format!("{name} {}", earlier + 1) })
         });
-        Self {
-            budgets: relays.iter().map(|_| Budget::default()).collect(),
-            shared: shared.collect(),
-            pool: Pool::new(limits, relays.len()),
-            task: Mutex::default(),
-        }
+        Self { budgets: budgets.collect(), pool: Pool::new(limits, relays.len()), task: Mutex::default() }
     }
 
     pub(super) fn start(self: &Arc<Self>, reads: &Reads) {
@@ -50,11 +44,11 @@ impl Sharing {
     /// Returns whether there is a reason to look again.
     async fn look(&self, relay: usize, reads: &Reads) -> bool {
         let (budget, pool) = (&self.budgets[relay], &self.pool);
-        let own = budget.admission().requests(Instant::now());
+        let own = budget.admission().requests.own(Instant::now());
         if !budget.admission().is_in_use() && pool.idle(relay) == 0 && own == Default::default() {
             return false;
         }
-        let Ok(requests) = self.shared[relay].exchange(reads, own).await else { return budget.admission().is_in_use() };
+        let Ok(requests) = budget.shared.exchange(reads, own).await else { return budget.admission().is_in_use() };
         let spare = budget.change(|admission, now| admission.hear(requests, pool.idle(relay), now));
         for connection in pool.shed(relay, spare) {
             connection.quit().await;

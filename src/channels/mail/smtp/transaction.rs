@@ -12,7 +12,6 @@ use super::envelope::Limits;
 use super::hint::{Hint, NO_8BITMIME, TOO_LARGE};
 use super::judge::{Refused, Step, is_of_the_session};
 use super::term::Term;
-use super::wire::written;
 use crate::channels::mail::Message;
 
 impl Connection {
@@ -23,8 +22,8 @@ impl Connection {
         let message = encoded.as_ref().unwrap_or(message);
         let unfit =
             |reason| Refused { step: Step::Mail, reason, hint: Some(Hint::Unfit), cause: None, is_stale: false };
-        let mail = format!("MAIL FROM:<{}>{}\r\n", written(message.from()), self.parameters(message).map_err(unfit)?);
-        let rcpt = format!("RCPT TO:<{}>\r\n", written(message.to()));
+        let mail = format!("MAIL FROM:<{}>{}\r\n", message.from(), self.parameters(message).map_err(unfit)?);
+        let rcpt = format!("RCPT TO:<{}>\r\n", message.to());
         self.send_envelope(&mail, &rcpt, limits).await?;
         let is_in_time = Instant::now() <= term.begin_by();
         let written = if is_in_time { self.write_data(message.bytes(), term).await } else { Err(Reason::Timeout) };

@@ -6,9 +6,10 @@ use postrider_actors::Reason;
 use tokio::time::{Instant, timeout_at};
 
 use super::attempt::Candidate;
-use super::budget::{Advice, Decision, Place};
+use super::budget::{Advice, Budget, Decision, Place};
 use super::connection::Connection;
 use super::envelope::Limits;
+use super::hint::Hint;
 use super::judge::{Blame, Refused, Ruling, Step, is_of_the_session};
 use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY};
 use super::pool::PooledConnection;
@@ -36,6 +37,7 @@ const WHILE_CAPPED: Duration = Duration::from_secs(3600);
 pub(super) struct Visit<'a> {
     pub(super) smtp: &'a Smtp,
     pub(super) relay: usize,
+    pub(super) budget: &'a Budget,
     pub(super) message: &'a Message,
     pub(super) term: &'a Term<'a>,
     pub(super) mail: Candidate,
@@ -86,7 +88,7 @@ enum Offered {
 impl Visit<'_> {
     /// Tries the relay, unless bulk mail has reached its limit for a day there.
     pub(super) async fn run(&self) -> Tried {
-        let (shared, context) = (&self.smtp.sharing.shared[self.relay], self.term.context);
+        let (shared, context) = (&self.budget.shared, self.term.context);
         let mut counted = None;
         if let (true, Some(most), Some(reads)) = (context.facts().is_bulk, self.smtp.bulk_per_day, context.database()) {
             match shared.count_bulk(reads, most).await {
@@ -109,7 +111,7 @@ impl Visit<'_> {
         let (Some(per_second), Some(reads)) = (self.smtp.per_second, self.term.context.database()) else {
             return Ok(());
         };
-        match self.smtp.sharing.shared[self.relay].turn(reads, per_second, self.mail.priority, until).await {
+        match self.budget.shared.turn(reads, per_second, self.mail.priority, until).await {
             Ok(false) => Err(Tried::Waits(Reason::declared(&RELAY_BUSY), None, WHILE_BUSY)),
             Err(reason) if !self.mail.is_urgent() => Err(Tried::Waits(reason, None, UNTIL_READABLE)),
             Ok(true) | Err(_) => Ok(()),
@@ -122,7 +124,7 @@ impl Visit<'_> {
     }
 
     async fn wait_and_offer(&self) -> Tried {
-        let budget = &self.smtp.sharing.budgets[self.relay];
+        let budget = self.budget;
         let ticket = budget.admission().ticket(self.mail, self.has_other, Instant::now());
         let mut place = Place { budget, ticket };
         let admit_by = self.term.limit(self.a_moment().min(IN_LINE));
@@ -191,7 +193,7 @@ impl Visit<'_> {
         let is_done = is_replaced
             || lent.refusals >= MOST_REFUSALS
             || (lent.connection.client.stream.is_exim && lent.messages + 1 >= MESSAGES_AT_EXIM)
-            || sharing.budgets[relay].admission().surplus(sharing.pool.idle(relay), Instant::now()) > 0;
+            || self.budget.admission().connections.surplus(sharing.pool.idle(relay), Instant::now()) > 0;
         let unwanted = if is_done { Some(lent.connection) } else { sharing.pool.give_back(relay, lent) };
         if let Some(connection) = unwanted {
             connection.quit().await;
@@ -218,20 +220,23 @@ impl Visit<'_> {
             return Offered::NeedsKeptConnection;
         }
         let blame = place.budget.refusals().refused(&refused, &self.mail, Instant::now());
-        if blame == Blame::Relay && refused.hint.is_none() {
+        if blame == Blame::Relay && matches!(refused.hint, None | Some(Hint::RelayFault)) {
             refused.cause.get_or_insert(Cause::RefusesAll);
         }
         let is_broken = !refused.is_unfit() && (refused.step < Step::Mail || is_of_the_session(refused.reason));
+        let ruling = refused.ruling(blame);
+        // Putting a spare last sends no mail past a filter, so a doubt is enough for that.
+        let refuses_all = blame != Blame::Mail && (ruling == Ruling::Elsewhere || self.relay > 0);
         let passes_soon = refused.limit().is_some_and(|limit| limit != Limit::Quota);
-        if (is_broken || blame == Blame::Relay) && !passes_soon && self.smtp.relay_order.failed(self.relay) {
+        if (is_broken || refuses_all) && !passes_soon && self.smtp.relay_order.failed(self.relay) {
             let (reason, cause) = (refused.reason, refused.cause.map(Cause::words));
             tracing::warn!(relay = self.relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
         }
         let wait = self.term.context.facts().wait_at_limit();
-        Offered::Done(match (advice, refused.ruling(blame)) {
+        Offered::Done(match (advice, ruling) {
             (Advice::Defer, Ruling::Elsewhere) => Tried::Waits(refused.reason, None, wait),
             (Advice::Defer, _) => Tried::ComesBack(refused.reason, wait),
-            (_, ruling) => Tried::Refused(refused, ruling),
+            _ => Tried::Refused(refused, ruling),
         })
     }
 

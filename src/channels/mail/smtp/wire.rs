@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use postrider_actors::Reason;
 
+use crate::channels::mail::Message;
 use crate::channels::mail::message::MAX_LINE;
 use crate::channels::mail::unsent::INVALID_LINE;
-use crate::channels::mail::{EmailAddress, Message};
 
 /// The most octets in an envelope address (RFC 5321 4.5.3.1.3, less the angle brackets).
 const MAX_ADDRESS: usize = 254;
@@ -15,7 +15,7 @@ const MAX_ADDRESS: usize = 254;
 /// message never changes.
 pub(super) fn sendable(message: &Message) -> Result<Cow<'_, Message>, Reason> {
     let envelope = [message.from(), message.to()];
-    if !envelope.into_iter().all(|address| is_path(&written(address))) {
+    if !envelope.into_iter().all(|address| is_path(&address.to_string())) {
         return Err(Reason::InvalidAddress);
     }
     if is_mail(message.bytes()) {
@@ -23,11 +23,6 @@ pub(super) fn sendable(message: &Message) -> Result<Cow<'_, Message>, Reason> {
     }
     let encoded = message.seven_bit().filter(|encoded| is_mail(encoded.bytes()));
     encoded.map(Cow::Owned).ok_or(Reason::declared(&INVALID_LINE))
-}
-
-/// The address as it stands between the angle brackets of MAIL and RCPT.
-pub(super) fn written(address: &EmailAddress) -> String {
-    format!("{}@{}", address.local_part(), address.domain())
 }
 
 /// Whether an address stays within its angle brackets. It has no control character, and white space, brackets and

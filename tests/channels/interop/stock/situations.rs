@@ -37,8 +37,8 @@ pub async fn a_newsletter_and_the_resets_after_it_reach_the_mailbox(kind: Kind) 
 pub async fn dead_addresses_fail_and_hold_up_no_reset(kind: Kind) {
     // Postfix drops a connection at the tenth, and Exim at the twelfth.
     const DEAD: usize = 13;
-    // Only Postfix answers 5.1.1. The others' refusals could be an outage, so a spare would rightly get some mails.
-    let names_the_mailbox = kind == Kind::Postfix;
+    // OpenSMTPD's refusals could be an outage, so a spare would rightly get some mails.
+    let names_the_mailbox = matches!(kind, Kind::Postfix | Kind::Exim);
     let setup = Setup { is_stranger: true, has_spare: names_the_mailbox, ..Setup::default() };
     let mut site = Site::start(kind, "dead addresses", setup).await;
     site.trickle(&colleagues(0..1)).await;

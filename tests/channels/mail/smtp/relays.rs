@@ -112,6 +112,7 @@ async fn a_refusal_that_is_the_relays_sends_the_message_to_the_next_one() {
         (Point::Rcpt, "550 5.7.54 SMTP; Unable to relay recipient in non-accepted domain"),
         (Point::Rcpt, "550-Unrouteable address\r\n550 Sender verify failed"),
         (Point::DataEnd, "421 busy"),
+        (Point::DataEnd, "451 4.3.0 Error: queue file write error"),
         (Point::DataEnd, "554 Message rejected: Sending paused for this account."),
         (Point::Mail, "550 5.1.8 Access denied, bad outbound sender"),
         (Point::DataEnd, "550 5.4.5 Daily user sending limit exceeded."),

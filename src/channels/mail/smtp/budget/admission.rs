@@ -49,10 +49,10 @@ pub(crate) enum Advice {
 pub(crate) struct Admission {
     line: Line,
     tickets: u64,
-    connections: Connections,
+    pub(crate) connections: Connections,
     logins: Logins,
     throttle: Option<Throttle>,
-    requests: OpenRequests,
+    pub(crate) requests: OpenRequests,
     /// The last try to open a connection, if it failed.
     failure: Option<(Instant, Refused)>,
     /// The bulk mails that the relay has put off since it last accepted a mail.
@@ -68,7 +68,6 @@ impl Admission {
 
     /// Puts the attempt in line until it gets its turn or [leaves](Self::leave).
     pub(crate) fn ask(&mut self, ticket: &mut Ticket, idle: usize, now: Instant) -> Decision {
-        self.throttle.take_if(|throttle| throttle.is_outdated(now));
         self.line.join(ticket);
         let login_wait = self.logins.wait(now).filter(|_| idle == 0);
         if let Some((until, refused)) = login_wait.filter(|_| self.connections.connected == 0) {
@@ -126,7 +125,7 @@ impl Admission {
 
     /// The reason why a mail has not got its turn.
     pub(crate) fn reason_to_wait(&self, mail: &Candidate, now: Instant) -> Reason {
-        match self.throttle_of(mail) {
+        match self.throttle_of(mail).filter(|_| self.is_slowed(mail, now)) {
             Some(throttle) => throttle.why.reason,
             None if self.connections.are_full(false, now) || self.is_stopped(mail, now) => {
                 Reason::declared(&RELAY_BUSY)
@@ -216,11 +215,11 @@ impl Admission {
             self.requests.ask_for_priority(now + BACK_SOON);
             return Advice::Defer;
         }
-        if !mail.is_urgent() {
+        // The retries of greylisted mail come in a row by themselves.
+        if !mail.is_urgent() && !mail.is_retry {
             self.last_bulk_put_off = Some(now);
-            // The retries of greylisted mail come in a row by themselves.
-            self.bulk_put_off += usize::from(!mail.is_retry);
-            if self.bulk_put_off >= BULK_IN_A_ROW && !mail.is_retry {
+            self.bulk_put_off += 1;
+            if self.bulk_put_off >= BULK_IN_A_ROW {
                 self.slow_down(why, now);
             }
         }
@@ -231,32 +230,22 @@ impl Admission {
         self.throttle = Some(Throttle::after(self.throttle, why, self.connections.in_use(), now));
     }
 
-    /// The number of connections that must be closed.
-    pub(crate) fn surplus(&self, idle: usize, now: Instant) -> usize {
-        self.connections.surplus(idle, now)
-    }
-
     pub(crate) fn is_in_use(&self) -> bool {
         self.connections.in_use() > 0 || !self.line.is_empty()
-    }
-
-    pub(crate) fn requests(&self, now: Instant) -> Requests {
-        self.requests.own(now)
     }
 
     /// Follows the requests of all replicas. Returns how many of the `idle` connections to close.
     pub(crate) fn hear(&mut self, requests: Requests, idle: usize, now: Instant) -> usize {
         self.requests.give_way(now + requests.priority);
         let held = self.connections.connected + idle;
-        if !requests.connection.is_zero() {
-            if held > 1 && self.requests.grant_connection(now) {
-                self.connections.allow(held - 1, now);
-            }
-            // The last connection is given up only for urgent mail.
-            if !requests.priority.is_zero() {
-                return idle;
-            }
+        let is_wanted = !requests.connection.is_zero();
+        if is_wanted && held > 1 && self.requests.grant_connection(now) {
+            self.connections.allow(held - 1, now);
         }
-        self.surplus(idle, now).min(idle)
+        // The last connection is given up only for urgent mail.
+        if !requests.priority.is_zero() && (is_wanted || !self.is_in_use()) {
+            return idle;
+        }
+        self.connections.surplus(idle, now).min(idle)
     }
 }

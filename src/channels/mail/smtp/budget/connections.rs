@@ -17,7 +17,7 @@ const UNTIL_ONE_MORE_SOON: Duration = Duration::from_secs(2);
 
 /// Every `idle` counts the kept connections, which the pool has.
 #[derive(Default)]
-pub(super) struct Connections {
+pub(crate) struct Connections {
     opening: usize,
     pub(super) connected: usize,
     /// The connections among both that are for a large mail.
@@ -100,7 +100,7 @@ impl Connections {
     }
 
     /// The number of connections that must be closed.
-    pub(super) fn surplus(&self, idle: usize, now: Instant) -> usize {
+    pub(crate) fn surplus(&self, idle: usize, now: Instant) -> usize {
         (self.connected + idle).saturating_sub(self.most(UNTIL_ONE_MORE_SOON, now))
     }
 }

@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout};
 use self::admission::Admission;
 pub(super) use self::admission::{Advice, Decision};
 use self::line::Ticket;
-pub(super) use self::shared::SharedBudget;
+use self::shared::SharedBudget;
 use super::blame::Refusals;
 
 /// How often a replica that uses a relay looks for the requests of others.
@@ -31,12 +31,12 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How often an attempt that waits asks again if nothing changes.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
-/// The budget of one relay in this process.
-#[derive(Default)]
+/// The budget of one relay.
 pub(super) struct Budget {
     admission: Mutex<Admission>,
     changed: Notify,
     refusals: Mutex<Refusals>,
+    pub(super) shared: SharedBudget,
 }
 
 /// An attempt's place in line, and then its right to a connection. It keeps the place if it needs another connection.
@@ -46,6 +46,15 @@ pub(super) struct Place<'a> {
 }
 
 impl Budget {
+    pub(super) fn new(relay: String) -> Self {
+        Self {
+            admission: Mutex::default(),
+            changed: Notify::new(),
+            refusals: Mutex::default(),
+            shared: SharedBudget::new(relay),
+        }
+    }
+
     pub(super) fn admission(&self) -> MutexGuard<'_, Admission> {
         self.admission.lock().unwrap_or_else(PoisonError::into_inner)
     }

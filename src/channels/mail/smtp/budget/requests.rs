@@ -20,7 +20,7 @@ pub(crate) struct Requests {
 
 /// The requests that this replica has made and heard.
 #[derive(Default)]
-pub(super) struct OpenRequests {
+pub(crate) struct OpenRequests {
     wants_priority_until: Option<Instant>,
     wants_connection_until: Option<Instant>,
     /// Mail that is not urgent waits until then.
@@ -53,7 +53,7 @@ impl OpenRequests {
         grants
     }
 
-    pub(super) fn own(&self, now: Instant) -> Requests {
+    pub(crate) fn own(&self, now: Instant) -> Requests {
         let left = |until: Option<Instant>| until.map_or(Duration::ZERO, |until| until - now);
         Requests { priority: left(self.wants_priority_until), connection: left(self.wants_connection_until) }
     }

@@ -155,7 +155,7 @@ impl Replica {
                 }
             }
             match is_connected {
-                true if self.admission.surplus(self.idle, now) > 0 => relay.open -= 1,
+                true if self.admission.connections.surplus(self.idle, now) > 0 => relay.open -= 1,
                 true => self.idle += 1,
                 false => {}
             }
@@ -187,7 +187,7 @@ fn run(allows: Allows, batch: Priority, slots: usize) -> Relay {
             if (TICK * (tick + number * 7)).as_millis().is_multiple_of(LOOK_EVERY.as_millis()) {
                 let (all, own) = (
                     Requests { priority: priority - now, connection: connection - now },
-                    replica.admission.requests(now),
+                    replica.admission.requests.own(now),
                 );
                 (priority, connection) = (priority.max(now + own.priority), connection.max(now + own.connection));
                 let closed = replica.admission.hear(all, replica.idle, now);
@@ -298,7 +298,7 @@ fn urgent_mail_at_a_limit_stops_the_bulk_mail_of_another_replica() {
         let (mut here, mut there, now) = (Admission::default(), Admission::default(), Instant::now());
         offer(&mut here, Priority::Bulk, Some(why), now);
         assert_eq!(offer(&mut here, Priority::Fresh, Some(why), now), Some(Advice::Defer));
-        there.hear(here.requests(now), 0, now);
+        there.hear(here.requests.own(now), 0, now);
         for admission in [here, there] {
             let are_stopped = [Priority::Recent, Priority::Bulk]
                 .map(|priority| admission.is_stopped(&mail(priority, 1), now + DEFERRAL));

@@ -1,7 +1,8 @@
 //! Slows mail down after a relay has refused some at a limit.
 //!
-//! Mail stops for a second. Then single mails probe the relay, at growing intervals, until it accepts one. Mail then goes on at half
-//! of its former speed, which doubles every two seconds. No rate is measured, so none can outlast the limit.
+//! Mail stops for a second. Then single mails probe the relay, at growing intervals, until it accepts one. Mail then goes on with at
+//! most half as many at once, and that number doubles every two seconds after the last refusal.
+//! No rate is measured, so none can outlast the limit.
 
 use std::time::Duration;
 
@@ -16,7 +17,6 @@ const REST: Duration = Duration::from_secs(1);
 const BETWEEN_URGENT_PROBES: Duration = Duration::from_secs(2);
 const BETWEEN_BULK_PROBES: Duration = Duration::from_secs(300);
 const DOUBLES_IN: Duration = Duration::from_secs(2);
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy)]
 pub(super) struct Throttle {
@@ -35,10 +35,6 @@ impl Throttle {
     pub(super) fn after(earlier: Option<Self>, why: Refused, under_way: usize, now: Instant) -> Self {
         let stopped_since = earlier.and_then(|earlier| earlier.stopped_since).or(Some(now));
         Self { why, refused_at: now, stopped_since, tried_at: now, first_window: (under_way / 2).max(1) }
-    }
-
-    pub(super) fn is_outdated(&self, now: Instant) -> bool {
-        now - self.refused_at > FORGOTTEN_AFTER
     }
 
     /// Urgent mail waits only for a limit that the relay has named.

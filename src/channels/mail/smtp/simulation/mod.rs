@@ -276,7 +276,7 @@ fn lost(faults: Vec<Vec<Fault>>, mails: Vec<Mail>) -> usize {
 
 #[test]
 fn a_spare_that_refuses_every_address_fails_no_mail_that_the_first_relay_put_off() {
-    let faults = [refusing(0..5, Step::Dot, "451 Not now"), refusing(0..9999, Step::Rcpt, "550 Invalid recipient")];
+    let faults = [refusing(0..5, Step::Dot, "421 Not now"), refusing(0..9999, Step::Rcpt, "550 Invalid recipient")];
     assert_eq!(lost(faults.map(|fault| vec![fault]).to_vec(), vec![code(0)]), 0);
 }
 
