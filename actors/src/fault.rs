@@ -41,6 +41,8 @@ pub enum QueueError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseFault {
     refuses: bool,
+    /// The database answers other calls.
+    pub(crate) is_slow: bool,
     needs_restart: bool,
     sqlstate: Option<String>,
     message: String,
@@ -51,12 +53,12 @@ impl DatabaseFault {
 
     /// The database gave no answer: there is no connection, the connection broke, or time ran out.
     pub fn unreachable(message: &str) -> Self {
-        Self { refuses: false, needs_restart: false, sqlstate: None, message: one_line(message) }
+        Self { refuses: false, is_slow: false, needs_restart: false, sqlstate: None, message: one_line(message) }
     }
 
     /// The database answered with an error. For example, it is read-only, or a right is missing.
     pub fn refusal(message: &str) -> Self {
-        Self { refuses: true, needs_restart: false, sqlstate: None, message: one_line(message) }
+        Self { refuses: true, is_slow: false, needs_restart: false, sqlstate: None, message: one_line(message) }
     }
 
     /// Adds PostgreSQL's code for the error.
@@ -93,6 +95,11 @@ impl DatabaseFault {
 }
 
 /// Names only the kind of error: the source is unknown here, and its text could hold anything.
+/// The fault of a call that has passed its deadline while the database answered others.
+pub fn too_slow(deadline: Duration) -> DatabaseFault {
+    DatabaseFault { is_slow: true, ..DatabaseFault::unreachable(&format!("no answer in {deadline:?}")) }
+}
+
 impl From<&QueueError> for DatabaseFault {
     fn from(error: &QueueError) -> Self {
         match error {
@@ -105,7 +112,13 @@ impl From<&QueueError> for DatabaseFault {
 
 impl fmt::Display for DatabaseFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = if self.refuses { "refuses" } else { "unreachable" };
+        let what = if self.refuses {
+            "refuses"
+        } else if self.is_slow {
+            "slow"
+        } else {
+            "unreachable"
+        };
         write!(f, "database {what}: {}", self.message)?;
         self.sqlstate.iter().try_for_each(|code| write!(f, " (SQLSTATE {code})"))
     }

@@ -97,6 +97,7 @@ pub use trace::{MalformedTraceParent, TraceParent};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::engine::retire;
+    pub use crate::fault::too_slow;
     pub use crate::running::{LAST_SECONDS, end_waits_before, in_time};
     pub use crate::task::{SupervisedTask, Work};
 }

@@ -175,7 +175,13 @@ impl DatabaseState {
 
     fn log(&self, error: &QueueError, fault: &DatabaseFault, failures: u64) {
         let Task { name, meanwhile } = Task::of(error);
-        let why = if fault.refuses() { "the database returned an error" } else { "the database is unreachable" };
+        let why = if fault.refuses() {
+            "the database returned an error"
+        } else if fault.is_slow {
+            "the database is too slow"
+        } else {
+            "the database is unreachable"
+        };
         tracing::warn!(
             channel = self.channel.as_ref().map(ChannelName::as_str),
             sqlstate = fault.sqlstate(),

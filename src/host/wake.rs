@@ -22,8 +22,6 @@ use crate::primary::Server;
 use crate::queue::PgQueue;
 
 const NOTIFICATION: &str = "postrider_wake";
-/// Sends a notification. The transaction writes no data, so its commit need not wait for a disk or a standby.
-const NOTIFY: &str = "select pg_catalog.pg_notify($1, $2), pg_catalog.set_config('synchronous_commit', 'off', true)";
 /// Precedes the name of a channel whose deliveries have come back behind the cursor. Older releases skip such a word.
 const BEHIND: &str = "behind:";
 /// The shortest time between two notifications. Commits within this time share the next one.
@@ -109,7 +107,7 @@ impl Waker {
             return;
         }
         let payload = format!("{},{}", words.join(","), self.sender());
-        let notify = sqlx::query(NOTIFY).bind(NOTIFICATION).bind(payload).execute(queue.pool());
+        let notify = queue.notify(NOTIFICATION, &payload);
         if !matches!(timeout(CALL_TIMEOUT, notify).await, Ok(Ok(_))) {
             tracing::debug!("cannot notify other processes; they find the deliveries by polling");
         }
@@ -174,7 +172,7 @@ impl Waker {
         timeout(CALL_TIMEOUT, listener.listen(NOTIFICATION)).await??;
         let echo = format!("echo:{}", Uuid::new_v4());
         let mut awaits_echo = true;
-        self.call_out(pool, &echo).await?;
+        self.call_out(queue, &echo).await?;
         loop {
             let patience = if awaits_echo { CALL_TIMEOUT } else { check_interval };
             match timeout(patience, listener.try_recv()).await {
@@ -197,16 +195,14 @@ impl Waker {
                 Err(_elapsed) if awaits_echo => return Err(Unheard::Silence),
                 Err(_elapsed) => {
                     awaits_echo = true;
-                    self.call_out(pool, &echo).await?;
+                    self.call_out(queue, &echo).await?;
                 }
             }
         }
     }
 
-    async fn call_out(&self, pool: &PgPool, echo: &str) -> Result<(), Unheard> {
-        let notify = sqlx::query(NOTIFY).bind(NOTIFICATION).bind(echo).execute(pool);
-        timeout(CALL_TIMEOUT, notify).await??;
-        Ok(())
+    async fn call_out(&self, queue: &PgQueue, echo: &str) -> Result<(), Unheard> {
+        timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, echo)).await?.map_err(|_| Unheard::Connection)
     }
 
     fn hint_all(&self, channels: &[ChannelName]) {

@@ -32,7 +32,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::database_url::{DatabaseUrl, UrlError};
 pub(crate) use self::follow::Server;
-pub(crate) use self::pools::{Adapt, LONGEST_RELEASE, answers, drop_idle, is_outside_a_transaction};
+pub(crate) use self::pools::{
+    Adapt, FRESH, LONGEST_RELEASE, PING_TIMEOUT, answers, drop_idle, is_outside_a_transaction,
+};
 use self::pools::{Keeper, Pools};
 pub use self::search::NoPrimary;
 pub(crate) use self::search::{Unfit, judge};
@@ -124,7 +126,8 @@ impl Primary {
     }
 
     /// Creates a pool that follows the primary. It connects at its first use. This replaces `after_connect`,
-    /// `before_acquire` and `after_release` of `options`, so put your sessions' settings into the URL or the role.
+    /// `before_acquire` and `after_release` of `options`, so put your sessions' settings into the URL or the role. A
+    /// connection that comes back inside a transaction is closed.
     pub fn pool(&self, options: PgPoolOptions) -> PgPool {
         let server = self.server.clone();
         let options = options.after_connect(move |connection, _| {
@@ -134,12 +137,12 @@ impl Primary {
                 Ok(())
             })
         });
-        self.follow_with(self.server.tested(options, LONGEST_RELEASE, true, &self.keeper), |options| options)
+        self.follow_with(self.server.tested(options, LONGEST_RELEASE, &self.keeper), |options| options)
     }
 
     /// Like [`Primary::pool`], for `options` whose `after_connect` calls [`Server::lead_to_primary`].
     pub(crate) fn adopt(&self, options: PgPoolOptions, adapt: Adapt, release_timeout: Duration) -> PgPool {
-        self.follow_with(self.server.tested(options, release_timeout, false, &self.keeper), adapt)
+        self.follow_with(self.server.tested(options, release_timeout, &self.keeper), adapt)
     }
 
     fn follow_with(&self, options: PgPoolOptions, adapt: Adapt) -> PgPool {

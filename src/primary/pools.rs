@@ -17,9 +17,9 @@ use super::follow::Server;
 use super::search::{BETWEEN_PROBES, judge};
 
 /// An idle connection that does not answer in this time is replaced.
-const PING_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection that passed its test this recently is lent without another one.
-const FRESH: Duration = Duration::from_millis(100);
+pub(crate) const FRESH: Duration = Duration::from_millis(100);
 /// How long a pool waits for a call that was given up, if it may be a commit that waits for a standby. The server keeps
 /// such a session after its connection is closed, so a shorter time would use up the server's connections.
 pub(crate) const LONGEST_RELEASE: Duration = Duration::from_secs(60);
@@ -111,15 +111,8 @@ impl Pools {
 
 impl Server {
     /// Makes the pool close connections that are silent or lead to an earlier primary. `release_timeout` is the longest
-    /// wait for a call that is still under way when its connection comes back. A pool `of_a_host` only gets a ping then, which
-    /// the server does not log.
-    pub(super) fn tested(
-        &self,
-        options: PgPoolOptions,
-        release_timeout: Duration,
-        of_a_host: bool,
-        keeper: &Keeper,
-    ) -> PgPoolOptions {
+    /// wait for a call that is still under way when its connection comes back.
+    pub(super) fn tested(&self, options: PgPoolOptions, release_timeout: Duration, keeper: &Keeper) -> PgPoolOptions {
         let (lending, releasing, keeps_none) = (self.clone(), self.clone(), Arc::clone(&keeper.keeps_none));
         options
             .test_before_acquire(false)
@@ -132,13 +125,7 @@ impl Server {
                 let keeps_none = Arc::clone(&keeps_none);
                 Box::pin(async move {
                     let is_current = || server.is_current(about.age + released.elapsed());
-                    let test = async {
-                        if of_a_host {
-                            connection.ping().await.is_ok()
-                        } else {
-                            is_outside_a_transaction(connection).await
-                        }
-                    };
+                    let test = is_outside_a_transaction(connection);
                     let is_usable = is_current() && timeout(release_timeout, test).await == Ok(true) && is_current();
                     Ok(is_usable && !keeps_none.load(Ordering::Relaxed))
                 })

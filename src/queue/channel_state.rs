@@ -5,9 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use postrider_actors::{ChannelName, ClaimToken, DeliveryId};
+use tokio::sync::Semaphore;
 
 use crate::queue::claim::due::Forms;
 use crate::queue::claim::give_back::{Mark, Unreturned};
+use crate::queue::connection::purpose::Use;
 use crate::queue::scheduler::{Policy, Scheduler};
 
 /// The state of one channel in this process.
@@ -19,6 +21,8 @@ pub(super) struct ChannelState {
     pub(super) forms: Forms,
     pub(super) unreturned: Unreturned<(DeliveryId, ClaimToken)>,
     pub(super) unanswered: Unreturned<Mark>,
+    /// The right to one connection for claims, and to one for recordings.
+    places: [Arc<Semaphore>; 2],
 }
 
 impl ChannelState {
@@ -30,12 +34,17 @@ impl ChannelState {
             forms: Forms::default(),
             unreturned: Unreturned::new(),
             unanswered: Unreturned::new(),
+            places: [(); 2].map(|()| Arc::new(Semaphore::new(1))),
         })
     }
 
     pub(super) fn scheduler<T>(&self, with: impl FnOnce(&mut Scheduler, Instant) -> T) -> T {
         let (scheduler, skipped) = &mut *self.scheduler.lock().unwrap_or_else(PoisonError::into_inner);
         with(scheduler, Instant::now() + *skipped)
+    }
+
+    pub(super) fn place(&self, of: Use) -> &Arc<Semaphore> {
+        &self.places[usize::from(of == Use::Recordings)]
     }
 
     pub(super) fn look_in(&self, wait: Duration) {
@@ -45,15 +54,13 @@ impl ChannelState {
 
 #[derive(Debug, Default)]
 pub(super) struct ChannelStates {
-    /// The number of channels that are registered here. Any other one gets the default policy.
-    pub(super) registered: u32,
     all: Mutex<HashMap<ChannelName, Arc<ChannelState>>>,
 }
 
 impl ChannelStates {
     pub(super) fn new(policies: impl Iterator<Item = (ChannelName, Policy)>) -> Self {
         let all: HashMap<_, _> = policies.map(|(name, policy)| (name, ChannelState::new(policy))).collect();
-        Self { registered: u32::try_from(all.len()).unwrap_or(u32::MAX), all: Mutex::new(all) }
+        Self { all: Mutex::new(all) }
     }
 
     pub(super) fn of(&self, channel: &ChannelName) -> Arc<ChannelState> {

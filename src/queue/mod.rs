@@ -53,13 +53,14 @@ use self::channel_state::{ChannelState, ChannelStates};
 use self::claim::Claiming;
 use self::claim::give_back::{Mark, Returned};
 use self::claim::standby::Standby;
-use self::connection::acquire::acquire;
-use self::connection::backend::Backend;
-pub use self::connection::by_channel::Connections;
-use self::connection::by_channel::{ChannelConnections, Use};
 use self::connection::database_error::{fault_of, queue_error};
-use self::connection::guard::{BorrowedConnection, ConnectionGuard};
-pub(crate) use self::connection::reads::{READING_CONNECTIONS, UNTIL_READABLE};
+use self::connection::guard::ConnectionGuard;
+use self::connection::plans::Plans;
+pub use self::connection::pool::Connections;
+use self::connection::pool::Pool;
+pub(crate) use self::connection::pool::SHARED_PLACES;
+use self::connection::purpose::{Purpose, Use};
+pub(crate) use self::connection::reads::UNTIL_READABLE;
 pub use self::connection::reads::{Reading, Reads};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
 pub(crate) use self::connection::rights::check_privileges;
@@ -162,10 +163,10 @@ pub(crate) use self::rows::{interval, interval_text};
 use self::scheduler::Policy;
 pub(crate) use self::sql::was_cancelled_by_postrider;
 use self::watch::ProblemWatch;
-use crate::model::boxed::Boxed;
 pub use crate::model::hold::HoldKind;
 use crate::model::limits::Limits;
 use crate::model::service::Service;
+use crate::primary::Primary;
 pub use crate::schema::{
     MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity, migration_sql,
     oldest_supported_server,
@@ -174,12 +175,13 @@ use crate::telemetry::metrics::{Call, Meters};
 
 /// Applies to each statement of the actors' audit. One call runs several.
 const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a shutdown waits for outcomes whose rows are locked.
+const UNTIL_UNLOCKED: Duration = Duration::from_secs(1);
 
 /// The queue that the actors use, over a connection pool of Postrider's own.
 #[derive(Debug, Clone)]
 pub struct PgQueue {
-    pool: PgPool,
-    kept: Arc<ChannelConnections>,
+    pool: Arc<Pool>,
     channels: Arc<ChannelStates>,
     returned: Arc<Returned>,
     locked: Arc<LockedOutcomes>,
@@ -198,10 +200,20 @@ pub struct PgQueue {
 impl PgQueue {
     /// Creates a queue over `pool`. The database must be migrated, and nothing else may use the pool.
     pub fn new(pool: PgPool) -> Self {
+        Self::over(Pool::new(pool, None, usize::MAX))
+    }
+
+    /// A queue that follows `primary`, as `pool` must. It keeps to the pool's size, of which the listener needs one connection.
+    pub(crate) fn following(pool: PgPool, primary: Primary) -> Self {
+        let most = pool.options().get_max_connections() as usize - 1;
+        Self::over(Pool::new(pool, Some(primary), most))
+    }
+
+    fn over(pool: Pool) -> Self {
+        let pool = Arc::new(pool);
         Self {
             standby: Standby::new(pool.clone()),
             pool,
-            kept: Arc::default(),
             channels: Arc::default(),
             returned: Arc::default(),
             locked: Arc::default(),
@@ -260,9 +272,9 @@ impl PgQueue {
         Self { observers, ..self }
     }
 
-    /// The actors' pool. A caller that takes a connection from it leaves the actors one fewer.
+    /// The pool that opens the actors' connections.
     pub fn pool(&self) -> &PgPool {
-        &self.pool
+        &self.pool.opener
     }
 
     /// The name of this process in the history of attempts. Each start makes a new one.
@@ -287,13 +299,39 @@ impl PgQueue {
         held.end(answer)
     }
 
-    fn connection(&self, during: &'static str) -> Boxed<'_, Result<ConnectionGuard, QueueError>> {
-        Box::pin(async move {
-            let failed = |error| queue_error(during, error);
-            let mut connection = acquire(&self.pool, &self.kept).await.map_err(failed)?;
-            let backend = Backend::of(&mut connection).await.map_err(failed)?;
-            Ok(ConnectionGuard::new(BorrowedConnection::Pooled(connection), Some(backend), during, self.pool.clone()))
-        })
+    /// Lends a connection for upkeep, which no message waits for.
+    async fn connection(&self, during: &'static str) -> Result<ConnectionGuard, QueueError> {
+        self.pool.lend(None, Purpose::urgent(during).routine(true)).await
+    }
+
+    async fn connection_of(&self, channel: &ChannelName, of: Use, plans: Plans) -> Result<ConnectionGuard, QueueError> {
+        self.pool.lend(Some(self.channel(channel).place(of)), Purpose::of_channel(of, plans)).await
+    }
+
+    /// Sends a notification. The transaction writes no data, so its commit need not wait for a disk or a standby.
+    pub(crate) async fn notify(&self, name: &str, payload: &str) -> Result<(), QueueError> {
+        let mut held = self.pool.lend(None, Purpose::urgent("notifying").tidy().routine(true)).await?;
+        let notify = "select pg_catalog.pg_notify($1, $2), pg_catalog.set_config('synchronous_commit', 'off', true)";
+        let answer = sqlx::query(notify).bind(name).bind(payload).execute(held.get()?).await;
+        held.end(answer).map(drop)
+    }
+
+    pub(crate) fn connections(&self) -> Connections {
+        self.pool.connections()
+    }
+
+    /// Closes all connections. Call it when nothing uses the queue any more.
+    pub(crate) async fn close(&self) {
+        self.locked.finish(UNTIL_UNLOCKED).await;
+        if let Some(mut session) = self.pool.take_idle(Purpose::default()) {
+            self.note_activity(&mut session.connection).await;
+            self.pool.put(session);
+        }
+        self.pool.close().await;
+    }
+
+    pub(crate) fn drop_idle_connections(&self) {
+        self.pool.drop_idle();
     }
 
     fn channel(&self, channel: &ChannelName) -> Arc<ChannelState> {
@@ -434,7 +472,12 @@ impl Queue for PgQueue {
     }
 
     fn fault(&self, error: &QueueError) -> DatabaseFault {
-        fault_of(error)
+        match error {
+            QueueError::TimedOut { deadline, .. } if self.pool.has_fresh_answer() => {
+                postrider_actors::internal::too_slow(*deadline)
+            }
+            _ => fault_of(error),
+        }
     }
 
     async fn audit(&self, policy: &AuditPolicy) -> Result<Vec<FindingCount>, QueueError> {

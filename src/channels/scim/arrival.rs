@@ -60,7 +60,7 @@ pub(super) async fn refresh_groups(
     }
     subjects.extend(groups.into_iter().map(|group| Subject::of("group", group)));
     Ok((!subjects.is_empty()).then(|| {
-        Effect::new(move |connection| {
+        Effect::built_in(move |connection| {
             let subjects = subjects.clone();
             Box::pin(async move { Ok(request(connection, id, subjects).await?) })
         })

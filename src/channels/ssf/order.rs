@@ -104,7 +104,7 @@ pub(crate) fn sent(lease: &Lease, set: &StoredSet, outcome: Outcome) -> Attempte
         // The receiver was not asked, and later events have the same destination.
         Outcome::Failed { reason: Reason::RefusedDestination } => None,
         Outcome::Failed { .. } => {
-            Some(Effect::new(move |connection| Box::pin(async move { Ok(leave_key(connection, id).await?) })))
+            Some(Effect::built_in(move |connection| Box::pin(async move { Ok(leave_key(connection, id).await?) })))
         }
         _ => None,
     };

@@ -103,7 +103,7 @@ pub(crate) async fn wake(connection: &mut PgConnection, owner: &str, reasons: &[
 /// Wakes them when the outcome is recorded.
 pub(crate) fn waking(owner: &str, reasons: &'static [Reason]) -> Effect {
     let owner = owner.to_owned();
-    Effect::new(move |connection| {
+    Effect::built_in(move |connection| {
         let owner = owner.clone();
         Box::pin(async move { Ok(wake(connection, &owner, reasons).await?) })
     })

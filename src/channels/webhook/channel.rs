@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, RunningAttempt, Transport};
 use sqlx::PgConnection;
 
 use super::credentials::Unopened;
@@ -111,6 +111,16 @@ struct WebhookTransport {
 #[async_trait]
 impl Transport<Effect> for WebhookTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        self.send(lease, Duration::MAX).await
+    }
+
+    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
+        self.send(lease, running.longest_backoff()).await
+    }
+}
+
+impl WebhookTransport {
+    async fn send(&self, lease: &Lease, longest_backoff: Duration) -> Attempted<Effect> {
         match self.targets.of(lease).await {
             Ok(Some(target)) => {
                 // A missing key is not the endpoint's failure, so it does not lead to a hold.
@@ -118,7 +128,14 @@ impl Transport<Effect> for WebhookTransport {
                     return Outcome::retry(Reason::declared(&WEBHOOK_KEY)).into();
                 };
                 let outcome = self.sending.post(lease, &target, headers).await;
-                let effect = self.failures.change(&self.targets, &target, lease, &outcome, self.sending.hold_after);
+                let effect = self.failures.change(
+                    &self.targets,
+                    &target,
+                    lease,
+                    &outcome,
+                    self.sending.hold_after,
+                    longest_backoff,
+                );
                 Attempted { outcome, effect }
             }
             Ok(None) => Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),

@@ -1,7 +1,8 @@
 //! Notes since when an endpoint has been failing, and holds one that is gone or keeps failing.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Duration;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use postrider_actors::{DeliveryId, Lease, Outcome, Reason};
 use sqlx::PgConnection;
@@ -17,13 +18,14 @@ const TRIED_FOR: Duration = Duration::from_secs(3600);
 /// The name that a hold shows, and the customer of the endpoints that are told of it.
 pub(crate) const POSTRIDER: &str = "postrider";
 
-/// The endpoints that the next effect marks. An outcome with an effect takes a transaction of its own, so one effect
-/// writes for all endpoints that begin to fail together. If it is lost, later attempts note the same again.
+/// The effect that notes which endpoints begin to fail or recover. All outcomes until the next recording share it, and so share
+/// one transaction.
 #[derive(Default)]
-pub(crate) struct Failures(Mutex<Weak<Mutex<Changes>>>);
+pub(crate) struct Failures(Mutex<Option<(Effect, Arc<Mutex<Changes>>)>>);
 
 struct Changes {
-    failing: Vec<uuid::Uuid>,
+    /// Whether each endpoint is failing now.
+    endpoints: HashMap<uuid::Uuid, bool>,
     /// The effect has run, so it takes no more.
     is_closed: bool,
 }
@@ -37,6 +39,7 @@ impl Failures {
         lease: &Lease,
         outcome: &Outcome,
         hold_after: Option<Duration>,
+        longest_backoff: Duration,
     ) -> Option<Effect> {
         let id = target.credentials.id;
         let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
@@ -44,9 +47,7 @@ impl Failures {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
             Answer::Accepted if failing_for.is_some() => {
                 targets.forget(id);
-                return Some(Effect::new(move |connection| {
-                    Box::pin(async move { Ok(note_recovery(connection, id).await?) })
-                }));
+                return Some(self.note(id, false));
             }
             Answer::Accepted | Answer::NotAsked => return None,
             _ => {}
@@ -57,36 +58,44 @@ impl Failures {
         }
         let is_dead = |longest| failing_for >= Some(longest) && lease.age >= TRIED_FOR.min(longest / 2);
         match hold_after {
-            Some(longest) if is_gone || is_dead(longest) => {
-                Some(Effect::new(move |connection| Box::pin(async move { Ok(hold_failing(connection, id).await?) })))
-            }
-            Some(_) if lease.delivery.ordering_key.is_some() => {
+            Some(longest) if is_gone || is_dead(longest) => Some(Effect::built_in(move |connection| {
+                Box::pin(async move { Ok(hold_failing(connection, id).await?) })
+            })),
+            Some(_)
+                if lease.delivery.ordering_key.is_some() && may_be_last(targets, lease, outcome, longest_backoff) =>
+            {
                 let head = lease.delivery.id;
-                Some(Effect::new(move |connection| {
+                Some(Effect::built_in(move |connection| {
                     Box::pin(async move { Ok(hold_if_blocked(connection, id, head).await?) })
                 }))
             }
-            _ if failing_for.is_none() => self.note(id),
+            _ if failing_for.is_none() => Some(self.note(id, true)),
             _ => None,
         }
     }
 
-    fn note(&self, id: EndpointId) -> Option<Effect> {
+    fn note(&self, id: EndpointId, is_failing: bool) -> Effect {
         let mut next = lock(&self.0);
-        if let Some(changes) = next.upgrade()
-            && let Changes { failing: open, is_closed: false } = &mut *lock(&changes)
+        if let Some((effect, changes)) = &*next
+            && let Changes { endpoints, is_closed: false } = &mut *lock(changes)
         {
-            open.push(id.0);
-            return None;
+            endpoints.insert(id.0, is_failing);
+            return effect.clone();
         }
-        let changes = Arc::new(Mutex::new(Changes { failing: vec![id.0], is_closed: false }));
-        *next = Arc::downgrade(&changes);
-        Some(Effect::new(move |connection| {
-            let mut changes = lock(&changes);
+        let changes =
+            Arc::new(Mutex::new(Changes { endpoints: HashMap::from([(id.0, is_failing)]), is_closed: false }));
+        let shared = Arc::clone(&changes);
+        let effect = Effect::built_in(move |connection| {
+            let mut changes = lock(&shared);
             changes.is_closed = true;
-            let ids = changes.failing.clone();
-            Box::pin(async move { Ok(note_failures(connection, ids).await?) })
-        }))
+            let (failing, recovered) = changes.endpoints.keys().partition(|id| changes.endpoints[id]);
+            Box::pin(async move {
+                note_recoveries(connection, recovered).await?;
+                Ok(note_failures(connection, failing).await?)
+            })
+        });
+        *next = Some((effect.clone(), changes));
+        effect
     }
 }
 
@@ -94,9 +103,20 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn note_recovery(connection: &mut PgConnection, id: EndpointId) -> Result<(), sqlx::Error> {
-    let note = "update postrider.webhook_endpoints set failing_since = null where id = $1";
-    sqlx::query(note).bind(id).execute(connection).await.map(drop)
+/// Whether a failed attempt may be the last of its delivery. [`hold_if_blocked`] finds out.
+fn may_be_last(targets: &Targets, lease: &Lease, outcome: &Outcome, longest_backoff: Duration) -> bool {
+    let (Outcome::Retry { not_before, .. }, (Some(expires), _)) = (outcome, targets.reads.prospects(lease, None))
+    else {
+        return true;
+    };
+    (expires - Instant::now()).saturating_sub(Duration::from_secs(120))
+        <= longest_backoff.max(not_before.unwrap_or_default())
+}
+
+async fn note_recoveries(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> Result<(), sqlx::Error> {
+    let note =
+        "update postrider.webhook_endpoints set failing_since = null where id = any ($1) and failing_since is not null";
+    sqlx::query(note).bind(ids).execute(connection).await.map(drop)
 }
 
 /// Skips locked endpoints, so that two replicas cannot deadlock.

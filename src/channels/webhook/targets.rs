@@ -39,7 +39,7 @@ impl Target {
 }
 
 pub(crate) struct Targets {
-    reads: Reads,
+    pub(super) reads: Reads,
     known: Mutex<Known>,
     /// One attempt reads at a time, for all that wait.
     reading: tokio::sync::Mutex<()>,
@@ -82,7 +82,7 @@ impl Targets {
         if let Some(target) = self.kept(id, asked_at, age) {
             return Ok(Some(target));
         }
-        let mut reading = self.reads.for_one_select().await?;
+        let mut reading = self.reads.for_one_statement().await?;
         let (wanted, now): (Vec<_>, _) = (self.known().wanted.drain().map(|id| id.0).collect(), Instant::now());
         let targets = read(reading.get()?, &wanted).await;
         let targets: Vec<Arc<Target>> = reading.end(targets)?.into_iter().map(Arc::new).collect();

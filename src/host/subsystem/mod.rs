@@ -33,9 +33,8 @@ use crate::queue::pooler::{PoolerError, SessionError};
 use crate::queue::{self, Connections, PgQueue, Reads, SchemaError, check_schema};
 use crate::telemetry::observers::{ObserverQueues, Observers};
 
-/// Connections beyond those that channels keep: one each for cleanup, the gauge, listening and notifying, and two for
-/// the reads of transports.
-const SHARED_CONNECTIONS: u32 = 4 + queue::READING_CONNECTIONS;
+/// The listener needs one connection, and a channel that hangs can hold two.
+pub(crate) const SMALLEST_POOL: u32 = 4;
 
 /// The time limit of the checks at start, which read a few small tables.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -99,7 +98,8 @@ impl From<SessionError> for SetupError {
 pub struct SubsystemConfig {
     /// Timing and sizes of the actor tree.
     pub engine: EngineConfig,
-    /// The size of the actors' own pool. `None` means two connections for each channel and six shared ones.
+    /// The most connections of the actors, at least 4. Idle actors hold 3.
+    /// `None` means two connections for each channel and six shared ones.
     pub pool_size: Option<u32>,
     /// Whether commits wake claimers. If not, claimers find new deliveries only by polling.
     pub wake_ups: bool,
@@ -133,8 +133,7 @@ impl SubsystemConfig {
     }
 
     fn pool_size_for(&self, channels: usize) -> Result<u32, SetupError> {
-        let needed = kept_by(channels).saturating_add(SHARED_CONNECTIONS);
-        let size = self.pool_size.unwrap_or(needed);
+        let (size, needed) = (self.pool_size.unwrap_or(default_pool_size(channels)), SMALLEST_POOL);
         if size < needed { Err(SetupError::PoolTooSmall { size, channels, needed }) } else { Ok(size) }
     }
 }
@@ -223,7 +222,7 @@ impl Subsystem {
         let pool = pool(&primary, channels.len(), &config, keep_events.is_some()).await?;
         crate::telemetry::metrics::describe(&channels.policies());
 
-        let queue = PgQueue::new(pool.clone()).following(primary.clone()).keeping_events(keep_events);
+        let queue = PgQueue::following(pool.clone(), primary.clone()).keeping_events(keep_events);
         let queue = slots::schedule(queue, &channels, config.engine.slots_per_sender);
         // Only operators' tools read it, so a failure delays no delivery.
         if let Err(error) = in_time(queue.declare(&channels.declared())).await {
@@ -351,8 +350,9 @@ pub struct Health {
     pub connections: Connections,
 }
 
-fn kept_by(channels: usize) -> u32 {
-    u32::try_from(channels).unwrap_or(u32::MAX).saturating_mul(PgQueue::KEPT_BY_A_CHANNEL)
+/// All calls at once, and the listener.
+pub(crate) fn default_pool_size(channels: usize) -> u32 {
+    u32::try_from(channels * 2).unwrap_or(u32::MAX).saturating_add(queue::SHARED_PLACES + 1)
 }
 
 async fn in_time(call: impl Future<Output = Result<(), QueueError>>) -> Result<(), QueueError> {
@@ -366,7 +366,7 @@ async fn pool(
     config: &SubsystemConfig,
     deletes_events: bool,
 ) -> Result<PgPool, SetupError> {
-    let size = config.pool_size_for(channels)? - kept_by(channels);
+    let size = config.pool_size_for(channels)?;
     let timeout = config.engine.queue_timeout;
     // Check first that the session lasts. Prepared statements would fail behind a pooler that switches sessions.
     let mut connection = queue::connect(&primary.options(), timeout).await?;

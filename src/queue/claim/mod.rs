@@ -21,8 +21,8 @@ use sqlx::{Connection, PgConnection};
 use crate::queue::PgQueue;
 use crate::queue::channel_state::ChannelState;
 use crate::queue::claim::give_back::{Mark, new_mark};
-use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
+use crate::queue::connection::purpose::{Purpose, Use};
 use crate::queue::ordering::postponed;
 use crate::queue::owners::{budget, expire, lanes, probes, search};
 use crate::queue::scheduler::{Claim, Report, Scheduler, Statement};
@@ -79,7 +79,9 @@ impl Claiming<'_> {
 
     /// If the answer is lost, the next claim finds the leases by this mark and gives them back.
     async fn claim_under_new_mark(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
-        let mut held = self.queue.kept(self.channel, Use::Claims, Plans::Once).await?;
+        let is_idle = self.state.scheduler(|scheduler, _| scheduler.is_idle());
+        let purpose = Purpose::of_channel(Use::Claims, Plans::Once).routine(is_idle);
+        let mut held = self.queue.pool.lend(Some(self.state.place(Use::Claims)), purpose).await?;
         let (mark, connection) = (new_mark(), held.get()?);
         let answer = async {
             self.queue.give_back_marked(&mut *connection, self.channel).await?;
@@ -182,11 +184,12 @@ impl Claiming<'_> {
 
     async fn complete_postponed(self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
         let released = postponed::release(&mut *connection, self.channel.as_str()).await;
-        match released.and(postponed_cancels::complete(connection).await) {
+        match released.and(postponed_cancels::complete(&mut *connection).await) {
             // The server refused but is reachable. The next claim tries again, and due deliveries can be claimed now.
             Err(error @ sqlx::Error::Database(_)) => {
                 tracing::warn!(error = %error, "cannot unblock ordering keys or cancel replaced deliveries yet; trying again with the next claim");
-                Ok(())
+                // This sends the rollback, which frees the keys.
+                connection.ping().await
             }
             done => done,
         }

@@ -3,14 +3,14 @@
 use postrider_actors::{ChannelName, QueueError};
 
 use crate::queue::PgQueue;
-use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
+use crate::queue::connection::purpose::Use;
 use crate::queue::rows::interval;
 use crate::queue::scheduler::PROMISE;
 
 /// Call this before a claim: if it takes too long, no lease is lost.
 pub(in crate::queue) async fn promise(queue: &PgQueue, channel: &ChannelName) -> Result<(), QueueError> {
-    let mut held = queue.kept(channel, Use::Claims, Plans::Once).await?;
+    let mut held = queue.connection_of(channel, Use::Claims, Plans::Once).await?;
     let promise = sqlx::query(
         "update postrider.channels c
             set watched_until = statement_timestamp() + $2

@@ -15,12 +15,11 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use postrider_actors::internal::SupervisedTask;
 use postrider_actors::{QueueError, RestartIntensity};
-use sqlx::PgPool;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::queue::connection::backend::Backend;
-use crate::queue::connection::guard::{BorrowedConnection, ConnectionGuard};
+use crate::queue::connection::pool::Pool;
+use crate::queue::connection::purpose::Purpose;
 use crate::queue::queue_error;
 
 /// The session's `synchronous_commit` does not wait for a standby. This commit uses the role's own setting.
@@ -45,7 +44,7 @@ pub(in crate::queue) enum Unconfirmed {
 /// Clones share one commit.
 #[derive(Debug, Clone)]
 pub(in crate::queue) struct Standby {
-    pool: PgPool,
+    pool: Arc<Pool>,
     pub(in crate::queue) task: SupervisedTask,
     shared: Arc<Shared>,
 }
@@ -75,7 +74,7 @@ struct State {
 }
 
 impl Standby {
-    pub(in crate::queue) fn new(pool: PgPool) -> Self {
+    pub(in crate::queue) fn new(pool: Arc<Pool>) -> Self {
         let task = SupervisedTask::new("standby", RestartIntensity::default());
         Self { pool, task, shared: Arc::new(Shared { state: Mutex::default(), last: watch::Sender::default() }) }
     }
@@ -86,7 +85,7 @@ impl Standby {
 
     /// The longest time that a call waits: half of the time that it has, so that it can still undo what it did.
     fn longest(&self) -> Duration {
-        self.pool.options().get_acquire_timeout() / 2
+        self.pool.deadline() / 2
     }
 
     /// Fails at once if a commit has already been waiting for longer than a call would.
@@ -111,7 +110,7 @@ impl Standby {
                 tokio::spawn(async move {
                     standby
                         .task
-                        .keep_running(Box::pin(standby.pool.close_event()), &|| Box::pin(standby.commit()))
+                        .keep_running(Box::pin(standby.pool.opener.close_event()), &|| Box::pin(standby.commit()))
                         .await;
                 });
             }
@@ -130,14 +129,14 @@ impl Standby {
         loop {
             let covers = self.state().requests;
             let server = match timeout(COMMIT_TIMEOUT, self.commit_once()).await {
-                Err(_) if !self.pool.is_closed() => continue,
+                Err(_) if !self.pool.opener.is_closed() => continue,
                 Err(_) => None,
                 Ok(ended) => ended.inspect_err(|error| tracing::debug!(?error, "a commit for the standby failed")).ok(),
             };
             let mut state = self.state();
             state.waits_since = None;
             self.shared.last.send_replace(Commit { covers, server });
-            state.is_committing = covers < state.requests && !self.pool.is_closed();
+            state.is_committing = covers < state.requests && !self.pool.opener.is_closed();
             if !state.is_committing {
                 return;
             }
@@ -146,15 +145,10 @@ impl Standby {
 
     /// Returns the server that made the commit. If this is dropped, the guard ends the session that waits.
     async fn commit_once(&self) -> Result<DateTime<Utc>, QueueError> {
-        let connecting = async {
-            let mut connection = self.pool.acquire().await?;
-            Ok((Backend::of(&mut connection).await?, connection))
-        };
+        let connecting = self.pool.lend(None, Purpose::urgent(DURING).tidy());
         let connected = timeout(self.longest().min(COMMIT_TIMEOUT / 2), connecting).await;
-        let (backend, connection) =
-            connected.unwrap_or(Err(sqlx::Error::PoolTimedOut)).map_err(|error| queue_error(DURING, error))?;
-        let mut held =
-            ConnectionGuard::new(BorrowedConnection::Pooled(connection), Some(backend), DURING, self.pool.clone());
+        let mut held = connected.map_err(|_| queue_error(DURING, sqlx::Error::PoolTimedOut))??;
+        let backend = held.backend;
         self.state().waits_since.get_or_insert_with(Instant::now);
         let answer = sqlx::raw_sql(COMMIT).execute(held.get()?).await;
         held.end(answer).map(|_| backend.server)

@@ -8,7 +8,6 @@ use sqlx::postgres::PgDatabaseError;
 
 use crate::primary::{NoPrimary, Unfit};
 use crate::queue::claim::standby::Unconfirmed;
-use crate::queue::connection::acquire::Starved;
 use crate::queue::connection::session::Replica;
 use crate::telemetry::metrics::count_database_error;
 
@@ -53,9 +52,6 @@ pub(in crate::queue) fn fault(error: &sqlx::Error) -> DatabaseFault {
 /// The faults that Postrider finds itself. Health reports are served without a login, so hosts appear by their number.
 fn own_fault(error: &io::Error) -> Option<DatabaseFault> {
     let error = error.get_ref()?;
-    if error.is::<Starved>() {
-        return Some(DatabaseFault::unreachable(&error.to_string()).needing_restart());
-    }
     if error.is::<Replica>() {
         return Some(DatabaseFault::unreachable("the server is a standby: the address must lead to the primary"));
     }

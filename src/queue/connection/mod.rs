@@ -2,10 +2,11 @@
 
 pub(super) mod acquire;
 pub(super) mod backend;
-pub(super) mod by_channel;
 pub(super) mod database_error;
 pub(super) mod guard;
 pub(super) mod plans;
+pub(super) mod pool;
+pub(super) mod purpose;
 pub(super) mod reads;
 pub(super) mod retry_on_deadlock;
 pub(super) mod rights;

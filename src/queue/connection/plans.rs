@@ -22,9 +22,10 @@ pub(in crate::queue) const BEGIN_AND_PLAN_EACH_TIME: &str = "begin; set local pl
      set local enable_sort = on; set local enable_incremental_sort = on; set local enable_bitmapscan = on";
 
 /// When statements are planned.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::queue) enum Plans {
     /// Each time, for the actual values, as everywhere else: see [`pool_options`](crate::queue::pool_options).
+    #[default]
     EachTime,
     /// Once, for all values and all sizes of the table, without sorts and bitmap scans.
     Once,

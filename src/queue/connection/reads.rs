@@ -7,12 +7,12 @@ use postrider_actors::QueueError;
 use sqlx::{PgConnection, PgPool};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::queue::connection::acquire::acquire;
-use crate::queue::connection::guard::{BorrowedConnection, ConnectionGuard};
+use crate::queue::connection::guard::ConnectionGuard;
+use crate::queue::connection::purpose::Purpose;
 use crate::queue::{PgQueue, queue_error};
 
 /// The most connections of the actors' pool that all transports together may hold at once.
-pub(crate) const READING_CONNECTIONS: u32 = 2;
+const READING_CONNECTIONS: usize = 2;
 
 /// How long a delivery waits if its data could not be read.
 pub(crate) const UNTIL_READABLE: Duration = Duration::from_secs(5);
@@ -29,14 +29,14 @@ pub struct Reads {
 }
 
 impl Reads {
-    /// Creates reads over `pool`, which hold at most two of its connections at once.
+    /// Creates reads over `pool`, which take two connections out of it at most, and keep them for the next reads.
     pub fn new(pool: PgPool) -> Self {
         Self::of(&PgQueue::new(pool))
     }
 
     /// Creates reads over the pool of `queue`.
     pub(crate) fn of(queue: &PgQueue) -> Self {
-        Self { queue: queue.clone(), permits: Arc::new(Semaphore::new(READING_CONNECTIONS as usize)) }
+        Self { queue: queue.clone(), permits: Arc::new(Semaphore::new(READING_CONNECTIONS)) }
     }
 
     /// Lends a connection for one read. Do not send anything while you hold it.
@@ -44,21 +44,18 @@ impl Reads {
     /// # Errors
     /// No connection was free in time.
     pub async fn connection(&self) -> Result<Reading, QueueError> {
-        let permit = self.permit().await?;
-        Ok(Reading { held: self.queue.connection(DURING).await?, _permit: permit })
+        self.lend(Purpose::urgent(DURING)).await
     }
 
-    /// Like [`connection`](Self::connection), for one statement that writes nothing. It saves the statement that identifies the session.
-    pub(crate) async fn for_one_select(&self) -> Result<Reading, QueueError> {
-        let (permit, PgQueue { pool, kept, .. }) = (self.permit().await?, &self.queue);
-        let connection = Box::pin(acquire(pool, kept)).await.map_err(|error| queue_error(DURING, error))?;
-        let held = ConnectionGuard::new(BorrowedConnection::Pooled(connection), None, DURING, pool.clone());
-        Ok(Reading { held, _permit: permit })
+    /// Like [`connection`](Self::connection), for one statement. It saves the test for an open transaction afterwards.
+    pub(crate) async fn for_one_statement(&self) -> Result<Reading, QueueError> {
+        self.lend(Purpose::urgent(DURING).tidy()).await
     }
 
-    pub(in crate::queue) async fn permit(&self) -> Result<OwnedSemaphorePermit, QueueError> {
+    pub(in crate::queue) async fn lend(&self, purpose: Purpose) -> Result<Reading, QueueError> {
         let closed = |_| queue_error(DURING, sqlx::Error::PoolClosed);
-        Arc::clone(&self.permits).acquire_owned().await.map_err(closed)
+        let permit = Arc::clone(&self.permits).acquire_owned().await.map_err(closed)?;
+        Ok(Reading { held: self.queue.pool.lend(None, purpose).await?, _permit: permit })
     }
 
     pub(in crate::queue) fn queue(&self) -> &PgQueue {

@@ -14,7 +14,8 @@ const CALLS: u32 = 4;
 /// The pause before the second call. It is longer before each later one.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Makes `call`, and repeats it a bounded number of times if the server ended it in favour of another session.
+/// Makes `call`, and repeats it a bounded number of times if the server ended it in favour of another session, or because
+/// this process was silent inside its transaction.
 pub(in crate::queue) async fn retry_on_deadlock<T, F>(call: impl Fn() -> F + Send) -> Result<T, QueueError>
 where
     F: Future<Output = Result<T, QueueError>> + Send,
@@ -23,7 +24,7 @@ where
     loop {
         match call().await {
             Err(error) if made < CALLS && is_victim(&error) => {
-                tracing::debug!(made, error = %error, "PostgreSQL ended the call to resolve a deadlock; repeating it");
+                tracing::debug!(made, error = %error, "PostgreSQL ended the call to free its locks; repeating it");
                 tokio::time::sleep(PAUSE * made).await;
                 made += 1;
             }
@@ -35,5 +36,5 @@ where
 fn is_victim(error: &QueueError) -> bool {
     let QueueError::Refused { source, .. } = error else { return false };
     let code = source.downcast_ref().and_then(sqlx::Error::as_database_error).and_then(|database| database.code());
-    code.is_some_and(|code| matches!(&*code, "40P01" | "40001"))
+    code.is_some_and(|code| matches!(&*code, "40P01" | "40001" | "25P03"))
 }

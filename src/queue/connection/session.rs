@@ -9,7 +9,7 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row};
 
 use crate::primary::{LONGEST_RELEASE, Primary, answers, is_outside_a_transaction};
-#[cfg(feature = "http")]
+use crate::queue::connection::pool::UNUSED_AFTER;
 use crate::queue::connection::silence::LONGEST_SILENCE;
 use crate::queue::pooler;
 use crate::queue::pooler::{Lasting, SessionError, WRITES, call_only_functions_of_postgres, in_time};
@@ -65,8 +65,10 @@ pub fn pool(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPool {
 }
 
 /// Like [`pool`]. The actors' commits wait for no standby, so the server ends each of their calls within `queue_timeout`.
+/// Their transactions lock ordering keys, which logins need, so one may be silent only for [`LONGEST_SILENCE`].
 pub(crate) fn actors_pool(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPool {
-    primary.adopt(following(primary, Settings::new(queue_timeout), size), connect_options, queue_timeout)
+    let settings = Settings { silence: LONGEST_SILENCE, ..Settings::new(queue_timeout) };
+    primary.adopt(following(primary, settings, size), connect_options, queue_timeout)
 }
 
 /// Like [`pool`], for the admin page and the API. A transaction may be silent for [`LONGEST_SILENCE`].
@@ -80,7 +82,7 @@ fn following(primary: &Primary, settings: Settings, size: u32) -> PgPoolOptions 
     let server = primary.server().clone();
     // Each call that waits for a failover would log a warning about its slow connection.
     let options = PgPoolOptions::new().acquire_timeout(settings.timeout).acquire_slow_threshold(Duration::MAX);
-    options.max_connections(size).after_connect(move |connection, _| {
+    options.max_connections(size).idle_timeout(UNUSED_AFTER).after_connect(move |connection, _| {
         let (settings, server) = (settings.clone(), server.clone());
         Box::pin(async move {
             loop {

@@ -10,6 +10,10 @@ use std::time::Duration;
 /// login's second is for the statements themselves.
 pub const LONGEST_SILENCE: Duration = Duration::from_millis(700);
 
+/// Lets a host's own code pause in a transaction for as long as a statement may take.
+pub(in crate::queue) const ALLOW_PAUSES: &str =
+    "select set_config('idle_in_transaction_session_timeout', current_setting('statement_timeout'), true)";
+
 /// Whether the server had ended the session before a statement reached it. The open transaction was then rolled back,
 /// also if that statement was its commit. Other ways to lose a connection leave this in doubt.
 pub fn was_cut_off(error: &sqlx::Error) -> bool {

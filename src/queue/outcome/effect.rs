@@ -82,6 +82,8 @@ pub struct Effect {
     closure: Option<Arc<Closure>>,
     /// It travels here because hosts build the engine's types, which can gain no field.
     last: LastRequest,
+    /// The closure is Postrider's own: see [`Effect::built_in`].
+    pub(super) is_built_in: bool,
     /// Why a success needed no send.
     not_sent: Option<&'static ErrorKind>,
 }
@@ -89,12 +91,25 @@ pub struct Effect {
 impl Effect {
     /// An effect that writes nothing.
     pub(crate) fn none() -> Self {
-        Self { closure: None, last: LastRequest::default(), not_sent: None }
+        Self { closure: None, last: LastRequest::default(), is_built_in: false, not_sent: None }
     }
 
     /// Creates an effect that runs `apply` on the recording connection.
     pub fn new(apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static) -> Self {
         Self { closure: Some(Arc::new(apply)), ..Self::none() }
+    }
+
+    /// An effect that never pauses between its statements, so it may lock what a login needs. Outcomes with clones of it are recorded
+    /// in one transaction, which runs it once.
+    pub(crate) fn built_in(
+        apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static,
+    ) -> Self {
+        Self { is_built_in: true, ..Self::new(apply) }
+    }
+
+    pub(super) fn runs_once_with(&self, other: &Self) -> bool {
+        self.is_built_in
+            && self.closure.as_ref().zip(other.closure.as_ref()).is_some_and(|(own, other)| Arc::ptr_eq(own, other))
     }
 
     pub(crate) fn with_last_request(self, last: LastRequest) -> Self {

@@ -4,8 +4,8 @@
 use postrider_actors::{ChannelName, Ended, QueueError, Settled, Verdict};
 
 use crate::queue::PgQueue;
-use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
+use crate::queue::connection::purpose::Use;
 use crate::queue::outcome::effect::Effect;
 use crate::queue::outcome::write::columns;
 
@@ -32,7 +32,7 @@ pub(super) async fn note_late(
 
 async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended<Effect>]) -> Result<(), QueueError> {
     let (ids, words, errors, took, codes) = columns(late);
-    let mut held = queue.kept(channel, over, Plans::EachTime).await?;
+    let mut held = queue.connection_of(channel, over, Plans::EachTime).await?;
     let written = sqlx::query(
         "update postrider.deliveries d
             set history = postrider.with_attempt(

@@ -18,8 +18,9 @@ use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use crate::queue::PgQueue;
+use crate::queue::connection::purpose::Purpose;
 use crate::queue::outcome::effect::{Effect, effect_of};
-use crate::queue::outcome::{WithEffect, is_lock_timeout, record_with_effect, write_free_within};
+use crate::queue::outcome::{is_lock_timeout, record_with_effect, write_free_within};
 
 const DURING: &str = "recording outcomes";
 const PAUSE: Duration = Duration::from_millis(100);
@@ -94,7 +95,7 @@ impl PgQueue {
         if !std::mem::replace(&mut state.is_written, true) {
             let queue = self.clone();
             tokio::spawn(async move {
-                let end = Box::pin(queue.pool.close_event());
+                let end = Box::pin(queue.pool().close_event());
                 queue.locked_writer.keep_running(end, &|| Box::pin(queue.write_locked())).await;
             });
         }
@@ -105,7 +106,7 @@ impl PgQueue {
             match self.write_groups(groups).await {
                 // None is left. The next one starts a task of its own, perhaps already.
                 Ok(()) => return,
-                Err(_) if self.pool.is_closed() => return,
+                Err(_) if self.pool().is_closed() => return,
                 Err(error) => {
                     tracing::debug!(error = %error, "cannot record the outcomes of locked deliveries yet; trying again")
                 }
@@ -116,7 +117,7 @@ impl PgQueue {
 
     /// Tries until all are written, on one connection that holds the locks of their tokens.
     async fn write_groups(&self, mut groups: Vec<Vec<LockedOutcome>>) -> Result<(), QueueError> {
-        let mut held = self.connection(DURING).await?;
+        let mut held = self.pool.lend(None, Purpose::urgent(DURING)).await?;
         let mut locked = HashSet::new();
         loop {
             let tokens = groups.iter().flatten().map(|kept| kept.ended.token.as_uuid());
@@ -130,7 +131,7 @@ impl PgQueue {
                 Ok::<_, sqlx::Error>(())
             };
             // Each statement ends within the queue's timeout, unless the server has vanished.
-            let deadline = self.pool.options().get_acquire_timeout().saturating_mul(2);
+            let deadline = self.pool.deadline().saturating_mul(2);
             let answer =
                 timeout(deadline, answer).await.map_err(|_| QueueError::TimedOut { during: DURING, deadline })?;
             if let Err(error) = answer {
@@ -154,10 +155,8 @@ impl PgQueue {
     async fn write_group(&self, connection: &mut PgConnection, group: &[LockedOutcome]) -> Result<(), sqlx::Error> {
         let Some(LockedOutcome { channel, ended }) = group.first() else { return Ok(()) };
         if let Some(effect) = effect_of(ended) {
-            match record_with_effect(self, connection, channel, ended, effect).await? {
-                WithEffect::Settled(settled, _) => self.settled(channel, ended, settled),
-                WithEffect::Locked => {}
-            }
+            let (settled, _) = record_with_effect(self, connection, channel, &[ended], effect).await?;
+            self.settled(channel, ended, settled[0]);
             return Ok(());
         }
         let outcomes: Vec<&Ended<Effect>> = group.iter().map(|kept| &kept.ended).collect();

@@ -15,13 +15,15 @@ pub(super) mod write;
 use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ClaimToken, Ended, QueueError, Reason, Recorded, Settled, Successor, Verdict};
-use sqlx::{Connection, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use tokio::time::{Instant, timeout_at};
 
 use crate::queue::PgQueue;
 use crate::queue::claim::give_back::new_mark;
-use crate::queue::connection::by_channel::Use;
 use crate::queue::connection::plans::Plans;
+use crate::queue::connection::purpose::Use;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
+use crate::queue::connection::silence::{ALLOW_PAUSES, LONGEST_SILENCE, was_cut_off};
 use crate::queue::ordering::unblock::{Released, unblock};
 use crate::queue::outcome::effect::{Effect, EffectFailed, effect_of};
 use crate::queue::outcome::late::note_late;
@@ -29,9 +31,6 @@ use crate::queue::outcome::locked::{is_locked, lock_free};
 use crate::queue::outcome::write::{GoingOn, Written, write};
 use crate::queue::owners::answers;
 use crate::queue::scheduler::Claimed;
-
-/// The longest wait for a delivery's row.
-const LOCK_TIMEOUT: &str = "set local lock_timeout = '100ms'";
 
 /// The parameters of a recording.
 #[derive(Clone, Copy)]
@@ -49,6 +48,7 @@ pub(in crate::queue) async fn record(
     ended: &[Ended<Effect>],
 ) -> Result<(Recorded, Vec<Successor>), QueueError> {
     let Recording { queue, channel, over, .. } = recording;
+    let began = Instant::now();
     let mut recorded = Recorded { settled: vec![Settled::Unrecorded; ended.len()], released: 0 };
     let mut plain: Vec<usize> = (0..ended.len()).filter(|index| effect_of(&ended[*index]).is_none()).collect();
     // Rows are locked in the order of their ids, whatever order the outcomes came in.
@@ -60,36 +60,65 @@ pub(in crate::queue) async fn record(
     let may_pause = |one: &Ended<Effect>| matches!(one.verdict, Verdict::Retry { owner_waits, .. } if holds || owner_waits.is_some());
     let lease = recording.lease.filter(|_| plain.len() == ended.len() && !ended.iter().any(may_pause));
     let successors = record_group(Recording { lease, ..recording }, ended, &plain, &mut recorded).await?;
-    for (index, one) in ended.iter().enumerate() {
-        if let Some(effect) = effect_of(one) {
-            let recording = || async {
-                let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
-                let answer = record_with_effect(queue, held.get()?, channel, one, effect).await;
-                held.end(answer)
-            };
-            match retry_on_deadlock(recording).await {
-                Ok(WithEffect::Settled(settled, released)) => {
-                    recorded.settled[index] = settled;
-                    recorded.released += released;
-                }
-                Ok(WithEffect::Locked) => queue.keep_locked(channel, one),
-                // Outcomes that are recorded must not be reported as failed. The others stay unrecorded.
-                Err(_) if recorded.settled.iter().any(|settled| *settled != Settled::Unrecorded) => break,
-                Err(error) => return Err(error),
-            }
-        }
-    }
+    record_effects(recording, ended, began, &mut recorded).await?;
     queue.meters.of(&channel.name).recorded(ended, &recorded.settled);
     if ended.iter().any(|one| matches!(one.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. })) {
         queue.returned().tell_others(&channel.name);
     }
-    note_answers(recording, ended, &recorded.settled).await;
-    note_late(queue, &channel.name, over, ended, &recorded.settled).await;
+    let noting = async {
+        note_answers(recording, ended, &recorded.settled).await;
+        note_late(queue, &channel.name, over, ended, &recorded.settled).await;
+    };
+    // The caller must learn of the recorded outcomes before its deadline.
+    let _ = timeout_at(began + queue.pool.deadline() * 9 / 10, noting).await;
     let (after, successors): (Vec<_>, Vec<_>) = successors.into_iter().unzip();
     let leases = state.scheduler(|scheduler, now| {
         scheduler.end(ended, &recorded.settled, successors, lease.unwrap_or_default(), now)
     });
     Ok((recorded, after.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect()))
+}
+
+/// Records the outcomes that have effects, for as long as the call has time. The caller learns nothing from a call that passes its
+/// deadline or fails. So once an outcome is recorded, this returns in time and without an error, and the next call gets the rest.
+async fn record_effects(
+    recording: Recording<'_>,
+    ended: &[Ended<Effect>],
+    began: Instant,
+    recorded: &mut Recorded,
+) -> Result<(), QueueError> {
+    let Recording { queue, channel, over, .. } = recording;
+    let mut left: Vec<(usize, &Effect)> =
+        (0..).zip(ended).filter_map(|(index, one)| Some((index, effect_of(one)?))).collect();
+    while let Some(&(first, effect)) = left.first() {
+        let group: Vec<usize> = left
+            .extract_if(.., |(index, other)| *index == first || effect.runs_once_with(other))
+            .map(|(index, _)| index)
+            .collect();
+        let outcomes: Vec<_> = group.iter().map(|index| &ended[*index]).collect();
+        let writing = retry_on_deadlock(|| async {
+            let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
+            let answer = record_with_effect(queue, held.get()?, channel, &outcomes, effect).await;
+            held.end(answer)
+        });
+        let (settled, released) = if recorded.settled.iter().all(|settled| *settled == Settled::Unrecorded) {
+            writing.await?
+        } else if let Ok(Ok(written)) = timeout_at(began + queue.pool.deadline() * 3 / 4, writing).await {
+            written
+        } else {
+            break;
+        };
+        recorded.released += released;
+        for (index, settled) in group.into_iter().zip(settled) {
+            if settled == Settled::Unrecorded {
+                queue.keep_locked(channel, &ended[index]);
+            }
+            recorded.settled[index] = settled;
+        }
+        if began.elapsed() > queue.pool.deadline() / 2 {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Notes what the answers say about their receivers. The outcomes are recorded already, so an error is only logged.
@@ -101,7 +130,7 @@ async fn note_answers(recording: Recording<'_>, ended: &[Ended<Effect>], settled
         return;
     }
     let noted = retry_on_deadlock(|| async {
-        let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
+        let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
         let answer = answers::note_answers(held.get()?, channel, &heard, state.policy.limits.hold_after).await;
         held.end(answer)
     });
@@ -160,7 +189,7 @@ async fn record_plain(
 /// Writes a group. Fails if a row stays locked for longer than the session's `lock_timeout` allows.
 async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Result<Written, QueueError> {
     let Recording { queue, channel, over, lease } = recording;
-    let mut held = queue.kept(&channel.name, over, Plans::Once).await?;
+    let mut held = queue.connection_of(&channel.name, over, Plans::Once).await?;
     let state = queue.channel(&channel.name);
     let limits = state.policy.limits;
     let owners = outcomes.iter().filter(|one| one.ordered).map(|one| one.owner.as_str());
@@ -186,12 +215,11 @@ async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Res
 /// Writes the outcomes whose rows no other session has locked.
 async fn write_free(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Result<Written, QueueError> {
     let Recording { queue, channel, over, .. } = recording;
-    let mut held = queue.kept(&channel.name, over, Plans::EachTime).await?;
+    let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
     let connection = held.get()?;
     let answer = async {
-        let mut transaction = connection.begin().await?;
-        // Applies only to the table's own lock, which a migration may hold for a moment.
-        sqlx::raw_sql("set local lock_timeout = '2s'").execute(&mut *transaction).await?;
+        // The timeout applies only to the table's own lock, which a migration may hold for a moment.
+        let mut transaction = connection.begin_with("begin; set local lock_timeout = '2s'").await?;
         let written = write_free_within(queue, &mut transaction, channel, outcomes).await?;
         transaction.commit().await?;
         Ok(written)
@@ -222,49 +250,45 @@ fn note_postponed(queue: &PgQueue, channel: &ChannelPolicy, released: Released) 
     }
 }
 
-/// The result for an outcome with an effect.
-#[derive(Debug)]
-pub(in crate::queue) enum WithEffect {
-    /// It is settled. The number says how many deliveries became claimable.
-    Settled(Settled, usize),
-    /// Nothing was written, because another session has locked the delivery's row or one that the effect writes to.
-    Locked,
-}
-
-/// Writes the outcome under its claim token, applies the effect and commits. If the server refuses something from the
-/// effect on, the effect has failed, unless another session's lock is the reason.
+/// Writes the outcomes under their claim tokens, applies their effect and commits. If the server refuses something from the
+/// effect on, the effect has failed, unless another session's lock is the reason. The outcomes then stay unrecorded.
+/// Also returns how many deliveries became claimable.
 pub(in crate::queue) async fn record_with_effect(
     queue: &PgQueue,
     connection: &mut PgConnection,
     channel: &ChannelPolicy,
-    one: &Ended<Effect>,
+    outcomes: &[&Ended<Effect>],
     effect: &Effect,
-) -> Result<WithEffect, sqlx::Error> {
-    let mut transaction = connection.begin().await?;
-    sqlx::raw_sql(LOCK_TIMEOUT).execute(&mut *transaction).await?;
+) -> Result<(Vec<Settled>, usize), sqlx::Error> {
+    let all_are = |settled| Ok((vec![settled; outcomes.len()], 0));
+    let pauses = if effect.is_built_in { "" } else { ALLOW_PAUSES };
+    let begin = format!("begin; set local lock_timeout = '100ms'; {pauses}");
+    let mut transaction = connection.begin_with(AssertSqlSafe(begin)).await?;
     // The key goes on only after the effect, because hosts that record to it wait for its row.
-    let written = match write(&mut transaction, channel, &[one], queue, None).await {
+    let written = match write(&mut transaction, channel, outcomes, queue, None).await {
         Err(error) if is_lock_timeout(&error) => {
             transaction.rollback().await?;
-            return Ok(WithEffect::Locked);
+            return all_are(Settled::Unrecorded);
         }
         written => written?,
     };
-    let settled = written.settled(one);
-    if settled == Settled::LeaseLost {
+    let settled: Vec<_> = outcomes.iter().map(|one| written.settled(one)).collect();
+    if settled.iter().all(|settled| *settled == Settled::LeaseLost) {
         transaction.rollback().await?;
-        return Ok(WithEffect::Settled(settled, 0));
+        return Ok((settled, 0));
     }
     let applied = async {
-        transaction_guard::open(&mut transaction).await?;
-        effect.apply(&mut transaction).await?;
-        transaction_guard::close(&mut transaction).await??;
+        if effect.is_built_in {
+            effect.apply(&mut transaction).await?;
+        } else {
+            apply_guarded(&mut transaction, effect).await?;
+        }
         Ok::<_, EffectFailed>(unblock(&mut transaction, &written.to_unblock).await?)
     };
     let committed = match applied.await {
         Ok(released) => match transaction.commit().await {
             Ok(()) => Ok(released),
-            Err(error @ sqlx::Error::Database(_)) => Err(EffectFailed::from(error)),
+            Err(error @ sqlx::Error::Database(_)) if !was_cut_off(&error) => Err(EffectFailed::from(error)),
             Err(error) => return Err(error),
         },
         Err(failed) => {
@@ -275,16 +299,26 @@ pub(in crate::queue) async fn record_with_effect(
     match committed {
         Ok(released) => {
             note_postponed(queue, channel, released);
-            Ok(WithEffect::Settled(settled, released.claimable))
+            Ok((settled, released.claimable))
         }
-        Err(failed) if failed.refusal().is_some_and(is_lock_timeout) => Ok(WithEffect::Locked),
+        Err(failed) if failed.refusal().is_some_and(is_lock_timeout) => all_are(Settled::Unrecorded),
         Err(failed) => {
-            let (delivery, channel) = (one.delivery, &channel.name);
+            let (delivery, channel) = (outcomes[0].delivery, &channel.name);
             tracing::warn!(%channel, %delivery, cause = failed.cause(), "cannot record an outcome because its effect failed");
             tracing::debug!(error = ?failed, %delivery, "effect failed");
-            Ok(WithEffect::Settled(Settled::EffectFailed, 0))
+            all_are(Settled::EffectFailed)
         }
     }
+}
+
+/// Applies a host's effect, and then ends the pauses that it was allowed, because the keys are locked next.
+async fn apply_guarded(transaction: &mut PgConnection, effect: &Effect) -> Result<(), EffectFailed> {
+    transaction_guard::open(transaction).await?;
+    effect.apply(transaction).await?;
+    transaction_guard::close(transaction).await??;
+    let brief = format!("set local idle_in_transaction_session_timeout = {}", LONGEST_SILENCE.as_millis());
+    sqlx::raw_sql(AssertSqlSafe(brief)).execute(transaction).await?;
+    Ok(())
 }
 
 /// Whether another session held a lock for longer than this one waits (55P03).

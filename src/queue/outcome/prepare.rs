@@ -2,11 +2,14 @@
 
 use chrono::{DateTime, Utc};
 use postrider_actors::{Lease, QueueError};
-use sqlx::{PgConnection, Postgres, Transaction};
-use tokio::sync::OwnedSemaphorePermit;
+use sqlx::postgres::PgTransactionManager;
+use sqlx::{AssertSqlSafe, PgConnection, SqlSafeStr};
+use sqlx_core::transaction::TransactionManager;
 
 use crate::queue::claim::standby::Standby;
-use crate::queue::connection::reads::Reads;
+use crate::queue::connection::purpose::Purpose;
+use crate::queue::connection::reads::{Reading, Reads};
+use crate::queue::connection::silence::ALLOW_PAUSES;
 use crate::queue::outcome::transaction_guard;
 use crate::queue::queue_error;
 
@@ -31,18 +34,27 @@ impl Reads {
     /// # Errors
     /// The database failed, or no connection was free in time.
     pub async fn prepare(&self, lease: &Lease) -> Result<Option<Preparing>, QueueError> {
-        let permit = self.permit().await?;
-        let mut transaction = self.queue().pool().begin().await.map_err(failed)?;
+        let mut transaction = self.lend(Purpose::urgent(DURING)).await?;
+        let connection = transaction.get()?;
         let holds = async {
-            transaction_guard::open(&mut transaction).await?;
-            hold(&mut transaction, lease).await
+            // A `Transaction` can own only a connection of sqlx's pool.
+            PgTransactionManager::begin(
+                connection,
+                Some(AssertSqlSafe(format!("begin; {ALLOW_PAUSES}")).into_sql_str()),
+            )
+            .await?;
+            transaction_guard::open(connection).await?;
+            hold(connection, lease).await
         };
         match holds.await.map_err(failed)? {
             Some(Leased { server }) => {
                 let standby = server.map(|server| (self.queue().standby.clone(), server));
-                Ok(Some(Preparing { transaction, standby, _permit: permit }))
+                Ok(Some(Preparing { transaction, standby }))
             }
-            None => transaction.rollback().await.map_err(failed).map(|()| None),
+            None => {
+                let ended = PgTransactionManager::rollback(transaction.get()?).await;
+                transaction.end(ended).map(|()| None)
+            }
         }
     }
 }
@@ -75,9 +87,8 @@ async fn hold(connection: &mut PgConnection, lease: &Lease) -> Result<Option<Lea
 /// An open transaction that holds a lease. If it is dropped before [`end`](Self::end), nothing is written.
 #[derive(Debug)]
 pub struct Preparing {
-    transaction: Transaction<'static, Postgres>,
+    transaction: Reading,
     standby: Option<(Standby, DateTime<Utc>)>,
-    _permit: OwnedSemaphorePermit,
 }
 
 impl Preparing {
@@ -87,7 +98,7 @@ impl Preparing {
     /// # Errors
     /// None in practice.
     pub fn get(&mut self) -> Result<&mut PgConnection, QueueError> {
-        Ok(&mut self.transaction)
+        self.transaction.get()
     }
 
     /// Commits and gives the connection back. If `answer` is an error, nothing is written.
@@ -95,12 +106,13 @@ impl Preparing {
     /// # Errors
     /// The error of `answer` or of the commit. Also fails if a statement failed although `answer` is no error.
     pub async fn end<T>(self, answer: Result<T, sqlx::Error>) -> Result<T, QueueError> {
-        let Self { mut transaction, standby, _permit } = self;
+        let Self { mut transaction, standby } = self;
         let value = answer.map_err(failed)?;
-        if let Err(refused) = transaction_guard::close(&mut transaction).await.map_err(failed)? {
+        if let Err(refused) = transaction_guard::close(transaction.get()?).await.map_err(failed)? {
             return Err(QueueError::Refused { during: DURING, source: Box::new(refused) });
         }
-        transaction.commit().await.map_err(failed)?;
+        let committed = PgTransactionManager::commit(transaction.get()?).await;
+        transaction.end(committed)?;
         if let Some((standby, server)) = standby {
             // If the message were sent earlier, it could contain something that a failover forgets.
             standby.confirm(DURING, server).await?;

@@ -143,8 +143,13 @@ impl Lasting {
 /// exact floats without it.
 ///
 /// Statements are logged at TRACE, whatever a host's pool does with its own. Idle actors would write 2 GB of SQL a day.
+/// Slow ones are no exception, because the actors name a slow call in one line.
 pub(crate) fn startup(options: PgConnectOptions) -> PgConnectOptions {
-    options.application_name("postrider").extra_float_digits(None).log_statements(LevelFilter::Trace)
+    options
+        .application_name("postrider")
+        .extra_float_digits(None)
+        .log_statements(LevelFilter::Trace)
+        .log_slow_statements(LevelFilter::Trace, Duration::MAX)
 }
 
 /// The identity of a session, as its connection sees it.

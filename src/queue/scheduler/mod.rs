@@ -242,6 +242,10 @@ impl Scheduler {
         &mut self.facts
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.attempts.is_empty()
+    }
+
     /// Whether claims go by owner. If not, they take the longest due of the whole channel.
     pub(super) fn takes_turns(&self) -> bool {
         self.facts.has_lanes || self.turns.are_needed()

@@ -4,9 +4,11 @@ use sqlx::PgConnection;
 
 use super::check::Check;
 use crate::channels::built_in;
+use crate::host::subsystem::{SMALLEST_POOL, default_pool_size};
 
-pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::Error> {
-    Ok(vec![snapshots(&mut *connection).await?, room(connection).await?])
+pub async fn examine(connection: &mut PgConnection, pool_size: Option<u32>) -> Result<Vec<Check>, sqlx::Error> {
+    let needed = pool_size.unwrap_or(default_pool_size(built_in().len()));
+    Ok(vec![snapshots(&mut *connection).await?, room(connection, needed).await?])
 }
 
 #[derive(sqlx::FromRow)]
@@ -90,9 +92,7 @@ struct Room {
 }
 
 /// Checks the limits of the server, the database and the role.
-pub async fn room(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
-    // The connections of one `serve`: see `--actors-pool-size` in docs/cli.md.
-    let needed = 6 + 2 * built_in().len() as i64;
+pub async fn room(connection: &mut PgConnection, needed: u32) -> Result<Check, sqlx::Error> {
     let rooms: Vec<Room> = sqlx::query_as(
         "with sessions as (select a.datname, a.usename from pg_stat_activity a
                             where a.backend_type = 'client backend'
@@ -114,7 +114,7 @@ pub async fn room(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
     )
     .fetch_all(connection)
     .await?;
-    Ok(judge_room(&rooms, needed))
+    Ok(judge_room(&rooms, needed.into()))
 }
 
 fn judge_room(rooms: &[Room], needed: i64) -> Check {
@@ -123,13 +123,16 @@ fn judge_room(rooms: &[Room], needed: i64) -> Check {
         return Check::pass(NAME, "no limit is visible to this role");
     };
     let found = format!("{used} of {most} of {of} in use");
-    if most - used >= needed {
+    // A second replica, or the next one of an upgrade, may be busy at the same time, and the host needs as many.
+    if most - used >= needed && *most >= 3 * needed {
         return Check::pass(NAME, found);
     }
     Check::warn(
         NAME,
-        format!("{found}: a `postrider serve` needs {needed}, and delivers more slowly with fewer"),
-        raise,
+        format!("{found}: each busy replica opens up to {needed}, and logins fail if that leaves your service none"),
+        format!(
+            "set --actors-pool-size (at least {SMALLEST_POOL}) so that all replicas leave room for your own pools, or: {raise}"
+        ),
     )
 }
 
@@ -141,9 +144,11 @@ mod tests {
     #[test]
     fn the_narrowest_limit_is_told_with_how_to_raise_it() {
         let room = |of: &str, most, used| Room { of: of.to_owned(), most, used, raise: format!("raise {of}") };
-        let wide = judge_room(&[room("the server", 97, 10), room("role app", 40, 3)], 16);
+        let wide = judge_room(&[room("the server", 97, 10), room("role app", 40, 3)], 12);
         assert_eq!((wide.verdict, wide.found.as_str()), (Verdict::Pass, "3 of 40 of role app in use"));
         let narrow = judge_room(&[room("the server", 97, 10), room("role app", 6, 0)], 16);
-        assert_eq!((narrow.verdict, narrow.mend.as_deref()), (Verdict::Warn, Some("raise role app")));
+        assert!(narrow.verdict == Verdict::Warn && narrow.mend.is_some_and(|mend| mend.ends_with("raise role app")));
+        let small = [room("the server", 22, 1)];
+        assert_eq!([14, 4].map(|needed| judge_room(&small, needed).verdict), [Verdict::Warn, Verdict::Pass]);
     }
 }

@@ -44,7 +44,8 @@ pub(crate) async fn check(
 async fn examine(connection: &mut PgConnection, settings: &Settings, channels: &Channels) -> Result<(), Failure> {
     let mut checks = asked("server", server::examine(connection)).await;
     checks.extend(asked("functions", async { Ok(vec![queue::functions(connection).await?]) }).await);
-    checks.extend(asked("connections", async { Ok(vec![activity::room(connection).await?]) }).await);
+    let needed = settings.actors_pool_size.unwrap_or(crate::host::subsystem::default_pool_size(channels.len()));
+    checks.extend(asked("connections", async { Ok(vec![activity::room(connection, needed).await?]) }).await);
     checks.extend(asked("secrets", receivers::examine(connection, &settings.local_secrets())).await);
     for check in checks {
         check.log(settings.naming);

@@ -444,7 +444,7 @@ pub struct Settings {
     #[arg(help_heading = TIMING)]
     pub keep_events: Option<Duration>,
 
-    /// The number of database connections of the actors. Default: 6, and 2 for each channel.
+    /// The most database connections of the actors, at least 4. Default: 6, and 2 for each channel.
     #[arg(long, env = "POSTRIDER_ACTORS_POOL_SIZE", value_name = "N")]
     #[arg(help_heading = TIMING)]
     pub actors_pool_size: Option<u32>,

@@ -77,7 +77,7 @@ async fn timing_that_cannot_hold_is_refused_with_both_settings() {
             &["backoff cap (172800s)", "maximum age of channel email (86400s)", "--backoff"],
         ),
         (&["--poll-interval", "0s"], &["poll interval must be longer than zero"]),
-        (&["--actors-pool-size", "8"], &["pool size (8)", "at least 12", "--actors-pool-size"]),
+        (&["--actors-pool-size", "3"], &["pool size (3)", "at least 4", "--actors-pool-size"]),
     ];
     for (flags, words) in cases {
         let all = [&["--issuer", "https://id.example", "--signing-key", &key][..], flags].concat();

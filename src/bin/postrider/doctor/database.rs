@@ -41,7 +41,7 @@ async fn behind(connection: &mut PgConnection, database: &Database, serve: &Sett
     let mut checks = Vec::new();
     checks.extend(asked("server", server::examine(connection)).await);
     checks.extend(asked("clock", clock(connection)).await);
-    checks.extend(asked("activity", activity::examine(connection)).await);
+    checks.extend(asked("activity", activity::examine(connection, serve.actors_pool_size)).await);
     checks.extend(asked("notifications", notifications(&database.options)).await);
     let schema = queue::schema(connection, database, serve.needs_identity()).await;
     let fits = schema.is_well();

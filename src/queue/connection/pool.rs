@@ -1,0 +1,262 @@
+//! Keeps as many connections as the actors' present work needs, and lends them to all of their calls.
+//!
+//! sqlx's pool only opens them. It would test a connection twice for each call, and it lends them in turn, so that none ever becomes
+//! idle. This pool lends the one that was used last, and closes the others after a while.
+//!
+//! A call first takes a place of its kind: each channel has one for claims and one for recordings, and all other calls share a few. So
+//! a channel that hangs holds two connections at most. Polls and upkeep take turns on two connections.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use postrider_actors::QueueError;
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+use crate::primary::{FRESH, PING_TIMEOUT, Primary, Server, answers, drop_idle};
+use crate::queue::connection::acquire::acquire;
+use crate::queue::connection::backend::Backend;
+use crate::queue::connection::guard::ConnectionGuard;
+use crate::queue::connection::plans::REPLAN_AFTER;
+use crate::queue::connection::purpose::{Purpose, Setup};
+use crate::queue::queue_error;
+
+/// A connection that no call has needed for this long is closed.
+pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(15);
+/// A connection is closed at this age, because the server's session grows with use.
+const LONGEST: Duration = Duration::from_secs(30 * 60);
+/// The places of the calls that belong to no channel: upkeep, notifications, and the reads of transports.
+pub(crate) const SHARED_PLACES: u32 = 5;
+const ROUTINE_TURNS: usize = 2;
+/// A routine call waits no longer for its turn, because the calls before it may hang.
+const FOR_A_TURN: Duration = Duration::from_secs(1);
+
+/// The number of connections that the actors have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Connections {
+    /// Connections that a call is using.
+    pub in_use: u32,
+    /// Connections that are open, but not in use.
+    pub idle: u32,
+    /// The most connections that there may be.
+    pub most: u32,
+}
+
+#[derive(Debug)]
+pub(in crate::queue) struct Pool {
+    pub(in crate::queue) opener: PgPool,
+    /// The primary that the opener follows.
+    primary: Option<Primary>,
+    /// The one that was used last is at the end.
+    idle: Mutex<Vec<Session>>,
+    changed: Notify,
+    limit: Arc<Semaphore>,
+    shared_places: Arc<Semaphore>,
+    routine_turns: Arc<Semaphore>,
+    /// Each open connection, each that is being opened, and each call that waits for one has a clone, which counts them.
+    open: Arc<()>,
+    opening: Arc<()>,
+    waiting: Arc<()>,
+    /// A call can outlive the actors, and must then not keep its connection.
+    is_closed: AtomicBool,
+    answered_at: Mutex<Option<Instant>>,
+}
+
+#[derive(Debug)]
+pub(in crate::queue) struct Session {
+    pub(in crate::queue) connection: PgConnection,
+    pub(super) backend: Backend,
+    setup: Setup,
+    /// The time that calls have spent with the present plans.
+    spent: Duration,
+    made: Instant,
+    /// When it was last lent or given back.
+    pub(super) used: Instant,
+    _counted: Arc<()>,
+}
+
+impl Pool {
+    /// A pool that lends `most` connections at once.
+    pub(in crate::queue) fn new(opener: PgPool, primary: Option<Primary>, most: usize) -> Self {
+        Self {
+            opener,
+            primary,
+            idle: Mutex::default(),
+            changed: Notify::new(),
+            limit: Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS))),
+            shared_places: Arc::new(Semaphore::new(SHARED_PLACES as usize)),
+            routine_turns: Arc::new(Semaphore::new(ROUTINE_TURNS)),
+            open: Arc::default(),
+            opening: Arc::default(),
+            waiting: Arc::default(),
+            is_closed: AtomicBool::new(false),
+            answered_at: Mutex::default(),
+        }
+    }
+
+    pub(super) fn server(&self) -> Option<&Server> {
+        self.primary.as_ref().map(Primary::server)
+    }
+
+    /// The time that one call has.
+    pub(in crate::queue) fn deadline(&self) -> Duration {
+        self.opener.options().get_acquire_timeout()
+    }
+
+    /// Lends a connection, once the call has a channel's `place`, or else a shared one.
+    pub(in crate::queue) async fn lend(
+        self: &Arc<Self>,
+        place: Option<&Arc<Semaphore>>,
+        purpose: Purpose,
+    ) -> Result<ConnectionGuard, QueueError> {
+        let lending = async {
+            let turn = match purpose.is_routine {
+                true => {
+                    timeout(FOR_A_TURN.min(self.deadline() / 5), take(&self.routine_turns)).await.unwrap_or_default()
+                }
+                false => None,
+            };
+            let places = [take(place.unwrap_or(&self.shared_places)).await, take(&self.limit).await];
+            loop {
+                let mut session = self.next_session(purpose).await?;
+                if session.prepare(purpose.setup).await {
+                    return Ok(ConnectionGuard::new(session, places, turn, purpose, Arc::clone(self)));
+                }
+                // The others have been idle for longer, and each could cost another second.
+                lock(&self.idle).retain(|other| other.used > session.used);
+            }
+        };
+        // Boxed, because every attempt would carry its state.
+        let lent = timeout(self.deadline(), Box::pin(lending)).await.unwrap_or(Err(sqlx::Error::PoolTimedOut));
+        lent.map_err(|error| queue_error(purpose.during, error))
+    }
+
+    /// The first connection that becomes free or is opened. So calls share what they have if the server refuses more.
+    async fn next_session(self: &Arc<Self>, purpose: Purpose) -> Result<Session, sqlx::Error> {
+        let _waits = Arc::clone(&self.waiting);
+        let mut opening = None;
+        loop {
+            let changed = self.changed.notified();
+            if let Some(session) = self.take_idle(purpose) {
+                return Ok(session);
+            }
+            if opening.is_none() && Arc::strong_count(&self.opening) < Arc::strong_count(&self.waiting) {
+                // The task goes on if another connection comes first, so that no login at the server is wasted.
+                opening = Some(tokio::spawn(Arc::clone(self).open_one(Arc::clone(&self.opening))));
+            }
+            tokio::select! {
+                () = changed => {}
+                Some(opened) = async { Some(opening.as_mut()?.await) } => {
+                    opened.unwrap_or(Err(sqlx::Error::PoolClosed))?;
+                    opening = None;
+                }
+            }
+        }
+    }
+
+    async fn open_one(self: Arc<Self>, counted: Arc<()>) -> Result<(), sqlx::Error> {
+        // The primary may move while the connection is being opened.
+        let made = Instant::now();
+        let opening = async {
+            let mut connection = acquire(&self).await?.detach();
+            let (backend, used) = (Backend::of(&mut connection).await?, Instant::now());
+            let (setup, _counted) = (Setup::default(), Arc::clone(&self.open));
+            let is_kept = self.put(Session { connection, backend, setup, spent: Duration::ZERO, made, used, _counted });
+            if is_kept { Ok(()) } else { Err(sqlx::Error::PoolClosed) }
+        };
+        let opened = timeout(self.deadline(), opening).await.unwrap_or(Err(sqlx::Error::PoolTimedOut));
+        drop(counted);
+        self.changed.notify_waiters();
+        opened
+    }
+
+    /// A call that hurries prefers a session with its own settings. A routine call must not, or it would keep that one open.
+    pub(in crate::queue) fn take_idle(&self, purpose: Purpose) -> Option<Session> {
+        let mut idle = lock(&self.idle);
+        let is_done = |session: &mut Session| {
+            let age = session.made.elapsed();
+            session.used.elapsed() > UNUSED_AFTER
+                || age > LONGEST
+                || self.server().is_some_and(|server| !server.is_current(age))
+        };
+        for session in idle.extract_if(.., is_done) {
+            tokio::spawn(timeout(PING_TIMEOUT, session.connection.close()));
+        }
+        match idle.iter().rposition(|session| !purpose.is_routine && session.setup == purpose.setup) {
+            Some(fitting) => Some(idle.remove(fitting)),
+            None => idle.pop(),
+        }
+    }
+
+    /// Keeps a connection for the next call. False if the pool is closed.
+    pub(in crate::queue) fn put(&self, mut session: Session) -> bool {
+        session.spent += session.used.elapsed();
+        session.used = Instant::now();
+        *lock(&self.answered_at) = Some(session.used);
+        let mut idle = lock(&self.idle);
+        let is_kept = !self.is_closed.load(Ordering::Relaxed);
+        idle.extend(is_kept.then_some(session));
+        self.changed.notify_waiters();
+        is_kept
+    }
+
+    /// Whether the server has answered a call so lately that it cannot be gone.
+    pub(in crate::queue) fn has_fresh_answer(&self) -> bool {
+        lock(&self.answered_at).is_some_and(|at| at.elapsed() < self.deadline() / 2)
+    }
+
+    /// The listener takes its connection from the opener.
+    pub(in crate::queue) fn connections(&self) -> Connections {
+        let open = self.opener.size() + (Arc::strong_count(&self.open) - 1) as u32;
+        let idle = (self.opener.num_idle() + lock(&self.idle).len()) as u32;
+        Connections { in_use: open.saturating_sub(idle), idle, most: self.opener.options().get_max_connections() }
+    }
+
+    pub(in crate::queue) async fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+        let idle = std::mem::take(&mut *lock(&self.idle));
+        for session in idle {
+            let _ = session.connection.close().await; // the server notices
+        }
+        self.opener.close().await;
+    }
+
+    /// Closes the connections that no call uses, without a wait and without a runtime.
+    pub(in crate::queue) fn drop_idle(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+        lock(&self.idle).clear();
+        drop_idle(&self.opener);
+    }
+}
+
+impl Session {
+    /// Makes the settings that a call needs, or else tests a connection that has been idle. False if the server does not answer.
+    async fn prepare(&mut self, setup: Setup) -> bool {
+        let mut changes = if self.setup == setup { String::new() } else { setup.statements() };
+        if self.spent > REPLAN_AFTER {
+            changes.push_str("discard plans");
+            self.spent = Duration::ZERO;
+        }
+        let works = if changes.is_empty() {
+            self.used.elapsed() < FRESH || answers(&mut self.connection).await
+        } else {
+            let changing = sqlx::raw_sql(AssertSqlSafe(changes)).execute(&mut self.connection);
+            matches!(timeout(PING_TIMEOUT, changing).await, Ok(Ok(_)))
+        };
+        if works {
+            (self.setup, self.used) = (setup, Instant::now());
+        }
+        works
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Never `None`, because no semaphore here is closed.
+async fn take(places: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
+    Arc::clone(places).acquire_owned().await.ok()
+}

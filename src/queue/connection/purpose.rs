@@ -1,0 +1,64 @@
+//! What a call needs a connection for. That decides the settings of its session, and with which calls it takes turns.
+
+use crate::queue::connection::plans::Plans;
+
+/// A channel's use of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(in crate::queue) enum Use {
+    Claims,
+    Recordings,
+    /// Recordings in the place of a claim, while none is needed.
+    SecondRecordings,
+}
+
+impl Use {
+    pub(in crate::queue) const fn during(self) -> &'static str {
+        match self {
+            Self::Claims => "claiming",
+            Self::Recordings | Self::SecondRecordings => "recording outcomes",
+        }
+    }
+}
+
+/// The settings in which the actors' sessions differ. A new session has the default.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Setup {
+    pub(super) plans: Plans,
+    /// Recordings wait only 100 ms for a row that another session has locked: see [`locked`](crate::queue::outcome::locked).
+    pub(super) is_for_recordings: bool,
+}
+
+impl Setup {
+    pub(super) fn statements(self) -> String {
+        format!("{}; set lock_timeout = {};", self.plans.settings(), if self.is_for_recordings { 100 } else { 0 })
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::queue) struct Purpose {
+    pub(super) during: &'static str,
+    pub(super) setup: Setup,
+    /// No message is known to wait for the call, so it waits for an open connection and opens none for its own speed.
+    pub(super) is_routine: bool,
+    /// The call surely leaves no transaction open, so its connection needs no test afterwards.
+    pub(super) is_tidy: bool,
+}
+
+impl Purpose {
+    /// A call that a message waits for.
+    pub(in crate::queue) fn urgent(during: &'static str) -> Self {
+        Self { during, ..Self::default() }
+    }
+
+    pub(in crate::queue) fn of_channel(of: Use, plans: Plans) -> Self {
+        Self { setup: Setup { plans, is_for_recordings: of != Use::Claims }, ..Self::urgent(of.during()).tidy() }
+    }
+
+    pub(in crate::queue) fn tidy(self) -> Self {
+        Self { is_tidy: true, ..self }
+    }
+
+    pub(in crate::queue) fn routine(self, is_routine: bool) -> Self {
+        Self { is_routine, ..self }
+    }
+}
