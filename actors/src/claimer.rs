@@ -37,6 +37,8 @@ const LEAST_HALF: usize = 50;
 const GATHERED_FOR: Duration = Duration::from_millis(100);
 /// Full searches take at most one part in this many of the time.
 const SHARE_OF_SEARCHES: u32 = 20;
+/// A search can also be slow because the machine stalled or no connection was free. That must not hide late commits for long.
+const LONGEST_WITHOUT_SEARCH: Duration = Duration::from_secs(3);
 
 pub(crate) struct Claimer<Q: Queue> {
     pub(crate) queue: Arc<Q>,
@@ -398,7 +400,7 @@ impl<Q: Queue> Claimer<Q> {
             state.look(Search::Ahead);
         }
         if search == Search::All {
-            state.all_again_at = Instant::now() + took * SHARE_OF_SEARCHES;
+            state.all_again_at = Instant::now() + (took * SHARE_OF_SEARCHES).min(took + LONGEST_WITHOUT_SEARCH);
         }
         self.grant(state, leases);
     }

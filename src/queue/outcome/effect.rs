@@ -144,7 +144,9 @@ pub(super) fn effect_of(ended: &Ended<Effect>) -> Option<&Effect> {
 
 /// What an attempt says about its receiver.
 pub(in crate::queue) fn answer_of(ended: &Ended<Effect>) -> Answer {
-    Answer::of(&ended.verdict, ended.effect.as_ref().is_some_and(|effect| effect.last.was_sent))
+    // An attempt that its sender has ended at the time limit has noted nothing. A connect would have given up sooner.
+    let was_cut_short = matches!(ended.verdict, Verdict::Retry { reason: Reason::Timeout, .. });
+    Answer::of(&ended.verdict, ended.effect.as_ref().map_or(was_cut_short, |effect| effect.last.was_sent))
 }
 
 /// The HTTP status or SMTP code that the receiver answered with.

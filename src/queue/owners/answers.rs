@@ -22,7 +22,11 @@ pub(in crate::queue) async fn note_answers(
 ) -> Result<bool, sqlx::Error> {
     let channel = &policy.name;
     let locked = locked(&mut *connection, channel, heard.keys().copied().collect()).await?;
-    let heard = || heard.iter().filter(|(owner, _)| !locked.iter().any(|locked| locked == *owner));
+    // A recovery waits for its lane. Other replicas look at a paused lane just after each probe, so it could be skipped every time.
+    let is_told = |(owner, heard): &(&&str, &Heard)| {
+        heard.change == Some(Change::Recover) || !locked.iter().any(|locked| locked == *owner)
+    };
+    let heard = || heard.iter().filter(is_told);
     let (asking, waits): (Vec<&str>, Vec<Duration>) =
         heard().filter_map(|(owner, heard)| Some((*owner, heard.asked?))).unzip();
     if !asking.is_empty() {

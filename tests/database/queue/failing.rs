@@ -222,3 +222,17 @@ async fn a_retry_after_outlasts_neither_its_delivery_nor_another_of_the_owner() 
         assert_eq!(waits, expected);
     }
 }
+
+#[tokio::test]
+async fn attempts_that_reach_their_time_limit_pause_no_receiver() {
+    let (postgres, script) = (postgres().await, Script::new(|_| std::future::pending()));
+    postgres.ask("laws", vec![delivery("slow", "report"); 40]).await;
+    let engine = EngineConfig { send_timeout: Duration::from_millis(20), ..patient().engine };
+    let channels = channels(&script).with_policies(|policy| policy.with_adaptive_limits(true));
+    let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
+    let subsystem = Subsystem::spawn(postgres.database.options(), channels, config).await.unwrap();
+    eventually(SOON, "more have timed out than begin a pause", async || script.log().len() >= 40).await;
+    subsystem.shut_down().await;
+    let lanes = sqlx::query("select from postrider.delivery_lanes").fetch_all(postgres.database.pool());
+    assert!(lanes.await.unwrap().is_empty());
+}

@@ -34,16 +34,16 @@ fn asked(sent: &Sent) -> Duration {
 
 impl World {
     /// When the plain rule delivers each message, and its tries at each receiver. It attempts whatever is due and not held, and
-    /// retries after the backoff, whatever the receiver asks for.
-    fn plain(&self) -> (Vec<Option<Duration>>, Vec<usize>) {
+    /// retries after the backoff, whatever the receiver asks for. No message goes before it `begins`.
+    fn plain(&self, begins: impl Fn(usize) -> Duration) -> (Vec<Option<Duration>>, Vec<usize>) {
         let mut tries = vec![0; self.receivers.len()];
         let (dice, mut arrivals) = (&mut Dice::of(!self.seed), Vec::<Option<Duration>>::new());
-        for message in &self.messages {
+        for (id, message) in self.messages.iter().enumerate() {
             let held = self.receivers[message.owner].held.clone().unwrap_or_default();
             let (mut due, mut since) =
                 (message.after.map_or(Some(Duration::ZERO), |before| arrivals[before]), message.recorded);
             let attempts = (1..).map_while(|number| {
-                let mut at = due?.max(message.committed);
+                let mut at = due?.max(message.committed).max(begins(id));
                 if held.contains(&at) {
                     (at, since) = (held.end, held.end);
                 }
@@ -181,7 +181,10 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
     let mut broken = BTreeMap::<_, (Vec<u64>, String)>::new();
     let (mut messages, mut missed, mut beyond_limits) = (0, [0, 0], 0);
     for world in seeds.map(World::of) {
-        let (run, (plain, tries)) = (replicas::run(&world, defect), world.plain());
+        let run = replicas::run(&world, defect);
+        let (plain, _) = world.plain(|_| Duration::ZERO);
+        // With its unlimited slots, the plain rule would get a backlog through before a fault begins.
+        let (_, tries) = world.plain(|id| run.sent[id].first().map_or(Duration::ZERO, |sent| sent.began));
         let in_line: Vec<_> = (0..world.receivers.len()).map(|owner| world.time_in_line(owner)).collect();
         let mut note = |promise, example: &dyn Fn() -> String| {
             let (seeds, _) =
@@ -234,7 +237,9 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
 
 #[test]
 fn no_world_starves_an_owner_or_loses_a_message() {
-    let broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..support::sized(10, 100)), None);
+    let mut broken = check(Dice::seeds("SCHEDULER_SEEDS", 0..support::sized(10, 100)), None);
+    // Here the second replica has locked the lane whenever a probe succeeds.
+    broken.extend(check(223..224, None));
     let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
         format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(12)])
     };
@@ -245,10 +250,10 @@ fn no_world_starves_an_owner_or_loses_a_message() {
 fn the_checks_find_each_planted_defect() {
     // Each search starts at a seed that has found the defect. It goes on from there if the worlds have changed.
     for (defect, promise, first) in [
-        (Defect::EveryFailureIsTheReceivers, "a first attempt is late", 0),
-        (Defect::NoWaitIsCut, "a wait outlasts its message", 0),
-        (Defect::NoBackoff, "a receiver gets more than twice the plain rule's tries", 0),
-        (Defect::NoPause, "a dead receiver is not spared", 0),
+        (Defect::EveryFailureIsTheReceivers, "a first attempt is late", 3),
+        (Defect::NoWaitIsCut, "a wait outlasts its message", 3),
+        (Defect::NoBackoff, "a receiver gets more than twice the plain rule's tries", 2),
+        (Defect::NoPause, "a dead receiver is not spared", 93),
     ] {
         let seed = (first..1000).find(|seed| check(*seed..seed + 1, Some(defect)).contains_key(promise));
         println!("{defect:?}: {seed:?}");

@@ -293,10 +293,13 @@ impl<'a> Table<'a> {
         self.place(id, ready_at);
     }
 
-    /// Tells a lane what its receiver has answered, unless a claim has locked it.
+    /// Tells a lane what its receiver has answered, unless a claim has locked it. A recovery waits for that lock.
     pub(super) fn tell(&mut self, owner: &str, heard: Heard) {
         let (owner, now) = (number(owner), self.now);
-        if self.lanes.contains_key(&owner) && self.asking.as_ref().is_some_and(|(_, asked)| asked.contains(&owner)) {
+        if heard.change != Some(Change::Recover)
+            && self.lanes.contains_key(&owner)
+            && self.asking.as_ref().is_some_and(|(_, asked)| asked.contains(&owner))
+        {
             return;
         }
         if let Some(asked) = heard.asked {
