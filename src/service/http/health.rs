@@ -75,7 +75,7 @@ impl Readiness {
     /// outcomes that wait for the database. Always `None` during a shutdown.
     fn dead(&self) -> Option<String> {
         let draining = self.draining.load(Ordering::Relaxed);
-        if draining { None } else { death(&self.subsystem.health().tree, &self.subsystem.database_faults()) }
+        if draining { None } else { death(&self.subsystem.health().tree) }
     }
 
     /// The reasons why this process is not ready, one a line. If `verbose`, all conditions.
@@ -142,12 +142,9 @@ fn database_trouble(tree: &TreeHealth, faults: &[Fault]) -> Option<String> {
     Some(fault.map_or_else(|| "database unreachable".to_owned(), |(_, fault)| fault.to_string()))
 }
 
-fn death(tree: &TreeHealth, faults: &[Fault]) -> Option<String> {
+fn death(tree: &TreeHealth) -> Option<String> {
     if tree.actors.iter().any(|actor| actor.state == ActorState::Stopped) {
         return Some("the actors have ended".to_owned());
-    }
-    if let Some((_, fault)) = faults.iter().find(|(_, fault)| fault.needs_restart()) {
-        return Some(fault.message().to_owned());
     }
     let supervisor = tree.actor(&ChildId::Supervisor);
     supervisor
@@ -302,13 +299,10 @@ mod tests {
             };
             TreeHealth { actors: vec![actor], channels: Vec::new() }
         };
-        let fault = DatabaseFault::unreachable("no connection");
         for state in [ActorState::Running, ActorState::DatabaseUnreachable, ActorState::Down, ActorState::Draining] {
-            assert_eq!(death(&tree(state, 2), &[(ChildId::Gauge, fault.clone())]), None);
+            assert_eq!(death(&tree(state, 2)), None);
         }
-        assert_eq!(death(&tree(ActorState::Stopped, 2), &[]).as_deref(), Some("the actors have ended"));
-        assert_eq!(death(&tree(ActorState::Running, 31), &[]).as_deref(), Some("the supervisor is stuck"));
-        let starved = [(ChildId::Gauge, fault.needing_restart())];
-        assert_eq!(death(&tree(ActorState::Running, 2), &starved).as_deref(), Some("no connection"));
+        assert_eq!(death(&tree(ActorState::Stopped, 2)).as_deref(), Some("the actors have ended"));
+        assert_eq!(death(&tree(ActorState::Running, 31)).as_deref(), Some("the supervisor is stuck"));
     }
 }

@@ -9,6 +9,7 @@ mod bulk;
 mod busy_hosts;
 mod by_owner;
 mod cleanup;
+mod connections;
 mod deadlocks;
 mod effects;
 mod enqueue;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::queue::{PgQueue, Reads, connect_options, pool_options};
-use postrider_actors::Queue;
+use postrider::queue::{Reads, connect_options, pool_options};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection, PgPool};
 use tokio::time::timeout;
@@ -97,19 +96,4 @@ async fn a_silent_server_is_asked_for_a_bounded_time() {
         }
     };
     timeout(Duration::from_secs(120), closed).await.expect("the connection is closed");
-}
-
-#[tokio::test]
-async fn a_pool_that_lends_nothing_for_minutes_while_the_server_answers_asks_for_a_restart() {
-    let database = support::database().await;
-    let pool = postrider::queue::pool(&database.options().into(), Duration::from_secs(4), 1);
-    let (queue, lost) = (PgQueue::new(pool.clone()), pool.acquire().await.unwrap());
-    let needs_restart = async || queue.fault(&queue.count_pending(&[]).await.unwrap_err()).needs_restart();
-    assert!(!needs_restart().await);
-    tokio::time::pause();
-    tokio::time::advance(Duration::from_secs(120)).await;
-    tokio::time::resume();
-    assert!(needs_restart().await);
-    drop(lost);
-    queue.count_pending(&[]).await.unwrap();
 }
