@@ -317,9 +317,9 @@ CREATE TABLE postrider.delivery_lanes (
     probes               smallint NOT NULL DEFAULT 0,
     -- When the last hold of an operator ended.
     operator_released_at timestamptz,
-    -- While the owner's retries are paused: when the next one may go.
+    -- Only replicas of 0.5.0 use it, for the next retry of a paused owner.
     next_retry_at        timestamptz,
-    -- The hash of a destination that gets only probes, as of turn_at. Only explanations read it.
+    -- Only replicas of 0.5.0 use it, for the hash of a destination that gets only probes.
     dead_destination     integer,
     PRIMARY KEY (channel, owner)
 ) WITH (fillfactor=50, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=1000);

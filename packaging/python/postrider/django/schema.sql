@@ -2334,7 +2334,7 @@ declare
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 13 from postrider.compatibility);
+    is_older  boolean := (select queue_functions < 14 from postrider.compatibility);
     one       record;
     holder    record;
 begin
@@ -2345,7 +2345,7 @@ begin
     then
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 13 then
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 14 then
 unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
@@ -2755,7 +2755,7 @@ begin
     values (old.channel, old.owner, true, case when not old.is_probed then statement_timestamp() end,
             case when old.kind = 'operator' then statement_timestamp() end)
         on conflict (channel, owner) do update
-       set stands = true, failures = 0, probes = 0, next_retry_at = null,
+       set stands = true, failures = 0, probes = 0,
            -- The next probe can be an hour away. A pause that the receiver asked for stays.
            turn_at = case when l.failures > 0 then least(l.turn_at, statement_timestamp()) else l.turn_at end,
            released_at = greatest(l.released_at, excluded.released_at),
@@ -4905,7 +4905,6 @@ create or replace function postrider.lane_state(lane postrider.delivery_lanes) r
 return case when lane.stands and lane.failures >= 32 then 'paused'
             when lane.stands then 'stopped'
             when lane.resumed_at > statement_timestamp() - interval '20 s' then 'starting'
-            when lane.next_retry_at is not null then 'retries_paused'
             else 'free' end;
 $text$;
 
@@ -4972,9 +4971,9 @@ begin atomic
 end;
 $text$;
 
-update postrider.compatibility set queue_functions = 13;
+update postrider.compatibility set queue_functions = 14;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 13 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 14 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -5774,7 +5773,7 @@ as $$
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 13;
+update postrider.compatibility set identity_functions = 14;
 end if;
 
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one
