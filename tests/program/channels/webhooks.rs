@@ -424,6 +424,31 @@ async fn all_endpoints_that_begin_to_fail_together_are_noted() {
     .await;
 }
 
+#[tokio::test]
+async fn webhooks_whose_endpoints_recover_together_share_transactions() {
+    const ENDPOINTS: i64 = 40;
+    let site = Site::new(accepted()).await;
+    // The trigger plays a slow database, so that outcomes gather during a recording even on a busy machine.
+    let failing = format!(
+        "insert into postrider.webhook_endpoints (id, owner, url, event_types, failing_since)
+         select gen_random_uuid(), 'acme', '{}', array['*'], now() from generate_series(1, {ENDPOINTS});
+         create function slowly() returns trigger language plpgsql as 'begin perform pg_sleep(0.1); return null; end';
+         create trigger slowly after update on postrider.webhook_endpoints execute function slowly()",
+        site.receiving.uri()
+    );
+    sqlx::raw_sql(sqlx::AssertSqlSafe(failing)).execute(site.database.pool()).await.unwrap();
+    assert_eq!(site.send("acme", "invoice.paid", json!({})).await, ENDPOINTS);
+    let _serve = site.serve().await;
+
+    let count =
+        async |query: &'static str| sqlx::query_scalar::<_, i64>(query).fetch_one(site.database.pool()).await.unwrap();
+    let succeeded = "select count(*) from postrider.deliveries where status = 'succeeded'";
+    eventually(PATIENCE, "all outcomes are recorded", async || count(succeeded).await == ENDPOINTS).await;
+    assert_eq!(count("select count(failing_since) from postrider.webhook_endpoints").await, 0);
+    let transactions = count("select count(distinct xmin::text) from postrider.deliveries").await;
+    assert!(transactions <= ENDPOINTS / 2, "{ENDPOINTS} outcomes took {transactions} transactions");
+}
+
 /// Sends a backlog of this `age`, and counts the reads of its endpoint by statements whose text is not `like` this.
 async fn reads_of_the_endpoint(site: &Site, age: &str, but_not: &str) -> i64 {
     site.add("acme", &[]).await;
