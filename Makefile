@@ -173,9 +173,10 @@ endif
 
 # The names for ONLY are those of `Nemesis` in tests/chaos/fault.rs.
 ## Test under faults: Break real parts for a minute, or for seven with LONG=1. SEED=N repeats a run's faults, and
-## ONLY=locks,standby leaves out all others.
+## ONLY=locks,standby leaves out all others. DISTANT=1 takes a database with 25 connections that is 25 ms away,
+## and twice the time.
 chaos: prerequisites
-	POSTRIDER_CHAOS_LONG="$(LONG)" POSTRIDER_CHAOS_SEED="$(SEED)" POSTRIDER_CHAOS_ONLY="$(ONLY)" \
+	POSTRIDER_CHAOS_LONG="$(LONG)" POSTRIDER_CHAOS_SEED="$(SEED)" POSTRIDER_CHAOS_ONLY="$(ONLY)" POSTRIDER_CHAOS_DISTANT="$(DISTANT)" \
 		$(CARGO) test $(CARGO_FLAGS) --workspace --test chaos -- \
 		--exact nothing_is_lost_unexplained_or_out_of_order_whatever_breaks --nocapture
 

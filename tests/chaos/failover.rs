@@ -18,6 +18,7 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::fault::{Fault, FaultKind, Scope};
 use crate::fleet::Fleet;
+use crate::hosting::Hosting;
 use crate::hosts::{Fate, Host};
 use crate::journal;
 use crate::logins::{LoginHost, OTHER_HOST};
@@ -88,7 +89,7 @@ async fn judged(test: &'static str, scratch: &Scratch) {
     let hosts_way = Proxy::start(primary.socket()).await;
     let receiver = Receiver::start(&ca, clock, size.seed, &scratch.path().join("received.jsonl")).await;
     let (names, roots, folder) = (Names::start().await, ca.path().to_owned(), scratch.path().to_owned());
-    let fleet = Fleet::start(test, roots, folder, clock, names.address(), proxies).await;
+    let fleet = Fleet::start(test, roots, folder, clock, names.address(), Hosting::Near, proxies).await;
     let logins_way = Proxy::start(primary.socket()).await;
     let host = LoginHost::start(logins_way.url().parse().unwrap(), receiver.url(), clock).await;
     let options = hosts_way.url().parse::<PgConnectOptions>().unwrap().application_name(OTHER_HOST);

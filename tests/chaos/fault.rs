@@ -59,6 +59,10 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
+    pub const fn needs_superuser(self) -> bool {
+        matches!(self, Self::LongStallAsSuperuser | Self::SilentServerAsSuperuser)
+    }
+
     pub const fn name(self) -> &'static str {
         match self {
             Self::SenderKilled => "sender killed",

@@ -10,10 +10,10 @@ use tokio::process::Child;
 use tokio::sync::Mutex;
 
 use crate::clock::Clock;
+use crate::hosting::Hosting;
 use crate::processes::{Signal, again, send};
 use crate::proxy::Proxy;
 use crate::replica::{ORDERS, Orders};
-use crate::roles::role;
 
 struct Place {
     process: Option<Child>,
@@ -26,6 +26,7 @@ pub struct Fleet {
     folder: PathBuf,
     clock: Clock,
     name_server: SocketAddr,
+    hosting: Hosting,
     pub proxies: Vec<Proxy>,
     places: Vec<Mutex<Place>>,
     started: AtomicU32,
@@ -39,10 +40,12 @@ impl Fleet {
         folder: PathBuf,
         clock: Clock,
         name_server: SocketAddr,
+        hosting: Hosting,
         proxies: Vec<Proxy>,
     ) -> Self {
         let places = proxies.iter().map(|_| Mutex::new(Place { process: None, replica: 0 })).collect();
-        let fleet = Self { test, roots, folder, clock, name_server, proxies, places, started: AtomicU32::new(0) };
+        let fleet =
+            Self { test, roots, folder, clock, name_server, hosting, proxies, places, started: AtomicU32::new(0) };
         fleet.mend().await;
         fleet
     }
@@ -86,7 +89,8 @@ impl Fleet {
         place.replica = self.started.fetch_add(1, Ordering::SeqCst) + 1;
         let orders = Orders {
             replica: place.replica,
-            database: self.proxies[index].url_as(&role(index)),
+            database: self.proxies[index].url_as(&self.hosting.replicas_role(index)),
+            pool_size: self.hosting.pool_size(),
             roots: self.roots.clone(),
             log: self.log(place.replica),
             watched: Self::is_watched(index),

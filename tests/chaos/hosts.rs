@@ -41,6 +41,10 @@ pub struct Commit {
 /// The longest a transaction may take.
 const PATIENCE: Duration = Duration::from_secs(4);
 
+/// A host that gets no connection for this long has failed. It is the default of sqlx's pool.
+pub const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(30);
+const TOO_MANY_CONNECTIONS: &str = "53300";
+
 /// Hosts may go on for at least this long after the storm, because some had to wait during it.
 const LATE: Duration = Duration::from_secs(10);
 
@@ -77,6 +81,25 @@ impl Host {
         }
     }
 
+    /// Tries again while the server is full, as a pool does. The session of a connection that the run has cut can still take up room.
+    async fn connect(&self) -> Option<PgConnection> {
+        let (from, mut was_refused) = (self.clock.now(), false);
+        loop {
+            let answer = tokio::time::timeout(PATIENCE, self.options.connect()).await;
+            let is_full = matches!(&answer, Ok(Err(sqlx::Error::Database(error)))
+                if error.code().as_deref() == Some(TOO_MANY_CONNECTIONS));
+            let waited = self.clock.now() - from;
+            if !is_full || waited >= ACQUIRE_TIMEOUT {
+                if was_refused {
+                    self.log.waited_for_room(waited);
+                }
+                return answer.ok()?.ok();
+            }
+            was_refused = true;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
     /// Returns the connection if it can still be used.
     async fn transaction(
         &self,
@@ -87,7 +110,7 @@ impl Host {
     ) -> Option<PgConnection> {
         let mut connection = match connection {
             Some(connection) => connection,
-            None => tokio::time::timeout(PATIENCE, self.options.connect()).await.ok()?.ok()?,
+            None => self.connect().await?,
         };
         let mut recorded: Option<(Vec<DeliveryId>, u64)> = None;
         let mut committing = false;

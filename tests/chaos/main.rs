@@ -4,7 +4,7 @@
 //! `make test` runs the small form, whose faults are in `script`.
 //! `make chaos` runs the short form and `make chaos LONG=1` the long one. `SEED=` repeats the script of faults,
 //! but not the same interleaving. The folder `progress` has a run of its own, `make progress`, and so has
-//! `patroni`: `make failovers`.
+//! `patroni`: `make failovers`. `DISTANT=1` takes the small and distant database of `hosting`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod asking;
@@ -18,6 +18,7 @@ mod fleet;
 mod following;
 mod gaps;
 mod healing;
+mod hosting;
 mod hosts;
 mod journal;
 mod judge;

@@ -20,7 +20,7 @@ use crate::proxy::{CommitCut, Proxy};
 use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::replica::ENDED;
-use crate::settings::{Size, lease};
+use crate::settings::{Size, lease, slowed};
 use crate::silence::{self, outlast_a_call};
 use crate::silent_operator::silence_an_operator;
 use crate::standby::lose_the_standby;
@@ -40,7 +40,7 @@ pub struct World {
     pub cluster: Mutex<Cluster>,
     pub fleet: Fleet,
     pub hosts: Proxy,
-    /// It connects directly, so only faults of the server itself reach it.
+    /// Only faults of the server itself reach this host.
     pub host: LoginHost,
     pub receiver: Receiver,
     pub names: Names,
@@ -77,7 +77,7 @@ pub async fn storm(world: &Arc<World>, over: &CancellationToken) {
                     loop {
                         tokio::select! {
                             () = over.cancelled() => return,
-                            () = tokio::time::sleep($pause) => {}
+                            () = tokio::time::sleep(slowed($pause)) => {}
                         }
                         $act(&world, &mut dice).await;
                     }

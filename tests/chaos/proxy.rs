@@ -30,6 +30,7 @@ pub enum CommitCut {
 #[derive(Default)]
 struct Shared {
     target: Mutex<PathBuf>,
+    latency: Duration,
     armed: AtomicU8,
     commits_cut: [AtomicU64; 3],
     /// Connections that were cut in any way.
@@ -123,9 +124,14 @@ pub struct Proxy {
 
 impl Proxy {
     pub async fn start(target: PathBuf) -> Self {
+        Self::with_latency(target, LATENCY).await
+    }
+
+    /// Delays each direction by `latency`.
+    pub async fn with_latency(target: PathBuf, latency: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let shared = Arc::new(Shared { target: Mutex::new(target), ..Shared::default() });
+        let shared = Arc::new(Shared { target: Mutex::new(target), latency, ..Shared::default() });
         let theirs = Arc::clone(&shared);
         let task = tokio::spawn(async move {
             let mut serving = JoinSet::new(); // aborted with this task
@@ -215,6 +221,11 @@ impl Proxy {
         *self.shared.same_id.lock().unwrap() = Some(same_id);
         *self.shared.target.lock().unwrap() = target;
         self.answer_new_connections();
+    }
+
+    /// How many open connections have a session on the server.
+    pub fn sessions(&self) -> u64 {
+        self.shared.links().iter().filter(|link| link.backend() != 0).count() as u64
     }
 
     /// How many silent connections have a session on the server.
@@ -307,7 +318,7 @@ async fn pump(
         if link.is_silent() {
             return;
         }
-        tokio::time::sleep(LATENCY).await;
+        tokio::time::sleep(shared.latency).await;
         if direction == 0 && asking.is_in(bytes) {
             shared.passes_on_asking(bytes);
         }

@@ -1,6 +1,7 @@
 //! A log of everything that was seen from outside during the run.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use crate::fault::Fault;
 use crate::hosts::Commit;
@@ -10,6 +11,7 @@ use support::dice::Dice;
 
 #[derive(Default)]
 pub struct Log {
+    waits_for_room: Mutex<Vec<Duration>>,
     commits: Mutex<Vec<Commit>>,
     acts: Mutex<Vec<Act>>,
     faults: Mutex<Vec<Fault>>,
@@ -17,6 +19,14 @@ pub struct Log {
 }
 
 impl Log {
+    pub fn waited_for_room(&self, wait: Duration) {
+        self.waits_for_room.lock().unwrap().push(wait);
+    }
+
+    pub fn waits_for_room(&self) -> Vec<Duration> {
+        self.waits_for_room.lock().unwrap().clone()
+    }
+
     pub fn commit(&self, commit: Commit) {
         self.commits.lock().unwrap().push(commit);
     }

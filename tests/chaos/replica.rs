@@ -20,6 +20,7 @@ use postrider_actors::{
 use serde::{Deserialize, Serialize};
 use sqlx::ConnectOptions;
 use sqlx::postgres::PgConnectOptions;
+use tokio::sync::Semaphore;
 
 use crate::channel::{CHANNELS, loopback, name, posting};
 use crate::clock::Clock;
@@ -47,6 +48,8 @@ pub struct Orders {
     /// The replica's number, new at each start.
     pub replica: u32,
     pub database: String,
+    /// Replaces the default of [`connections`].
+    pub pool_size: Option<u32>,
     pub roots: PathBuf,
     pub log: PathBuf,
     pub watched: bool,
@@ -121,7 +124,7 @@ async fn start(orders: &Orders, log: WorkerLog) -> Running {
     let options: PgConnectOptions = orders.database.parse().unwrap();
     let options = options.disable_statement_logging();
     if orders.watched {
-        return Running::Watched(watched(options, &channels, log).await);
+        return Running::Watched(watched(options, orders.pool_size, &channels, log).await);
     }
     // These replicas have the slots and limits of the built-in channels, and the watched ones those of a host's own.
     let slots = NonZeroUsize::new(256).unwrap();
@@ -129,7 +132,8 @@ async fn start(orders: &Orders, log: WorkerLog) -> Running {
         channels.with_policies(|policy| policy.with_adaptive_limits(true).with_default_slots_per_sender(slots));
     loop {
         let engine = postrider_actors::EngineConfig { slots_per_sender: NonZeroUsize::MIN, ..engine() };
-        let config = SubsystemConfig { engine, pool_size: Some(connections(false)), ..SubsystemConfig::default() };
+        let pool_size = Some(orders.pool_size.unwrap_or_else(|| connections(false)));
+        let config = SubsystemConfig { engine, pool_size, ..SubsystemConfig::default() };
         match Subsystem::spawn(options.clone(), channels.clone(), config).await {
             Ok(subsystem) => return Running::Subsystem(subsystem),
             // A process manager would start the host again.
@@ -139,7 +143,7 @@ async fn start(orders: &Orders, log: WorkerLog) -> Running {
     }
 }
 
-async fn watched(options: PgConnectOptions, channels: &Channels, log: WorkerLog) -> Engine {
+async fn watched(options: PgConnectOptions, pool_size: Option<u32>, channels: &Channels, log: WorkerLog) -> Engine {
     let config = engine();
     let pool = pool_options(config.queue_timeout)
         .max_connections(SHARED_IF_WATCHED)
@@ -149,13 +153,16 @@ async fn watched(options: PgConnectOptions, channels: &Channels, log: WorkerLog)
     let engine_channels = engine_channels
         .map(|(channel, policy)| EngineChannel { policy, transport: channel.transport(&reads) })
         .collect();
-    let queue = Arc::new(Watched { queue: PgQueue::new(pool), log });
+    let turns = Semaphore::new(pool_size.map_or(Semaphore::MAX_PERMITS, |size| size.try_into().unwrap()));
+    let queue = Arc::new(Watched { queue: PgQueue::new(pool), turns, log });
     Engine::start(queue, engine_channels, config, None).await.unwrap()
 }
 
 /// A queue that logs each recording it is asked for, and the result.
 struct Watched {
     queue: PgQueue,
+    /// Limits the calls at once, because a queue without a subsystem has no pool size.
+    turns: Semaphore,
     log: WorkerLog,
 }
 
@@ -169,6 +176,7 @@ impl Queue for Watched {
         lease: Duration,
         search: Search,
     ) -> Result<Vec<Lease>, QueueError> {
+        let _turn = self.turns.acquire().await;
         self.queue.claim(channel, slots, lease, search).await
     }
 
@@ -189,6 +197,7 @@ impl Queue for Watched {
         for one in ended {
             self.log.recording(one);
         }
+        let _turn = self.turns.acquire().await;
         let (recorded, successors) = self.queue.record_with(channel, ended, options).await?;
         for (one, settled) in ended.iter().zip(&recorded.settled) {
             self.log.settled(one, *settled);
@@ -205,18 +214,22 @@ impl Queue for Watched {
     }
 
     async fn give_back(&self, channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {
+        let _turn = self.turns.acquire().await;
         self.queue.give_back(channel, leases).await
     }
 
     async fn clean_up(&self, retention: &Retention) -> Result<CleanedUp, QueueError> {
+        let _turn = self.turns.acquire().await;
         self.queue.clean_up(retention).await
     }
 
     async fn count_pending(&self, channels: &[ChannelName]) -> Result<Vec<PendingCount>, QueueError> {
+        let _turn = self.turns.acquire().await;
         self.queue.count_pending(channels).await
     }
 
     async fn audit(&self, policy: &AuditPolicy) -> Result<Vec<FindingCount>, QueueError> {
+        let _turn = self.turns.acquire().await;
         self.queue.audit(policy).await
     }
 }

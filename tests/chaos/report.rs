@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::fault::{Fault, FaultKind, Nemesis};
 use crate::gaps::Gap;
 use crate::healing::Healing;
+use crate::hosting::Hosting;
 use crate::hosts::{Commit, Fate};
 use crate::operator::Act;
 use crate::receiver::{Answer, Received};
@@ -20,6 +21,8 @@ pub struct Summary {
     /// The deliveries of the host that logs in.
     pub login_commits: Vec<Commit>,
     pub host: Verdict,
+    /// Each wait of a recording host for a connection that the server had refused.
+    pub waits_for_room: Vec<Duration>,
     pub acts: Vec<Act>,
     pub faults: Vec<Fault>,
     pub backends: Backends,
@@ -62,7 +65,8 @@ impl Summary {
     pub fn missing(&self) -> Vec<String> {
         let least = if self.size.long { 20 } else { 1 };
         let faults = self.faults();
-        let kinds = self.size.nemeses.iter().flat_map(|nemesis| nemesis.kinds());
+        let kinds =
+            self.size.nemeses.iter().flat_map(|nemesis| nemesis.kinds()).filter(|kind| self.size.can_have(**kind));
         let kinds = kinds.filter(|kind| !faults.contains_key(kind)).map(|kind| format!("{kind:?}"));
         // The others need every nemesis.
         if self.size.nemeses.len() < Nemesis::ALL.len() {
@@ -84,10 +88,15 @@ impl Summary {
 impl Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let form = if self.size.long { "long" } else { support::sized("small", "short") };
-        writeln!(f, "chaos, {form} form, seed {}", self.size.seed)?;
+        let database = if self.size.hosting == Hosting::Distant { ", distant database" } else { "" };
+        writeln!(f, "chaos, {form} form{database}, seed {}", self.size.seed)?;
         write!(f, "{}", Row("recorded", &counted(self.commits.iter().map(|commit| commit.fate))))?;
         write!(f, "{}", Row("by logins", &counted(self.login_commits.iter().map(|commit| commit.fate))))?;
         write!(f, "{}", self.host)?;
+        if let Some(longest) = self.waits_for_room.iter().max() {
+            let waits = self.waits_for_room.len();
+            writeln!(f, "{:<12}{waits} waits for a free connection; the longest took {longest:.2?}", "")?;
+        }
         write!(f, "{}", Row("operators", &counted(self.acts.iter().map(|act| (act.kind, act.result)))))?;
         write!(f, "{}", Row("faults", &self.faults()))?;
         writeln!(

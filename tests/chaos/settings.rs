@@ -6,15 +6,21 @@ use std::time::Duration;
 
 use postrider_actors::{Backoff, EngineConfig, RestartIntensity};
 
-use crate::fault::Nemesis;
+use crate::fault::{FaultKind, Nemesis};
+use crate::hosting::{Hosting, RECORDING_HOSTS};
 use support::{is_full, sized};
 
 /// The longest wait for an event. Only a run that fails waits this long.
 pub const PATIENCE: Duration = Duration::from_secs(90);
 pub const BACKOFF_CAP: Duration = Duration::from_secs(1);
 
+/// Replicas inherit the environment, so they have the same times as the run.
+pub fn slowed(time: Duration) -> Duration {
+    time * Hosting::from_environment().slowdown()
+}
+
 pub fn lease() -> Duration {
-    Duration::from_millis(sized(7000, 2500))
+    slowed(Duration::from_millis(sized(7000, 2500)))
 }
 
 pub fn send_timeout() -> Duration {
@@ -27,8 +33,8 @@ pub fn engine() -> EngineConfig {
     EngineConfig {
         lease: lease(),
         send_timeout: send_timeout(),
-        recording_margin: Duration::from_millis(sized(3000, 800)),
-        queue_timeout: Duration::from_millis(sized(3000, 800)),
+        recording_margin: slowed(Duration::from_millis(sized(3000, 800))),
+        queue_timeout: slowed(Duration::from_millis(sized(3000, 800))),
         poll_interval: Duration::from_millis(200),
         slots_per_sender: NonZeroUsize::new(4).unwrap(),
         shutdown_deadline: Duration::from_secs(2),
@@ -50,6 +56,7 @@ pub fn engine() -> EngineConfig {
 pub struct Size {
     pub seed: u64,
     pub long: bool,
+    pub hosting: Hosting,
     pub replicas: usize,
     pub hosts: u64,
     pub transactions_per_host: u64,
@@ -87,6 +94,18 @@ impl Size {
         size
     }
 
+    /// At a distant database, the same number of transactions is spread over the host's whole pool.
+    pub fn at(self, hosting: Hosting) -> Self {
+        let hosts = if hosting == Hosting::Distant { RECORDING_HOSTS } else { self.hosts };
+        let transactions_per_host = self.transactions_per_host * self.hosts / hosts;
+        Self { hosting, hosts, transactions_per_host, storm: self.storm * hosting.slowdown(), ..self }
+    }
+
+    /// No replica is a superuser at a distant database.
+    pub fn can_have(&self, kind: FaultKind) -> bool {
+        self.hosting == Hosting::Near || !kind.needs_superuser()
+    }
+
     /// The hosts record until the faults of [`crate::script`] are over, so `storm` only sets their pace.
     fn small(seed: u64) -> Self {
         let (storm, nemeses) = (Duration::from_secs(4), Vec::new());
@@ -98,6 +117,7 @@ impl Size {
         Self {
             seed,
             long: false,
+            hosting: Hosting::Near,
             replicas: 3,
             hosts: 6,
             transactions_per_host: 280,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::fault::{FaultKind, Scope};
 use crate::nemesis::World;
 use crate::proxy::Proxy;
-use crate::roles;
 use support::dice::Dice;
 
 /// The longest wait for a call. The replica may be frozen, or the server down.
@@ -38,7 +37,8 @@ fn count(world: &World, kind: FaultKind) -> usize {
 pub async fn outlast_a_call(world: &World, dice: &mut Dice) {
     let (turn, mut kinds) = (usize::try_from(dice.turn()).unwrap(), KINDS);
     kinds.rotate_left(turn % KINDS.len());
-    let rarest = kinds.into_iter().min_by_key(|kind| count(world, *kind)).unwrap();
+    let rarest =
+        kinds.into_iter().filter(|kind| world.size.can_have(*kind)).min_by_key(|kind| count(world, *kind)).unwrap();
     if count(world, rarest) == 0 || (world.size.long && turn % 6 == 5) {
         cause(world, dice, rarest).await;
     }
@@ -47,7 +47,7 @@ pub async fn outlast_a_call(world: &World, dice: &mut Dice) {
 /// Causes the kinds that have not happened yet.
 pub async fn catch_up(world: &World, dice: &mut Dice) {
     let begun = std::time::Instant::now();
-    for kind in KINDS {
+    for kind in KINDS.into_iter().filter(|kind| world.size.can_have(*kind)) {
         while count(world, kind) == 0 && begun.elapsed() < LATE_TRIES {
             cause(world, dice, kind).await;
         }
@@ -55,8 +55,8 @@ pub async fn catch_up(world: &World, dice: &mut Dice) {
 }
 
 async fn cause(world: &World, dice: &mut Dice, kind: FaultKind) {
-    let as_superuser = matches!(kind, FaultKind::LongStallAsSuperuser | FaultKind::SilentServerAsSuperuser);
-    let places: Vec<_> = (0..world.fleet.len()).filter(|place| roles::is_superuser(*place) == as_superuser).collect();
+    let fits = |place: &usize| world.size.hosting.is_superuser(*place) == kind.needs_superuser();
+    let places: Vec<_> = (0..world.fleet.len()).filter(fits).collect();
     let place = places[usize::try_from(dice.below(places.len() as u64)).unwrap()];
     let (direction, away) = (usize::try_from(dice.below(2)).unwrap(), dice.millis(300, 1000));
     *world.spared.lock().unwrap() = Some(place);

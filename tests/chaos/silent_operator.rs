@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::fault::{FaultKind, Scope};
 use crate::nemesis::World;
-use crate::proxy::{CommitCut, Proxy};
+use crate::proxy::CommitCut;
 use support::dice::Dice;
 use support::{program, sized};
 
@@ -15,7 +15,8 @@ pub async fn silence_an_operator(world: &World, _: &mut Dice) {
 
 /// Cancels the reminder that logins need. Returns false if the command ended before its commit, as other faults can cause.
 pub async fn cancel_reminder(world: &World) -> bool {
-    let (proxy, from) = (Proxy::start(world.cluster.lock().await.socket()).await, world.clock.now());
+    let socket = world.cluster.lock().await.socket();
+    let (proxy, from) = (world.size.hosting.proxy(socket).await, world.clock.now());
     proxy.arm(CommitCut::Silently);
     let cancel =
         ["deliveries", "cancel", "--channel", "email", "--yes", "--by", "chaos", "--database-url", &proxy.url()];

@@ -10,6 +10,7 @@ use sqlx::PgConnection;
 use crate::commits::commits_wait_for;
 use crate::fault::{FaultKind, Scope};
 use crate::fleet::Fleet;
+use crate::hosting::Hosting;
 use crate::nemesis::World;
 use crate::replica::connections;
 use crate::roles::role;
@@ -55,8 +56,12 @@ pub async fn lose_the_standby(world: &World, dice: &mut Dice) {
         commits_waited |= sessions.iter().any(|one| one.waits > 0);
         for place in &mut places {
             let name = role(place.place);
-            let count = sessions.iter().find(|one| one.role == name).map_or(0, |one| one.count);
-            place.look(world, u64::try_from(count).unwrap()).await;
+            let count = match world.size.hosting {
+                Hosting::Near => sessions.iter().find(|one| one.role == name).map_or(0, |one| one.count.unsigned_abs()),
+                // All replicas share a role, so only their proxies tell them apart.
+                Hosting::Distant => world.fleet.proxies[place.place].sessions(),
+            };
+            place.look(world, count).await;
         }
     }
     wait_for(world, "").await;
@@ -113,7 +118,10 @@ impl Place {
         // A session whose connection was cut or is silent may also go on, because the server sees no end of it.
         let proxy = &world.fleet.proxies[self.place];
         let cut = proxy.connections_cut() - self.cut_before + proxy.connections_silent();
-        let allowed = u64::from(connections(Fleet::is_watched(self.place))) * self.replicas.len() as u64 + cut;
+        // A small pool is often full, and a call that hangs is ended over one more connection.
+        let most =
+            world.size.hosting.pool_size().map_or_else(|| connections(Fleet::is_watched(self.place)), |size| size + 1);
+        let allowed = u64::from(most) * self.replicas.len() as u64 + cut;
         world.log.backends_seen(backends);
         if backends <= allowed {
             self.exceeds_since = None;

@@ -14,31 +14,33 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::fleet::Fleet;
-use crate::hosts::{Commit, Host};
+use crate::hosting::Hosting;
+use crate::hosts::{ACQUIRE_TIMEOUT, Commit, Host};
 use crate::journal::Transition;
 use crate::logins::{LoginHost, OTHER_HOST};
 use crate::names::Names;
 use crate::nemesis::{World, keep_replicas_running, storm};
 use crate::operator::Desk;
-use crate::proxy::Proxy;
 use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::report::Summary;
 use crate::roles::create_roles;
 use crate::scratch::Scratch;
-use crate::settings::{BACKOFF_CAP, PATIENCE, Size, lease};
+use crate::settings::{BACKOFF_CAP, PATIENCE, Size, lease, slowed};
 use crate::worker_log::{Came, Line};
 use crate::{gaps, journal, judge, script, worker_log};
 use support::logins::Verdict;
 
 /// Extra time for a busy machine, and for keys whose deliveries go out one by one.
 fn margin() -> Duration {
-    support::sized(PATIENCE, Duration::from_secs(20))
+    support::sized(PATIENCE, slowed(Duration::from_secs(20)))
 }
 
 pub fn run(test: &'static str) {
-    let size = Size::from_environment();
-    let (seed, again) = (size.seed, support::sized("POSTRIDER_CHAOS_SEED", "make chaos SEED"));
+    let hosting = Hosting::from_environment();
+    let size = Size::from_environment().at(hosting);
+    let make = if hosting == Hosting::Distant { "make chaos DISTANT=1 SEED" } else { "make chaos SEED" };
+    let (seed, again) = (size.seed, support::sized("POSTRIDER_CHAOS_SEED", make));
     println!("seed {seed}: the same script again with `{again}={seed}`");
     let scratch = Scratch::new();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
@@ -52,15 +54,19 @@ async fn judged(test: &'static str, size: Size, scratch: &Scratch) {
     let mut connection = cluster.connect().await;
     journal::attach(&mut connection).await;
     create_roles(&mut connection, size.replicas).await;
+    let hosting = size.hosting;
+    hosting.limit_connections(&mut connection).await;
     let mut proxies = Vec::new();
     for _ in 0..size.replicas {
-        proxies.push(Proxy::start(cluster.socket()).await);
+        proxies.push(hosting.proxy(cluster.socket()).await);
     }
-    let hosts = Proxy::start(cluster.socket()).await;
+    let hosts = hosting.proxy(cluster.socket()).await;
     let receiver = Receiver::start(&ca, clock, size.seed, &scratch.path().join("received.jsonl")).await;
     let (names, roots, folder) = (Names::start().await, ca.path().to_owned(), scratch.path().to_owned());
-    let fleet = Fleet::start(test, roots, folder, clock, names.address(), proxies).await;
-    let host = LoginHost::start(cluster.options(), receiver.url(), clock).await;
+    let fleet = Fleet::start(test, roots, folder, clock, names.address(), hosting, proxies).await;
+    let logins_way = hosting.proxy(cluster.socket()).await;
+    let for_logins = if hosting == Hosting::Distant { logins_way.url().parse().unwrap() } else { cluster.options() };
+    let host = LoginHost::start(for_logins, receiver.url(), clock).await;
     let cluster = Mutex::new(cluster);
     let (to_end, spared) = Default::default();
     let (theirs, size_of_all) = (Arc::clone(&log), size.clone());
@@ -87,7 +93,7 @@ async fn judged(test: &'static str, size: Size, scratch: &Scratch) {
     for number in 0..size.hosts {
         let host = Host {
             number,
-            options: through_proxy.clone(),
+            options: through_proxy.clone().username(&hosting.hosts_role()),
             destination: world.receiver.url(),
             clock,
             places: Arc::clone(&places),
@@ -198,6 +204,7 @@ pub async fn evidence(
         commits: log.commits(),
         login_commits,
         host,
+        waits_for_room: log.waits_for_room(),
         acts: log.acts(),
         faults: log.faults(),
         backends: log.backends(),
@@ -231,6 +238,7 @@ impl Evidence {
         let report = judge::judge(&summary, &journal, &lines, queue_ended_at, margin());
         println!("{summary}{report}");
         assert!(summary.host.is_clean(), "the host was harmed");
+        assert!(summary.waits_for_room.iter().all(|wait| *wait < ACQUIRE_TIMEOUT), "a host got no connection");
         assert!(report.is_clean(), "rules were broken: {}", report.violations.len());
         let excess = &summary.backends.excess;
         assert!(excess.is_empty(), "replicas had more backends than connections: {excess:?}");
