@@ -223,14 +223,14 @@ bench: prerequisites
 		scripts/with-postgres.sh $(BENCH) --quiet
 
 # The other benchmarks of benches/README.md measure the release program. PROGRAM=FILE measures one that is already built.
-.PHONY: measured-program capacity history large-mail limited-relay scim-sync search
+.PHONY: measured-program capacity history large-mail limited-relay distant-database scim-sync search
 MEASURED = $(or $(PROGRAM),target/release/postrider)
 WITH_POSTGRES = GLIBC_TUNABLES="$${GLIBC_TUNABLES:-}" PATH="$$(scripts/find-postgres.sh):$$PATH" scripts/with-postgres.sh
 ## Part of capacity.
 measured-program: prerequisites
 	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
 
-## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next five take PROGRAM=FILE.
+## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next six take PROGRAM=FILE.
 capacity: measured-program
 	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/capacity/run.py $(MEASURED)
 
@@ -246,6 +246,10 @@ large-mail: measured-program
 ## Measure: The delay of password resets beside a newsletter, at four relays with limits.
 limited-relay: measured-program
 	@$(WITH_POSTGRES) python3 -B benches/limited_relay.py $(MEASURED)
+
+## Measure: Recovery after an outage, round trips and connections, at a database that is 25 ms away.
+distant-database: measured-program
+	@$(WITH_POSTGRES) python3 -B benches/distant_database.py $(MEASURED)
 
 ## Measure: Requests and memory of `scim sync`. USERS="N ..." replaces the sizes of 10,000 and 100,000 users.
 scim-sync: measured-program
