@@ -42,9 +42,10 @@ impl Refusals {
         let new = Streak { since: now, mails: 0, witnesses: Vec::new() };
         let Streak { mails, witnesses, .. } = self.streaks.entry((why.step, why.is_final())).or_insert(new);
 
-        let is_independent = witnesses.iter().all(|other| other.call != mail.call && other.recipient != mail.recipient);
+        let is_other_person = witnesses.iter().all(|other| other.recipient != mail.recipient);
+        let is_independent = is_other_person && witnesses.iter().all(|other| other.call != mail.call);
         // Before the dot the relay has seen no content, so the recipients of one call raise a doubt too.
-        *mails += usize::from(why.step < Step::Dot || is_independent || is_weak_witness);
+        *mails += usize::from((is_other_person && why.step < Step::Dot) || is_independent || is_weak_witness);
         if is_independent && !is_weak_witness && witnesses.len() < WITNESSES {
             witnesses.push(*mail);
         }

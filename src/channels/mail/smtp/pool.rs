@@ -48,13 +48,11 @@ impl<C> Pool<C> {
         self.of(relay).pop().map(|one| one.lent)
     }
 
-    /// Keeps a connection after a transaction. Returns it if it is past a limit and must be closed.
+    /// Keeps a connection after a transaction. Returns it if it may carry no further message.
     pub(super) fn give_back(&self, relay: usize, mut lent: PooledConnection<C>) -> Option<C> {
         lent.messages += 1;
         let since = Instant::now();
-        let is_done = lent.messages >= self.limits.messages
-            || since - lent.opened >= self.limits.age
-            || self.limits.idle.is_zero();
+        let is_done = lent.messages >= self.limits.messages || self.limits.idle.is_zero();
         if is_done {
             return Some(lent.connection);
         }
@@ -137,6 +135,7 @@ mod tests {
             kept = pool.take(0);
         }
         advance(LIMITS.age).await;
-        assert_eq!(kept.and_then(|lent| pool.give_back(0, lent)), Some("kept"));
+        assert_eq!(kept.and_then(|lent| pool.give_back(0, lent)), None);
+        assert_eq!(taken(&pool), (None, vec!["kept"]));
     }
 }

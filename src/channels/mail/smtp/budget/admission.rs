@@ -145,7 +145,7 @@ impl Admission {
 
     pub(crate) fn accepted(&mut self, ticket: &Ticket) {
         let Some(turn) = ticket.turn else { return };
-        self.connections.accepted(turn);
+        self.connections.accepted_from = self.connections.accepted_from.max(Some(turn.began));
         self.bulk_put_off = 0;
         if let Some(throttle) = &mut self.throttle {
             throttle.accepted(turn.began);

@@ -71,10 +71,6 @@ impl Connections {
         turn.is_connected = true;
     }
 
-    pub(super) fn accepted(&mut self, turn: Turn) {
-        self.accepted_from = self.accepted_from.max(Some(turn.began));
-    }
-
     pub(super) fn end(&mut self, turn: Turn, is_large: bool) {
         self.large -= usize::from(is_large);
         if turn.is_connected {
