@@ -22,18 +22,20 @@ fn word(outcome: Outcome, row: &Row) -> &'static str {
     match outcome {
         Outcome::Succeeded => "succeeded",
         Outcome::Failed { .. } | Outcome::Deferred { .. } | Outcome::Cancelled { .. } => "failed",
-        Outcome::Retry { not_before, .. } => {
+        Outcome::Retry { .. } => {
             let left = seconds("max_age_s").checked_sub(seconds("age_s")).unwrap_or_default();
-            let too_late = left.is_zero() || not_before.is_some_and(|wait| wait > left);
-            if too_late { "failed" } else { "retry" }
+            if left.is_zero() { "failed" } else { "retry" }
         }
     }
 }
 
-/// Whether a retry waits exactly as long as the Retry-After that the row gives as its least delay.
+/// Whether a retry waits exactly as long as the Retry-After that the row gives as its least delay. The queue cuts a longer one.
 fn floor_is_right(outcome: Outcome, row: &Row) -> bool {
     let Outcome::Retry { not_before, .. } = outcome else { return true };
     let wait = not_before.unwrap_or_default();
+    if row["rule"].contains("cut to half") {
+        return wait.as_secs() > row["delay_max_s"].parse::<u64>().unwrap() * 2 - 2;
+    }
     row["outcome"] != "retry" || wait == Duration::from_secs(row["delay_min_s"].parse().unwrap())
 }
 

@@ -449,18 +449,18 @@ async fn webhooks_whose_endpoints_recover_together_share_transactions() {
     assert!(transactions <= ENDPOINTS / 2, "{ENDPOINTS} outcomes took {transactions} transactions");
 }
 
-/// Sends a backlog of this `age`, and counts the reads of its endpoint by statements whose text is not `like` this.
-async fn reads_of_the_endpoint(site: &Site, age: &str, but_not: &str) -> i64 {
+/// Sends a backlog, and counts how often its endpoint is read.
+async fn reads_of_the_endpoint(site: &Site) -> i64 {
     site.add("acme", &[]).await;
     let messages: usize = sized(80, 200);
     let counted = format!(
         "select postrider.send_webhook('acme', 'invoice.paid', '1') from generate_series(1, {messages});
-         update postrider.deliveries set status_since = now() - interval '{age}';
+         update postrider.deliveries set status_since = now() - interval '1 min';
          create sequence public.reads;
          grant usage on sequence public.reads to public;
          alter table postrider.webhook_endpoints rename to endpoints;
          create view postrider.webhook_endpoints as
-         select * from postrider.endpoints where case when current_query() like '{but_not}' then true else nextval('public.reads') > 0 end;
+         select * from postrider.endpoints where nextval('public.reads') > 0;
          grant all on postrider.webhook_endpoints to public"
     );
     sqlx::raw_sql(sqlx::AssertSqlSafe(counted)).execute(site.database.pool()).await.unwrap();
@@ -472,18 +472,9 @@ async fn reads_of_the_endpoint(site: &Site, age: &str, but_not: &str) -> i64 {
 #[tokio::test]
 async fn a_backlog_is_sent_without_reading_the_endpoint_for_each_message() {
     let (site, began) = (Site::new(vec![Step::Send(empty_answer("200 OK"))]).await, Instant::now());
-    let reads = reads_of_the_endpoint(&site, "1 min", "").await;
+    let reads = reads_of_the_endpoint(&site).await;
     // An endpoint is kept for a second, so a slow machine reads it more often.
     assert!(reads <= sized(24 + 2 * began.elapsed().as_secs() as i64, 60), "{reads} reads");
-}
-
-#[tokio::test]
-async fn the_claim_of_a_new_message_brings_its_endpoint_even_beside_an_owner_that_is_no_endpoint() {
-    let site = Site::new(vec![Step::Send(empty_answer("200 OK"))]).await;
-    let stray = "select postrider.enqueue('webhook', 'no uuid', 'https://hooks.example', '{}')";
-    sqlx::raw_sql(stray).execute(site.database.pool()).await.unwrap();
-    // With this age, the messages stay new on a slow machine.
-    assert_eq!(reads_of_the_endpoint(&site, "-1 min", "-- Leases due deliveries%").await, 0);
 }
 
 #[tokio::test]

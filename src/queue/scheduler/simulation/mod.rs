@@ -72,7 +72,7 @@ impl World {
             _ => usual * 2,
         };
         let has_slow_start = receiver.fault.is_some() || receiver.held.is_some();
-        NOTICED + faults().map(each).sum() + if has_slow_start { SECOND * 6 } else { Duration::ZERO }
+        NOTICED + faults().map(each).sum::<Duration>() + if has_slow_start { SECOND * 6 } else { Duration::ZERO }
     }
 
     /// The deadline for a message's first attempt. `None` if its receiver is never there for it.
