@@ -94,12 +94,12 @@ impl DatabaseFault {
     }
 }
 
-/// Names only the kind of error: the source is unknown here, and its text could hold anything.
 /// The fault of a call that has passed its deadline while the database answered others.
 pub fn too_slow(deadline: Duration) -> DatabaseFault {
     DatabaseFault { is_slow: true, ..DatabaseFault::unreachable(&format!("no answer in {deadline:?}")) }
 }
 
+/// Names only the kind of error: the source is unknown here, and its text could hold anything.
 impl From<&QueueError> for DatabaseFault {
     fn from(error: &QueueError) -> Self {
         match error {

@@ -13,13 +13,12 @@ use postrider_actors::{ChannelName, Engine};
 use sqlx::postgres::PgListener;
 use sqlx::{Acquire, PgPool};
 use tokio::sync::Notify;
-use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::primary::Server;
-use crate::queue::PgQueue;
+use crate::queue::{Hurry, PgQueue};
 
 const NOTIFICATION: &str = "postrider_wake";
 /// Precedes the name of a channel whose deliveries have come back behind the cursor. Older releases skip such a word.
@@ -107,7 +106,7 @@ impl Waker {
             return;
         }
         let payload = format!("{},{}", words.join(","), self.sender());
-        let notify = queue.notify(NOTIFICATION, &payload);
+        let notify = queue.notify(NOTIFICATION, &payload, Hurry::Urgent);
         if !matches!(timeout(CALL_TIMEOUT, notify).await, Ok(Ok(_))) {
             tracing::debug!("cannot notify other processes; they find the deliveries by polling");
         }
@@ -139,17 +138,17 @@ impl Waker {
             let mut listener = None;
             let error = tokio::select! {
                 Err(error) = self.listen_once(queue, &mut listener, channels, check_interval) => error,
-                () = server.moved() => Unheard::Moved,
+                () = server.moved() => "the primary has moved".into(),
             };
             let heard_before = self.0.listening.swap(false, Ordering::Relaxed);
             if heard_before || !told {
                 tracing::warn!(
-                    kind = error.as_str(),
+                    kind = %error,
                     "no notifications from other processes; deliveries that they record start up to a second later"
                 );
                 told = true;
             }
-            if let (Some(listener), Unheard::Silence | Unheard::Timeout | Unheard::Moved) = (listener, error) {
+            if let Some(listener) = listener {
                 discard(listener, queue.pool()).await;
             }
             sleep(BETWEEN_RECONNECTS).await;
@@ -172,7 +171,7 @@ impl Waker {
         timeout(CALL_TIMEOUT, listener.listen(NOTIFICATION)).await??;
         let echo = format!("echo:{}", Uuid::new_v4());
         let mut awaits_echo = true;
-        self.call_out(queue, &echo).await?;
+        timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, &echo, Hurry::Upkeep)).await??;
         loop {
             let patience = if awaits_echo { CALL_TIMEOUT } else { check_interval };
             match timeout(patience, listener.try_recv()).await {
@@ -192,17 +191,15 @@ impl Waker {
                 // The connection was lost and opened again. Notifications in between are lost.
                 Ok(Ok(None)) => self.hint_all(channels),
                 Ok(Err(error)) => return Err(error.into()),
-                Err(_elapsed) if awaits_echo => return Err(Unheard::Silence),
+                Err(_elapsed) if awaits_echo => {
+                    return Err("none arrived; a pooler in transaction mode may drop them".into());
+                }
                 Err(_elapsed) => {
                     awaits_echo = true;
-                    self.call_out(queue, &echo).await?;
+                    timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, &echo, Hurry::Upkeep)).await??;
                 }
             }
         }
-    }
-
-    async fn call_out(&self, queue: &PgQueue, echo: &str) -> Result<(), Unheard> {
-        timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, echo)).await?.map_err(|_| Unheard::Connection)
     }
 
     fn hint_all(&self, channels: &[ChannelName]) {
@@ -246,40 +243,5 @@ async fn discard(mut listener: PgListener, pool: &PgPool) {
     }
 }
 
-/// The kind of reason that notifications do not arrive, for the log.
-enum Unheard {
-    Refused,
-    Connection,
-    Timeout,
-    /// The server accepted every call, but no notification arrived.
-    Silence,
-    Moved,
-}
-
-impl Unheard {
-    const fn as_str(&self) -> &'static str {
-        match self {
-            Self::Refused => "refused",
-            Self::Connection => "connection",
-            Self::Timeout => "timeout",
-            Self::Silence => "none arrived; a pooler in transaction mode may drop them",
-            Self::Moved => "the primary has moved",
-        }
-    }
-}
-
-impl From<sqlx::Error> for Unheard {
-    fn from(error: sqlx::Error) -> Self {
-        match error {
-            sqlx::Error::Database(_) => Self::Refused,
-            sqlx::Error::PoolTimedOut => Self::Timeout,
-            _ => Self::Connection,
-        }
-    }
-}
-
-impl From<Elapsed> for Unheard {
-    fn from(_: Elapsed) -> Self {
-        Self::Timeout
-    }
-}
+/// Why notifications do not arrive, for the log.
+type Unheard = Box<dyn std::error::Error + Send + Sync>;

@@ -32,9 +32,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::database_url::{DatabaseUrl, UrlError};
 pub(crate) use self::follow::Server;
-pub(crate) use self::pools::{
-    Adapt, FRESH, LONGEST_RELEASE, PING_TIMEOUT, answers, drop_idle, is_outside_a_transaction,
-};
+pub(crate) use self::pools::{Adapt, FRESH, PING_TIMEOUT, answers, drop_idle, is_outside_a_transaction};
 use self::pools::{Keeper, Pools};
 pub use self::search::NoPrimary;
 pub(crate) use self::search::{Unfit, judge};
@@ -137,16 +135,12 @@ impl Primary {
                 Ok(())
             })
         });
-        self.follow_with(self.server.tested(options, LONGEST_RELEASE, &self.keeper), |options| options)
+        self.adopt(options, |options| options)
     }
 
     /// Like [`Primary::pool`], for `options` whose `after_connect` calls [`Server::lead_to_primary`].
-    pub(crate) fn adopt(&self, options: PgPoolOptions, adapt: Adapt, release_timeout: Duration) -> PgPool {
-        self.follow_with(self.server.tested(options, release_timeout, &self.keeper), adapt)
-    }
-
-    fn follow_with(&self, options: PgPoolOptions, adapt: Adapt) -> PgPool {
-        let pool = options.connect_lazy_with(adapt(self.options()));
+    pub(crate) fn adopt(&self, options: PgPoolOptions, adapt: Adapt) -> PgPool {
+        let pool = self.server.tested(options, &self.keeper).connect_lazy_with(adapt(self.options()));
         if let Some(pools) = &self.keeper.pools {
             pools.lock().unwrap_or_else(PoisonError::into_inner).push(pool.clone());
         }

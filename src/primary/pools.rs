@@ -22,7 +22,7 @@ pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const FRESH: Duration = Duration::from_millis(100);
 /// How long a pool waits for a call that was given up, if it may be a commit that waits for a standby. The server keeps
 /// such a session after its connection is closed, so a shorter time would use up the server's connections.
-pub(crate) const LONGEST_RELEASE: Duration = Duration::from_secs(60);
+const LONGEST_RELEASE: Duration = Duration::from_secs(60);
 
 /// Makes the options of a pool from those of a host.
 pub(crate) type Adapt = fn(PgConnectOptions) -> PgConnectOptions;
@@ -35,8 +35,8 @@ pub(crate) async fn answers(connection: &mut PgConnection) -> bool {
 /// Tests a connection that comes back to a pool of Postrider's. If a call is dropped during its `begin`, sqlx 0.9.0 leaves the
 /// transaction open. Later calls would then commit nothing, and keep their locks.
 pub(crate) async fn is_outside_a_transaction(connection: &mut PgConnection) -> bool {
-    // After an empty statement, sqlx reads the server's own status.
-    matches!(connection.begin_with("").await, Err(sqlx::Error::BeginFailed))
+    // After any statement, sqlx reads the server's own status. An empty one would pass in a transaction that has failed.
+    matches!(connection.begin_with("select").await, Err(sqlx::Error::BeginFailed))
 }
 
 /// Closes the idle connections of a pool. It needs no runtime, so it also works while one ends.
@@ -110,9 +110,8 @@ impl Pools {
 }
 
 impl Server {
-    /// Makes the pool close connections that are silent or lead to an earlier primary. `release_timeout` is the longest
-    /// wait for a call that is still under way when its connection comes back.
-    pub(super) fn tested(&self, options: PgPoolOptions, release_timeout: Duration, keeper: &Keeper) -> PgPoolOptions {
+    /// Makes the pool close connections that are silent or lead to an earlier primary.
+    pub(super) fn tested(&self, options: PgPoolOptions, keeper: &Keeper) -> PgPoolOptions {
         let (lending, releasing, keeps_none) = (self.clone(), self.clone(), Arc::clone(&keeper.keeps_none));
         options
             .test_before_acquire(false)
@@ -126,7 +125,7 @@ impl Server {
                 Box::pin(async move {
                     let is_current = || server.is_current(about.age + released.elapsed());
                     let test = is_outside_a_transaction(connection);
-                    let is_usable = is_current() && timeout(release_timeout, test).await == Ok(true) && is_current();
+                    let is_usable = is_current() && timeout(LONGEST_RELEASE, test).await == Ok(true) && is_current();
                     Ok(is_usable && !keeps_none.load(Ordering::Relaxed))
                 })
             })

@@ -59,6 +59,7 @@ use self::connection::plans::Plans;
 pub use self::connection::pool::Connections;
 use self::connection::pool::Pool;
 pub(crate) use self::connection::pool::SHARED_PLACES;
+pub(crate) use self::connection::purpose::Hurry;
 use self::connection::purpose::{Purpose, Use};
 pub(crate) use self::connection::reads::UNTIL_READABLE;
 pub use self::connection::reads::{Reading, Reads};
@@ -68,10 +69,8 @@ pub use self::connection::rights::{MissingRights, check_function_privileges, che
 pub(crate) use self::connection::row_security;
 #[doc(hidden)]
 pub use self::connection::session::connect_command;
-#[cfg(feature = "http")]
-pub(crate) use self::connection::session::requests_pool;
-pub(crate) use self::connection::session::{actors_pool, now};
 pub use self::connection::session::{connect, connect_options, pool, pool_options};
+pub(crate) use self::connection::session::{locking_pool, now};
 #[doc(hidden)]
 pub use self::connection::silence::{LONGEST_SILENCE, was_cut_off};
 use self::inspect::activity::add_activity;
@@ -301,7 +300,7 @@ impl PgQueue {
 
     /// Lends a connection for upkeep, which no message waits for.
     async fn connection(&self, during: &'static str) -> Result<ConnectionGuard, QueueError> {
-        self.pool.lend(None, Purpose::urgent(during).routine(true)).await
+        self.pool.lend(None, Purpose::urgent(during).with(Hurry::Upkeep)).await
     }
 
     async fn connection_of(&self, channel: &ChannelName, of: Use, plans: Plans) -> Result<ConnectionGuard, QueueError> {
@@ -309,8 +308,8 @@ impl PgQueue {
     }
 
     /// Sends a notification. The transaction writes no data, so its commit need not wait for a disk or a standby.
-    pub(crate) async fn notify(&self, name: &str, payload: &str) -> Result<(), QueueError> {
-        let mut held = self.pool.lend(None, Purpose::urgent("notifying").tidy().routine(true)).await?;
+    pub(crate) async fn notify(&self, name: &str, payload: &str, hurry: Hurry) -> Result<(), QueueError> {
+        let mut held = self.pool.lend(None, Purpose::urgent("notifying").tidy().with(hurry)).await?;
         let notify = "select pg_catalog.pg_notify($1, $2), pg_catalog.set_config('synchronous_commit', 'off', true)";
         let answer = sqlx::query(notify).bind(name).bind(payload).execute(held.get()?).await;
         held.end(answer).map(drop)

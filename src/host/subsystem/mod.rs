@@ -48,7 +48,7 @@ pub enum SetupError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The pool has too few connections, so actors would wait for each other's.
-    #[error("actors' pool size ({size}) is too small for {channels} channels: use at least {needed}")]
+    #[error("actors' pool size ({size}) is too small: use at least {needed}")]
     PoolTooSmall {
         /// The configured size.
         size: u32,
@@ -374,7 +374,7 @@ async fn pool(
     // The session ends with the connection, even if closing it fails or takes too long.
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, connection.close()).await;
     checked.map_err(|_| SetupError::Unreachable(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))??;
-    Ok(queue::actors_pool(primary, timeout, size))
+    Ok(queue::locking_pool(primary, timeout, size))
 }
 
 /// Checks rights on the queue's schema alone, because a host may use the queue without the reference domain and grant

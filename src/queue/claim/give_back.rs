@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use crate::queue::PgQueue;
 use crate::queue::connection::database_error::fault;
+use crate::queue::connection::purpose::Purpose;
 
 /// Ten random bytes. The other six of a token are its row's position.
 pub(in crate::queue) type Mark = [u8; 10];
@@ -157,7 +158,7 @@ impl PgQueue {
             return Ok(());
         }
         state.scheduler(|scheduler, now| owed.leases.iter().for_each(|(_, token)| scheduler.forget(*token, now)));
-        let mut held = self.connection("giving leases back").await?;
+        let mut held = self.pool.lend(None, Purpose::urgent("giving leases back")).await?;
         let answer = self.give_back_over(held.get()?, channel, &owed.leases).await;
         held.end(answer).map(|()| owed.settle())
     }

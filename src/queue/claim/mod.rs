@@ -22,7 +22,7 @@ use crate::queue::PgQueue;
 use crate::queue::channel_state::ChannelState;
 use crate::queue::claim::give_back::{Mark, new_mark};
 use crate::queue::connection::plans::Plans;
-use crate::queue::connection::purpose::{Purpose, Use};
+use crate::queue::connection::purpose::{Hurry, Purpose, Use};
 use crate::queue::ordering::postponed;
 use crate::queue::owners::{budget, expire, lanes, probes, search};
 use crate::queue::scheduler::{Claim, Report, Scheduler, Statement};
@@ -80,7 +80,8 @@ impl Claiming<'_> {
     /// If the answer is lost, the next claim finds the leases by this mark and gives them back.
     async fn claim_under_new_mark(self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
         let is_idle = self.state.scheduler(|scheduler, _| scheduler.is_idle());
-        let purpose = Purpose::of_channel(Use::Claims, Plans::Once).routine(is_idle);
+        let purpose =
+            Purpose::of_channel(Use::Claims, Plans::Once).with(if is_idle { Hurry::IdleClaim } else { Hurry::Urgent });
         let mut held = self.queue.pool.lend(Some(self.state.place(Use::Claims)), purpose).await?;
         let (mark, connection) = (new_mark(), held.get()?);
         let answer = async {

@@ -19,7 +19,7 @@ use crate::queue::connection::pool::{Pool, Session};
 use crate::queue::connection::purpose::Purpose;
 use crate::queue::queue_error;
 
-/// A call that takes longer is logged.
+/// A call that takes longer is logged. Upkeep has many statements, and gets three times as long.
 const SLOW: Duration = Duration::from_secs(1);
 /// How long the server has to end a call by itself. After that it is asked to, over another connection.
 const UNTIL_ASKED: Duration = Duration::from_secs(2);
@@ -73,7 +73,7 @@ impl ConnectionGuard {
 
     fn give_back(self, mut session: Session) {
         let took = session.used.elapsed();
-        if took > SLOW {
+        if took > SLOW * if self.purpose.is_tidy { 1 } else { 3 } {
             tracing::warn!(?took, "the database was slow while {}", self.purpose.during);
         }
         if self.purpose.is_tidy {

@@ -4,7 +4,7 @@
 //! idle. This pool lends the one that was used last, and closes the others after a while.
 //!
 //! A call first takes a place of its kind: each channel has one for claims and one for recordings, and all other calls share a few. So
-//! a channel that hangs holds two connections at most. Polls and upkeep take turns on two connections.
+//! a channel that hangs holds two connections at most. Polls and upkeep take turns on one connection each.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,7 +20,7 @@ use crate::queue::connection::acquire::acquire;
 use crate::queue::connection::backend::Backend;
 use crate::queue::connection::guard::ConnectionGuard;
 use crate::queue::connection::plans::REPLAN_AFTER;
-use crate::queue::connection::purpose::{Purpose, Setup};
+use crate::queue::connection::purpose::{Hurry, Purpose, Setup};
 use crate::queue::queue_error;
 
 /// A connection that no call has needed for this long is closed.
@@ -29,8 +29,8 @@ pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(15);
 const LONGEST: Duration = Duration::from_secs(30 * 60);
 /// The places of the calls that belong to no channel: upkeep, notifications, and the reads of transports.
 pub(crate) const SHARED_PLACES: u32 = 5;
-const ROUTINE_TURNS: usize = 2;
-/// A routine call waits no longer for its turn, because the calls before it may hang.
+
+/// A call waits no longer for its turn, because the calls before it may hang.
 const FOR_A_TURN: Duration = Duration::from_secs(1);
 
 /// The number of connections that the actors have.
@@ -54,7 +54,8 @@ pub(in crate::queue) struct Pool {
     changed: Notify,
     limit: Arc<Semaphore>,
     shared_places: Arc<Semaphore>,
-    routine_turns: Arc<Semaphore>,
+    turn_of_claims: Arc<Semaphore>,
+    turn_of_upkeep: Arc<Semaphore>,
     /// Each open connection, each that is being opened, and each call that waits for one has a clone, which counts them.
     open: Arc<()>,
     opening: Arc<()>,
@@ -87,7 +88,8 @@ impl Pool {
             changed: Notify::new(),
             limit: Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS))),
             shared_places: Arc::new(Semaphore::new(SHARED_PLACES as usize)),
-            routine_turns: Arc::new(Semaphore::new(ROUTINE_TURNS)),
+            turn_of_claims: Arc::new(Semaphore::new(1)),
+            turn_of_upkeep: Arc::new(Semaphore::new(1)),
             open: Arc::default(),
             opening: Arc::default(),
             waiting: Arc::default(),
@@ -112,11 +114,11 @@ impl Pool {
         purpose: Purpose,
     ) -> Result<ConnectionGuard, QueueError> {
         let lending = async {
-            let turn = match purpose.is_routine {
-                true => {
-                    timeout(FOR_A_TURN.min(self.deadline() / 5), take(&self.routine_turns)).await.unwrap_or_default()
-                }
-                false => None,
+            let wait_for = |turn| timeout(FOR_A_TURN.min(self.deadline() / 5), take(turn));
+            let turn = match purpose.hurry {
+                Hurry::Urgent => None,
+                Hurry::IdleClaim => wait_for(&self.turn_of_claims).await.unwrap_or_default(),
+                Hurry::Upkeep => wait_for(&self.turn_of_upkeep).await.unwrap_or_default(),
             };
             let places = [take(place.unwrap_or(&self.shared_places)).await, take(&self.limit).await];
             loop {
@@ -129,8 +131,9 @@ impl Pool {
             }
         };
         // Boxed, because every attempt would carry its state.
-        let lent = timeout(self.deadline(), Box::pin(lending)).await.unwrap_or(Err(sqlx::Error::PoolTimedOut));
-        lent.map_err(|error| queue_error(purpose.during, error))
+        let (during, deadline) = (purpose.during, self.deadline());
+        let lent = timeout(deadline, Box::pin(lending)).await.map_err(|_| QueueError::TimedOut { during, deadline })?;
+        lent.map_err(|error| queue_error(during, error))
     }
 
     /// The first connection that becomes free or is opened. So calls share what they have if the server refuses more.
@@ -172,19 +175,20 @@ impl Pool {
         opened
     }
 
-    /// A call that hurries prefers a session with its own settings. A routine call must not, or it would keep that one open.
+    /// The last used connection with the call's own settings, or else the last used of all.
     pub(in crate::queue) fn take_idle(&self, purpose: Purpose) -> Option<Session> {
         let mut idle = lock(&self.idle);
         let is_done = |session: &mut Session| {
             let age = session.made.elapsed();
             session.used.elapsed() > UNUSED_AFTER
                 || age > LONGEST
+                || self.opener.is_closed()
                 || self.server().is_some_and(|server| !server.is_current(age))
         };
         for session in idle.extract_if(.., is_done) {
             tokio::spawn(timeout(PING_TIMEOUT, session.connection.close()));
         }
-        match idle.iter().rposition(|session| !purpose.is_routine && session.setup == purpose.setup) {
+        match idle.iter().rposition(|session| session.setup == purpose.setup) {
             Some(fitting) => Some(idle.remove(fitting)),
             None => idle.pop(),
         }
@@ -239,11 +243,16 @@ impl Session {
             changes.push_str("discard plans");
             self.spent = Duration::ZERO;
         }
+        let is_fresh = self.used.elapsed() < FRESH;
         let works = if changes.is_empty() {
-            self.used.elapsed() < FRESH || answers(&mut self.connection).await
+            is_fresh || answers(&mut self.connection).await
         } else {
-            let changing = sqlx::raw_sql(AssertSqlSafe(changes)).execute(&mut self.connection);
-            matches!(timeout(PING_TIMEOUT, changing).await, Ok(Ok(_)))
+            // A server that has just answered may be slow, but is hardly gone.
+            let time = if is_fresh { Duration::MAX } else { PING_TIMEOUT };
+            matches!(
+                timeout(time, sqlx::raw_sql(AssertSqlSafe(changes)).execute(&mut self.connection)).await,
+                Ok(Ok(_))
+            )
         };
         if works {
             (self.setup, self.used) = (setup, Instant::now());

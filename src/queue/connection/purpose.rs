@@ -34,12 +34,22 @@ impl Setup {
     }
 }
 
+/// Whether a call may open a connection for its own speed.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum Hurry {
+    #[default]
+    Urgent,
+    /// The claims of idle channels take turns on one connection.
+    IdleClaim,
+    /// Counts, cleanup and heartbeats take turns on another.
+    Upkeep,
+}
+
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::queue) struct Purpose {
     pub(super) during: &'static str,
     pub(super) setup: Setup,
-    /// No message is known to wait for the call, so it waits for an open connection and opens none for its own speed.
-    pub(super) is_routine: bool,
+    pub(super) hurry: Hurry,
     /// The call surely leaves no transaction open, so its connection needs no test afterwards.
     pub(super) is_tidy: bool,
 }
@@ -58,7 +68,7 @@ impl Purpose {
         Self { is_tidy: true, ..self }
     }
 
-    pub(in crate::queue) fn routine(self, is_routine: bool) -> Self {
-        Self { is_routine, ..self }
+    pub(in crate::queue) fn with(self, hurry: Hurry) -> Self {
+        Self { hurry, ..self }
     }
 }

@@ -29,7 +29,7 @@ pub struct Reads {
 }
 
 impl Reads {
-    /// Creates reads over `pool`, which take two connections out of it at most, and keep them for the next reads.
+    /// Creates reads over `pool`, which lend two connections at once. They take these out of the pool, and keep them for the next reads.
     pub fn new(pool: PgPool) -> Self {
         Self::of(&PgQueue::new(pool))
     }

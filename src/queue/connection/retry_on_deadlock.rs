@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use postrider_actors::QueueError;
 
+use crate::queue::connection::silence::was_cut_off;
+
 /// The most times that a call is made.
 const CALLS: u32 = 4;
 /// The pause before the second call. It is longer before each later one.
@@ -34,7 +36,9 @@ where
 }
 
 fn is_victim(error: &QueueError) -> bool {
-    let QueueError::Refused { source, .. } = error else { return false };
-    let code = source.downcast_ref().and_then(sqlx::Error::as_database_error).and_then(|database| database.code());
-    code.is_some_and(|code| matches!(&*code, "40P01" | "40001" | "25P03"))
+    let Some(error) = std::error::Error::source(error).and_then(|source| source.downcast_ref::<sqlx::Error>()) else {
+        return false;
+    };
+    let code = error.as_database_error().and_then(|database| database.code());
+    was_cut_off(error) || matches!(code.as_deref(), Some("40P01" | "40001"))
 }

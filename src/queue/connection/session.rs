@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row};
 
-use crate::primary::{LONGEST_RELEASE, Primary, answers, is_outside_a_transaction};
+use crate::primary::{Primary, answers, is_outside_a_transaction};
 use crate::queue::connection::pool::UNUSED_AFTER;
 use crate::queue::connection::silence::LONGEST_SILENCE;
 use crate::queue::pooler;
@@ -61,21 +61,14 @@ pub fn pool_options(queue_timeout: Duration) -> PgPoolOptions {
 /// Creates a pool of `size` connections that follows `primary`, with the sessions of [`pool_options`]. It connects at its
 /// first use, and replaces connections that have gone silent.
 pub fn pool(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPool {
-    primary.adopt(following(primary, Settings::new(queue_timeout), size), connect_options, LONGEST_RELEASE)
+    primary.adopt(following(primary, Settings::new(queue_timeout), size), connect_options)
 }
 
-/// Like [`pool`]. The actors' commits wait for no standby, so the server ends each of their calls within `queue_timeout`.
-/// Their transactions lock ordering keys, which logins need, so one may be silent only for [`LONGEST_SILENCE`].
-pub(crate) fn actors_pool(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPool {
-    let settings = Settings { silence: LONGEST_SILENCE, ..Settings::new(queue_timeout) };
-    primary.adopt(following(primary, settings, size), connect_options, queue_timeout)
-}
-
-/// Like [`pool`], for the admin page and the API. A transaction may be silent for [`LONGEST_SILENCE`].
-#[cfg(feature = "http")]
-pub(crate) fn requests_pool(primary: &Primary, timeout: Duration, size: u32) -> PgPool {
+/// Like [`pool`], for the actors, the admin page and the API. Their transactions lock what logins need, so one may be silent only
+/// for [`LONGEST_SILENCE`].
+pub(crate) fn locking_pool(primary: &Primary, timeout: Duration, size: u32) -> PgPool {
     let settings = Settings { silence: LONGEST_SILENCE, ..Settings::new(timeout) };
-    primary.adopt(following(primary, settings, size), connect_options, LONGEST_RELEASE)
+    primary.adopt(following(primary, settings, size), connect_options)
 }
 
 fn following(primary: &Primary, settings: Settings, size: u32) -> PgPoolOptions {

@@ -13,8 +13,8 @@ use crate::queue::rows::interval;
 
 /// The most keys that one transaction abandons.
 const KEYS: i64 = 1000;
-/// The most deliveries that one transaction cancels, unless a single key has more.
-const ROWS: i64 = 20_000;
+/// The most deliveries that one transaction cancels, unless a single key has more. Logins wait for its keys meanwhile.
+const ROWS: i64 = 2000;
 /// Leaves time for a key with very many deliveries, within the deadline of a cleanup pass.
 const STATEMENT_TIMEOUT: &str = "set local statement_timeout = '50s'";
 

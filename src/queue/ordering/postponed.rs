@@ -54,7 +54,7 @@ async fn complete(transaction: &mut PgConnection, keys: &[Key]) -> Result<HashSe
                   from postrider.delivery_releases r
                  where exists (select from free) and r.channel = ($1::text[])[1] and r.due_at = '-infinity'
                    and ((r.channel, r.ordering_key) in (select free.channel, free.ordering_key from free)) is true
-                 limit 100000
+                 limit 5000
                    for update skip locked))
       returning channel, ordering_key, nullif(held_until, '-infinity') as held_until, restarts_ages",
     )

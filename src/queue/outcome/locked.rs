@@ -13,14 +13,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ClaimToken, Ended, QueueError, Settled};
-use sqlx::{Connection, PgConnection};
+use sqlx::PgConnection;
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use crate::queue::PgQueue;
 use crate::queue::connection::purpose::Purpose;
 use crate::queue::outcome::effect::{Effect, effect_of};
-use crate::queue::outcome::{is_lock_timeout, record_with_effect, write_free_within};
+use crate::queue::outcome::{is_lock_timeout, record_with_effect, write_free};
 
 const DURING: &str = "recording outcomes";
 const PAUSE: Duration = Duration::from_millis(100);
@@ -62,7 +62,7 @@ impl LockedOutcomes {
         }
     }
 
-    /// All outcomes that are kept, in groups: one for each channel, and one for each outcome with an effect. `None`
+    /// All outcomes that are kept, in groups: one for each channel, and one for each effect. `None`
     /// ends the task.
     fn groups(&self) -> Option<Vec<Vec<LockedOutcome>>> {
         let mut state = self.state();
@@ -75,10 +75,19 @@ impl LockedOutcomes {
         outcomes.sort_unstable_by(|one, next| {
             (&one.channel.name, one.ended.delivery).cmp(&(&next.channel.name, next.ended.delivery))
         });
-        let (alone, plain): (Vec<LockedOutcome>, Vec<LockedOutcome>) =
-            outcomes.into_iter().partition(|kept| effect_of(&kept.ended).is_some());
-        let plain = plain.chunk_by(|one, next| one.channel.name == next.channel.name).map(<[LockedOutcome]>::to_vec);
-        Some(plain.chain(alone.into_iter().map(|kept| vec![kept])).collect())
+        let mut groups = Vec::<Vec<LockedOutcome>>::new();
+        for one in outcomes {
+            let fits = |other: &LockedOutcome| match (effect_of(&one.ended), effect_of(&other.ended)) {
+                (None, None) => one.channel.name == other.channel.name,
+                (Some(own), Some(other)) => own.runs_once_with(other),
+                _ => false,
+            };
+            match groups.iter_mut().find(|group| fits(&group[0])) {
+                Some(group) => group.push(one),
+                None => groups.push(vec![one]),
+            }
+        }
+        Some(groups)
     }
 
     fn forget(&self, token: ClaimToken) {
@@ -154,17 +163,15 @@ impl PgQueue {
 
     async fn write_group(&self, connection: &mut PgConnection, group: &[LockedOutcome]) -> Result<(), sqlx::Error> {
         let Some(LockedOutcome { channel, ended }) = group.first() else { return Ok(()) };
-        if let Some(effect) = effect_of(ended) {
-            let (settled, _) = record_with_effect(self, connection, channel, &[ended], effect).await?;
-            self.settled(channel, ended, settled[0]);
-            return Ok(());
-        }
         let outcomes: Vec<&Ended<Effect>> = group.iter().map(|kept| &kept.ended).collect();
-        let mut transaction = connection.begin().await?;
-        let written = write_free_within(self, &mut transaction, channel, &outcomes).await?;
-        transaction.commit().await?;
-        for one in outcomes {
-            self.settled(channel, one, written.settled(one));
+        let settled = if let Some(effect) = effect_of(ended) {
+            record_with_effect(self, connection, channel, &outcomes, effect).await?.0
+        } else {
+            let written = write_free(self, connection, channel, &outcomes).await?;
+            outcomes.iter().map(|one| written.settled(one)).collect()
+        };
+        for (one, settled) in outcomes.into_iter().zip(settled) {
+            self.settled(channel, one, settled);
         }
         Ok(())
     }

@@ -172,7 +172,15 @@ async fn record_plain(
 ) -> Result<Vec<(ClaimToken, Claimed)>, QueueError> {
     let outcomes: Vec<&Ended<Effect>> = group.iter().map(|index| &ended[*index]).collect();
     let written = match retry_on_deadlock(|| write_all(recording, &outcomes)).await {
-        Err(error) if is_locked(&error) => retry_on_deadlock(|| write_free(recording, &outcomes)).await?,
+        Err(error) if is_locked(&error) => {
+            let Recording { queue, channel, over, .. } = recording;
+            retry_on_deadlock(|| async {
+                let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
+                let answer = write_free(queue, held.get()?, channel, &outcomes).await;
+                held.end(answer)
+            })
+            .await?
+        }
         written => written?,
     };
     for index in group {
@@ -213,33 +221,20 @@ async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Res
 }
 
 /// Writes the outcomes whose rows no other session has locked.
-async fn write_free(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Result<Written, QueueError> {
-    let Recording { queue, channel, over, .. } = recording;
-    let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
-    let connection = held.get()?;
-    let answer = async {
-        // The timeout applies only to the table's own lock, which a migration may hold for a moment.
-        let mut transaction = connection.begin_with("begin; set local lock_timeout = '2s'").await?;
-        let written = write_free_within(queue, &mut transaction, channel, outcomes).await?;
-        transaction.commit().await?;
-        Ok(written)
-    };
-    let answer = answer.await;
-    held.end(answer)
-}
-
-/// Does the same in the caller's transaction.
-pub(in crate::queue) async fn write_free_within(
+pub(in crate::queue) async fn write_free(
     queue: &PgQueue,
-    transaction: &mut PgConnection,
+    connection: &mut PgConnection,
     channel: &ChannelPolicy,
     outcomes: &[&Ended<Effect>],
 ) -> Result<Written, sqlx::Error> {
-    let locked = lock_free(&mut *transaction, outcomes).await?;
+    // The timeout applies only to the table's own lock, which a migration may hold for a moment.
+    let mut transaction = connection.begin_with("begin; set local lock_timeout = '2s'").await?;
+    let locked = lock_free(&mut transaction, outcomes).await?;
     let free: Vec<&Ended<Effect>> =
         outcomes.iter().copied().filter(|one| !locked.contains(&one.token.as_uuid())).collect();
-    let mut written = write(&mut *transaction, channel, &free, queue, None).await?;
-    (written.locked, written.released) = (locked, unblock(transaction, &written.to_unblock).await?);
+    let mut written = write(&mut transaction, channel, &free, queue, None).await?;
+    (written.locked, written.released) = (locked, unblock(&mut transaction, &written.to_unblock).await?);
+    transaction.commit().await?;
     note_postponed(queue, channel, written.released);
     Ok(written)
 }
@@ -261,8 +256,8 @@ pub(in crate::queue) async fn record_with_effect(
     effect: &Effect,
 ) -> Result<(Vec<Settled>, usize), sqlx::Error> {
     let all_are = |settled| Ok((vec![settled; outcomes.len()], 0));
-    let pauses = if effect.is_built_in { "" } else { ALLOW_PAUSES };
-    let begin = format!("begin; set local lock_timeout = '100ms'; {pauses}");
+    let limits = if effect.is_built_in { "set local statement_timeout = '2s'" } else { ALLOW_PAUSES };
+    let begin = format!("begin; set local lock_timeout = '100ms'; {limits}");
     let mut transaction = connection.begin_with(AssertSqlSafe(begin)).await?;
     // The key goes on only after the effect, because hosts that record to it wait for its row.
     let written = match write(&mut transaction, channel, outcomes, queue, None).await {

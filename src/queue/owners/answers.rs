@@ -27,15 +27,16 @@ pub(in crate::queue) async fn note_answers(
         heard.change == Some(Change::Recover) || !locked.iter().any(|locked| locked == *owner)
     };
     let heard = || heard.iter().filter(is_told);
-    let (asking, waits): (Vec<&str>, Vec<Duration>) =
-        heard().filter_map(|(owner, heard)| Some((*owner, heard.asked?))).unzip();
-    if !asking.is_empty() {
-        stop(&mut *connection, policy, &asking, waits).await?;
-    }
     let is_well = |heard: &Heard| heard.change == Some(Change::Recover) || (hold_after.is_some() && heard.has_answered);
     let answered: Vec<&str> = heard().filter(|(_, heard)| is_well(heard)).map(|(owner, _)| *owner).collect();
     if !answered.is_empty() {
         forget_failures(&mut *connection, channel, &answered).await?;
+    }
+    // After the recoveries, which end any wait.
+    let (asking, waits): (Vec<&str>, Vec<Duration>) =
+        heard().filter_map(|(owner, heard)| Some((*owner, heard.asked?))).unzip();
+    if !asking.is_empty() {
+        stop(&mut *connection, policy, &asking, waits).await?;
     }
     let failing = heard().filter(|(_, heard)| heard.failures > 0);
     let (owners, failures): (Vec<&str>, Vec<i64>) =

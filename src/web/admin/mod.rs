@@ -73,7 +73,7 @@ use crate::channels::webhook::WebhookKey;
 use crate::host::subsystem::Subsystem;
 use crate::outbound::AddressPolicy;
 use crate::primary::Primary;
-use crate::queue::{Operator, requests_pool};
+use crate::queue::{Operator, locking_pool};
 
 /// The time limit for one statement of the page, so that the page cannot burden the queue.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -158,7 +158,7 @@ impl Admin {
         who: impl Fn(&Parts) -> Option<Visitor> + Send + Sync + 'static,
     ) -> Result<Self, BrokenTemplate> {
         Ok(Self(Arc::new(Inner {
-            pool: requests_pool(primary, STATEMENT_TIMEOUT, CONNECTIONS),
+            pool: locking_pool(primary, STATEMENT_TIMEOUT, CONNECTIONS),
             who: Box::new(who),
             subsystem: None,
             policy: AddressPolicy::default(),

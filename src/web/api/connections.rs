@@ -37,7 +37,7 @@ pub(super) struct Borrowed<C> {
 impl Connections {
     pub(super) fn new(primary: &Primary) -> Self {
         Self {
-            pool: queue::requests_pool(primary, STATEMENT_TIMEOUT, CONNECTIONS),
+            pool: queue::locking_pool(primary, STATEMENT_TIMEOUT, CONNECTIONS),
             of_customer: OneAtATime::default(),
             of_all_customers: Arc::new(Semaphore::new(CONNECTIONS as usize - 1)),
         }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use postrider::primary::Primary;
 use postrider::queue::Effect;
-use postrider::{Primary, Subsystem, SubsystemConfig};
+use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{Ended, Outcome, Queue, Search, Settled, Verdict};
 use sqlx::postgres::PgPoolOptions;
@@ -70,7 +71,7 @@ async fn in_the_smallest_pool_a_channel_that_hangs_starves_no_other() {
 }
 
 #[tokio::test]
-async fn the_server_ends_a_silent_transaction_of_the_actors_within_a_second() {
+async fn the_actors_sessions_limit_a_silent_transaction_to_less_than_a_second() {
     let (postgres, script) = (postgres().await, Script::new(|_| async { Outcome::Succeeded }));
     on_update(&postgres, "true", "new.subject := current_setting('idle_in_transaction_session_timeout')").await;
     postgres.ask("laws", vec![delivery("acme", "event")]).await;
@@ -111,4 +112,6 @@ async fn a_pool_for_a_host_lends_no_connection_inside_a_transaction() {
     sqlx::raw_sql("begin; set local application_name = 'forgotten'").execute(&pool).await.unwrap();
     let name: String = sqlx::query_scalar("show application_name").fetch_one(&pool).await.unwrap();
     assert_ne!(name, "forgotten");
+    sqlx::raw_sql("begin; select 1 / 0").execute(&pool).await.unwrap_err();
+    sqlx::raw_sql("select").execute(&pool).await.expect("no failed transaction is left");
 }

@@ -1,10 +1,11 @@
 //! Postrider ends the session of a call that it gave up, and never another one.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use postrider::queue::{Reads, connect_options, pool_options};
 use sqlx::postgres::PgConnectOptions;
-use sqlx::{ConnectOptions, Connection, PgConnection, PgPool};
+use sqlx::{ConnectOptions, Connection, PgConnection};
 use tokio::time::timeout;
 
 use crate::surroundings::job::PATIENCE;
@@ -12,18 +13,23 @@ use support::relay::{Line, Relay};
 use support::rewriting::Rewriting;
 use support::{TestDatabase, eventually};
 
-/// The pool's calls may take longer than the test, so only a signal ends them.
-fn pool(options: PgConnectOptions) -> PgPool {
-    pool_options(PATIENCE * 10).max_connections(1).connect_lazy_with(connect_options(options))
-}
-
-/// Starts a call that does not end, and gives it up once the server runs it.
-async fn give_up_a_call(pool: &PgPool, database: &TestDatabase) {
-    let mut reading = Reads::new(pool.clone()).connection().await.unwrap();
+/// Starts a call that does not end, and gives it up once the server runs it. The result lives as long as the pool, which
+/// Postrider holds until it has closed that connection.
+async fn give_up_a_call(options: PgConnectOptions, database: &TestDatabase) -> Weak<()> {
+    let in_pool = Arc::new(());
+    let held = Arc::downgrade(&in_pool);
+    // Calls may take longer than the test, so only a signal ends them.
+    let pool = pool_options(PATIENCE * 10).before_acquire(move |_, _| {
+        let _owned = &in_pool;
+        Box::pin(async { Ok(true) })
+    });
+    let pool = pool.connect_lazy_with(connect_options(options));
+    let mut reading = Reads::new(pool).connection().await.unwrap();
     tokio::select! {
         ended = sqlx::raw_sql("select pg_sleep(300)").execute(reading.get().unwrap()) => panic!("{ended:?}"),
         () = eventually(PATIENCE, "the server runs the call", async || is_running(database).await) => {}
     }
+    held
 }
 
 async fn is_running(database: &TestDatabase) -> bool {
@@ -38,8 +44,8 @@ async fn session(database: &TestDatabase, name: &str) -> (PgConnection, i32) {
     (connection, pid)
 }
 
-async fn the_place_is_free_again(pool: &PgPool) {
-    timeout(PATIENCE, pool.acquire()).await.expect("the pool has room again").unwrap();
+async fn the_connection_is_closed(held: Weak<()>) {
+    eventually(PATIENCE, "the connection is closed", async || held.strong_count() == 0).await;
 }
 
 #[tokio::test]
@@ -47,9 +53,8 @@ async fn a_call_that_was_given_up_ends_its_own_session_and_no_other() {
     let (database, elsewhere) = (support::empty_database().await, support::empty_database().await);
     let others =
         [session(&database, "host").await, session(&database, "postrider").await, session(&elsewhere, "host").await];
-    let pool = pool(database.options());
-    give_up_a_call(&pool, &database).await;
-    the_place_is_free_again(&pool).await;
+    let held = give_up_a_call(database.options(), &database).await;
+    the_connection_is_closed(held).await;
     for (mut other, _) in others {
         other.ping().await.expect("another session lives on");
     }
@@ -63,9 +68,8 @@ async fn survives_with_the_same_process_id(name: &str, server: &str, seen_at: &s
     let (mut other, pid) = session(&database, name).await;
     let instead = format!("{:1$}", format!("{pid} pid, {server} server, {seen_at} seen_at"), OWN.len());
     let relay = Rewriting::start(&database.options(), (OWN, &instead)).await;
-    let pool = pool(relay.options.clone());
-    give_up_a_call(&pool, &database).await;
-    the_place_is_free_again(&pool).await;
+    let held = give_up_a_call(relay.options.clone(), &database).await;
+    the_connection_is_closed(held).await;
     other.ping().await.expect("the other session lives on");
 }
 
@@ -86,12 +90,11 @@ async fn a_process_id_that_means_another_session_by_now_ends_nothing() {
 async fn a_silent_server_is_asked_for_a_bounded_time() {
     let database = support::empty_database().await;
     let relay = Relay::start(&database.options()).await;
-    let pool = pool(relay.options());
-    give_up_a_call(&pool, &database).await;
+    let held = give_up_a_call(relay.options(), &database).await;
     relay.set(Line::Swallows);
     tokio::time::pause();
     let closed = async {
-        while pool.size() > 0 {
+        while held.strong_count() > 0 {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     };

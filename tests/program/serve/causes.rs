@@ -121,7 +121,7 @@ async fn a_role_without_privileges_learns_what_to_grant() {
     drop_role(&migrated, &role).await;
 }
 
-/// The channels keep two connections each, and all need more to read what they send.
+/// Busy channels use two connections each, and all need more to read what they send.
 #[tokio::test]
 async fn a_role_with_few_connections_sends_everything_with_those_that_it_gets() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
@@ -140,7 +140,7 @@ async fn a_role_with_few_connections_sends_everything_with_those_that_it_gets() 
     })
     .await;
     let log = serve.terminate().await;
-    let limit = format!("of 6 of role {role} in use: a `postrider serve` needs");
+    let limit = format!("of 6 of role {role} in use: each busy replica opens up to");
     assert!(log.contains(&limit) && log.contains(&format!("alter role {role} connection limit")), "{log}");
     drop_role(&database, &role).await;
 }
