@@ -24,7 +24,7 @@ use crate::queue::connection::purpose::{Hurry, Purpose, Setup};
 use crate::queue::queue_error;
 
 /// A connection that no call has needed for this long is closed.
-pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(15);
+pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(8);
 /// A connection is closed at this age, because the server's session grows with use.
 const LONGEST: Duration = Duration::from_secs(30 * 60);
 /// The places of the calls that belong to no channel: upkeep, notifications, and the reads of transports.
