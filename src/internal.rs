@@ -1,6 +1,5 @@
 //! The items that the program, the tests and the fuzz targets share with the library. **No release promises them.**
 
-pub use crate::channels::search::selection::retry_warning;
 #[cfg(feature = "service")]
 pub use crate::service::http::admin::is_local;
 #[cfg(feature = "service")]
@@ -13,6 +12,8 @@ pub use crate::service::plan::custom_mail::renderer;
 pub use crate::service::plan::webhooks::key as webhook_key;
 #[cfg(feature = "embed")]
 pub use crate::service::plan::{https_client, local_secrets};
+pub use crate::status::search::selection::retry_warning;
+pub use crate::status::{history, search};
 
 /// The checks of `postrider doctor`.
 #[cfg(feature = "embed")]
@@ -28,12 +29,12 @@ pub mod database {
 
 /// Why deliveries wait or have ended, in the words that all views share.
 pub mod diagnosis {
-    pub use crate::channels::status::{Headline, Incident, Reason, Status, status, total};
     pub use crate::identity::sent_announcements::{SentAnnouncement, going_out};
     pub use crate::model::diagnosis::{Diagnosis, Party, Remedy, Severity, fault_in_words};
     pub use crate::queue::inspect::explain::{Explanation, Line, explanation};
     pub use crate::queue::inspect::trouble::problem::remedy_of;
     pub use crate::queue::inspect::trouble::single::diagnose;
+    pub use crate::status::{Headline, Incident, Reason, Status, status, total};
 }
 
 /// Failures and exit codes.

@@ -74,6 +74,7 @@ mod schema;
 pub mod send;
 #[cfg(feature = "embed")]
 pub mod service;
+mod status;
 pub mod telemetry;
 #[cfg(feature = "http")]
 pub mod web;

@@ -74,7 +74,7 @@ macro_rules! event_type {
              else d.payload ->> 'event' end, 200)"
     };
 }
-pub(super) use event_type;
+pub(crate) use event_type;
 
 /// The topics of those `ids` that exist.
 ///

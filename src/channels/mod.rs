@@ -1,13 +1,11 @@
 //! The channels that Postrider ships.
 
-mod about;
+pub(crate) mod about;
 mod again;
 #[cfg(feature = "http")]
 pub(crate) mod body_limit;
 #[doc(hidden)]
 pub mod erase;
-#[doc(hidden)]
-pub mod history;
 #[doc(hidden)]
 pub mod holds;
 pub mod logout;
@@ -15,10 +13,7 @@ pub mod mail;
 mod old_url;
 mod receivers;
 pub mod scim;
-#[doc(hidden)]
-pub mod search;
 pub mod ssf;
-pub(crate) mod status;
 pub mod webhook;
 
 use std::time::Duration;
@@ -33,11 +28,11 @@ pub use self::old_url::old_url_note;
 pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of, release_owner};
 pub use self::scim::{Scim, ScimPayload};
 pub use self::ssf::{SsfPoll, SsfPush};
-pub use self::status::next_step;
 pub use self::webhook::Webhook;
 use crate::keys::signing::SigningKeys;
 pub use crate::model::diagnosis::{how_to_send, how_to_serve};
 use crate::model::service::SharedSetting;
+pub use crate::queue::inspect::trouble::problem::next_step;
 
 /// The names and maximum ages of all of them.
 pub fn built_in() -> Vec<ChannelPolicy> {

@@ -11,9 +11,9 @@ use uuid::Uuid;
 use super::fields::{Fields, query};
 use super::problem::{Problem, despite_locks};
 use super::visit::{Acting, Visit};
-use crate::channels::search::{Doubtful, Planning};
 use crate::model::time::EmptyRange;
 use crate::queue::{self, BulkAction, Plan, PlanState, Remark, StoredPlan};
+use crate::status::search::{Doubtful, Planning};
 
 /// The number of deliveries from which on the operator must type the number to confirm.
 const TYPED: usize = 100;

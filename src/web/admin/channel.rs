@@ -14,10 +14,10 @@ use super::visit::{Acting, Visit};
 use super::wrong_now::wrong_now;
 use super::{announcements, holds, receiver, test_message};
 use crate::channels::receivers_of;
-use crate::channels::status::status;
 use crate::model::names;
 use crate::queue::{self, ChannelOverview, Filter, Waiting};
 use crate::receivers::{self, Receivers};
+use crate::status::status;
 
 /// The latest deliveries that the page shows.
 const LATEST: u32 = 20;

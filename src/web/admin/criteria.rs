@@ -4,9 +4,9 @@ use chrono::{DateTime, SecondsFormat, Utc};
 
 use super::fields::{FILTER, Fields};
 use super::problem::Problem;
-use crate::channels::search::{Criteria, Criterion};
 use crate::model::time::{EmptyRange, Moment};
 use crate::queue::Period;
+use crate::status::search::{Criteria, Criterion};
 
 /// The filters that take any text.
 const TEXTS: [Criterion; 8] = [

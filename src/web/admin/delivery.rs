@@ -16,12 +16,12 @@ use super::problem::{Problem, despite_locks};
 use super::rows::rows;
 use super::view::{fact, time, timed_fact};
 use super::visit::{Acting, Visit};
-use crate::channels::search::selection::retry_warning;
 use crate::channels::{About, Withheld, about, can_send_again, old_url_note, receivers_of, send_again};
 use crate::model::diagnosis::{Fault, Remedy};
 use crate::model::names;
 use crate::queue::inspect::explain::{Explanation, Line, explanation};
 use crate::queue::{self, Attempt, DeliveryRow};
+use crate::status::search::selection::retry_warning;
 
 pub(super) async fn show(visit: Visit, Path(id): Path<String>) -> Response {
     let page = page(&visit, &id).await;

@@ -9,9 +9,9 @@ use super::fields::query;
 use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
-use crate::channels::history::{self, ActFilter, ActTopic, Entry};
 use crate::model::time::EmptyRange;
 use crate::queue::{self, Period};
+use crate::status::history::{self, ActFilter, ActTopic, Entry};
 
 /// The number of acts on a page.
 const ROWS: u32 = 50;

@@ -12,9 +12,9 @@ use super::receiver::kind_of;
 use super::view::{time, upcoming};
 use super::visit::{Acting, Visit};
 use crate::channels::holds::{self, Notice};
-use crate::channels::status::role_in;
 use crate::channels::{owners_meant, release_owner};
 use crate::queue::{self, HeldChannel, Hold};
+use crate::status::role_in;
 
 /// The most owners that the page shows.
 const SHOWN: u32 = 500;

@@ -17,11 +17,11 @@ use super::rows::rows;
 use super::view::time;
 use super::visit::Visit;
 use crate::channels::receivers_named;
-use crate::channels::search::{Criterion, Reading, is_stored, readings};
 use crate::model::diagnosis::sentence;
 use crate::model::time::EmptyRange;
 use crate::queue::messages::at;
 use crate::queue::{self, Counted, DeliveryRow, DeliverySearch, SearchPage};
+use crate::status::search::{Criterion, Reading, is_stored, readings};
 
 /// The number of deliveries on a page.
 const ROWS: u32 = 50;

@@ -10,8 +10,8 @@ use super::view::time;
 use super::visit::Visit;
 use super::wrong_now::wrong_now;
 use super::{announcements, holds};
-use crate::channels::status::{ChannelState, Flow, status};
 use crate::queue::{self, ChannelActors, ChannelOverview};
+use crate::status::{ChannelState, Flow, status};
 
 pub(super) async fn show(visit: Visit) -> Response {
     let page = page(&visit).await;

@@ -7,10 +7,10 @@ use super::fields::{Field, query};
 use super::receiver::edit_path;
 use super::view::{time, upcoming};
 use super::visit::Visit;
-use crate::channels::status::{Incident, Reason, Status, total};
 use crate::model::diagnosis::{Remedy, Severity, sentence};
 use crate::queue::ProblemState;
 use crate::queue::messages::at;
+use crate::status::{Incident, Reason, Status, total};
 
 /// The incidents that fit a screen of 1,280 by 800 pixels. Further ones are folded.
 const VISIBLE: usize = 5;

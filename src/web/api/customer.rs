@@ -4,11 +4,11 @@ use sqlx::PgConnection;
 
 use super::call::Call;
 use super::problem::Refusal;
-use crate::channels::search::Criteria;
 use crate::channels::webhook::has_former_customer;
 use crate::model::names;
 use crate::queue::{self, DeliveryRow, DeliverySearch, HoldKind, Term};
 use crate::receivers::Receiver;
+use crate::status::search::Criteria;
 
 /// Whether the token may see this owner of deliveries.
 pub(super) async fn owns(

@@ -22,11 +22,11 @@ use super::paging::{Paging, cursor};
 use super::problem::Refusal;
 use super::receivers::about_state;
 use crate::channels;
-use crate::channels::search::{Criteria, Criterion};
 use crate::model::diagnosis::Diagnosis;
 use crate::model::time::Moment;
 use crate::queue::inspect::trouble::single::diagnose;
 use crate::queue::{self, DeliveryRow, Filter};
+use crate::status::search::{Criteria, Criterion};
 
 pub(super) const ORDER: &str = "The newest delivery comes first, and no change of status makes the pages skip or repeat one. \
                                 A page can be short or empty although more follow: then it has `searched_back_to`.";

@@ -17,8 +17,8 @@ use super::deliveries::{Among, DeliveryStatus, Filters, matching};
 use super::inputs::why_empty;
 use super::openapi::Route;
 use super::problem::Refusal;
-use crate::channels::search::{Doubtful, Planning};
 use crate::queue::{self, BulkAction, Remark, StoredPlan};
+use crate::status::search::{Doubtful, Planning};
 
 /// The time that one request spends on a plan. It leaves room for a last statement within the limit of a request.
 const WORKING: Duration = Duration::from_secs(15);

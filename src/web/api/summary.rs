@@ -12,9 +12,9 @@ use super::holds::{HeldChannel, held_channels};
 use super::openapi::Route;
 use super::problem::Refusal;
 use crate::channels::name_receivers;
-use crate::channels::status::{ChannelState, Headline};
 use crate::model::diagnosis::Diagnosis;
 use crate::queue::{self, ChannelOverview, Problem, ProblemState, ReplicaReport};
+use crate::status::{ChannelState, Headline};
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     let route =

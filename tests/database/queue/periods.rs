@@ -1,7 +1,7 @@
 //! The indexes by period find a delivery whatever the age or the form of its id.
 
 use postrider::channels::owners_meant;
-use postrider::channels::search::{Criteria, Criterion};
+use postrider::internal::search::{Criteria, Criterion};
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 

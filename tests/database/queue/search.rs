@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use postrider::channels::search::{Criteria, Criterion};
+use postrider::internal::search::{Criteria, Criterion};
 use postrider::queue::{self, Cursor, Filter, Log, Period};
 use postrider_actors::Status;
 use proptest::test_runner::{RngAlgorithm, TestRng};

@@ -1,7 +1,7 @@
 //! The box finds a delivery by each value that is stored with it, and by any two of them.
 
-use postrider::channels::search::{Criteria, Criterion, Reading, readings};
 use postrider::channels::webhook::{EndpointId, remove_endpoint};
+use postrider::internal::search::{Criteria, Criterion, Reading, readings};
 use postrider::queue::ShortId;
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};

@@ -2,8 +2,8 @@
 
 use mail_parser::{MessageParser, MimeHeaders};
 use postrider::channels::mail::{Attachment, Mail};
-use postrider::channels::search::{Criteria, Criterion, Planning};
 use postrider::channels::{Withheld, about};
+use postrider::internal::search::{Criteria, Criterion, Planning};
 use postrider::queue::{self, BulkAction, Operator, PgQueue};
 use postrider_actors::{Queue, Retention};
 use serde_json::json;

@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use chrono::SecondsFormat;
 use clap::Args;
-use postrider::channels::history::{self, ActFilter, ActTopic, Entry};
+use postrider::internal::history::{self, ActFilter, ActTopic, Entry};
 use sqlx::PgConnection;
 
 use super::deliveries::table::{Column, Table};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
 use postrider::channels::holds::similar_names;
-use postrider::channels::search::{Criteria, Planning};
+use postrider::internal::search::{Criteria, Planning};
 use postrider::queue::{BulkAction, Filter, Period};
 use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverKind, Receivers};
 use sqlx::PgConnection;

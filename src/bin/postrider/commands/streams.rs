@@ -1,9 +1,9 @@
 //! `postrider streams`: manages the streams that send security events to receivers.
 
 use clap::{Args, Subcommand};
-use postrider::channels::history::note_stream_status;
 use postrider::channels::ssf::{StreamDetails, StreamSettings, StreamStatus, Streams, SubjectClaim, SubjectFormat};
 use postrider::identity::{self, ActError, StreamId};
+use postrider::internal::history::note_stream_status;
 use postrider::keys::secrets::SecretRef;
 use postrider::keys::signing::SigningAlgorithm;
 use postrider::queue::Operator;

@@ -170,3 +170,14 @@ impl Problem {
 pub fn remedy_of(problem: &Problem) -> Option<Remedy> {
     problem.diagnosis.remedy.or((problem.state == ProblemState::Failed).then_some(Remedy::Retry))
 }
+
+/// The next step for a problem that no command of an operator ends.
+pub fn next_step(problem: &Problem) -> Option<String> {
+    let step = problem
+        .diagnosis
+        .next_step
+        .as_deref()
+        .filter(|_| problem.diagnosis.remedy.is_none() && problem.error.is_none())?;
+    let (first, rest) = step.trim_end_matches('.').split_at_checked(1)?;
+    Some(first.to_ascii_lowercase() + rest)
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::Duration;
 
-use postrider::channels::search::{Criteria, Doubtful, Planning};
+use postrider::internal::search::{Criteria, Doubtful, Planning};
 use postrider::queue::BulkAction;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection};

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use clap::Args;
-use postrider::channels::search::{Criteria, Doubtful, Planning};
+use postrider::internal::search::{Criteria, Doubtful, Planning};
 use postrider::queue::{self, BulkAction, OperateError, Operator, Plan, PlanResult};
 use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::channels::receiver_names;
-use postrider::channels::search::{Criteria, readings};
 use postrider::identity::owner_of_mail;
+use postrider::internal::search::{Criteria, readings};
 use postrider::queue::{Counted, DeliverySearch, messages};
 use sqlx::PgConnection;
 

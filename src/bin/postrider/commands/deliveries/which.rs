@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use postrider::channels::search::{Criteria, Criterion};
+use postrider::internal::search::{Criteria, Criterion};
 use postrider::model::time::Moment;
 use postrider::queue::{Filter, Period};
 use postrider_actors::{ChannelName, Reason, Status};

@@ -2,7 +2,9 @@
 //! most urgent first. The admin page and `postrider deliveries summary` both show this.
 
 mod headline;
+pub mod history;
 mod nouns;
+pub mod search;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,8 +19,8 @@ pub use self::headline::Headline;
 use self::nouns::Nouns;
 #[cfg(feature = "http")]
 pub(crate) use self::nouns::role_in;
-use super::holds::is_mail;
-use super::name_receivers;
+use crate::channels::holds::is_mail;
+use crate::channels::name_receivers;
 use crate::model::diagnosis::{Diagnosis, Party, Severity};
 use crate::queue::{self, Counted, Problem, ProblemState, ReplicaReport, ReplicaTrouble};
 
@@ -186,15 +188,4 @@ pub fn total(incidents: &[Incident]) -> Counted {
     let counts = incidents.iter().flat_map(|incident| &incident.reasons).map(|reason| reason.problem.count());
     counts
         .fold(Counted::default(), |sum, count| Counted { least: sum.least + count.least, more: sum.more || count.more })
-}
-
-/// The next step for a problem that no command of an operator ends.
-pub fn next_step(problem: &Problem) -> Option<String> {
-    let step = problem
-        .diagnosis
-        .next_step
-        .as_deref()
-        .filter(|_| problem.diagnosis.remedy.is_none() && problem.error.is_none())?;
-    let (first, rest) = step.trim_end_matches('.').split_at_checked(1)?;
-    Some(first.to_ascii_lowercase() + rest)
 }

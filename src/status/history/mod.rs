@@ -12,12 +12,12 @@ use uuid::Uuid;
 
 use self::acts::act_page;
 pub use self::acts::{ActCursor, ActFilter, ActPage, ActTopic};
-use super::logout::Clients;
-use super::scim::Destinations;
 use super::search::removed;
-use super::ssf::{StreamStatus, Streams};
-use super::webhook::Endpoints;
-use super::{receiver_names, receivers_named};
+use crate::channels::logout::Clients;
+use crate::channels::scim::Destinations;
+use crate::channels::ssf::{StreamStatus, Streams};
+use crate::channels::webhook::Endpoints;
+use crate::channels::{receiver_names, receivers_named};
 use crate::queue::{self, Operator, OperatorAct};
 use crate::receivers::{ReceiverKind, Receivers};
 

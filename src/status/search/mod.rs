@@ -19,8 +19,8 @@ use uuid::Uuid;
 pub(crate) use self::meaning::is_stored;
 pub use self::reading::{Reading, readings};
 pub use self::selection::{Doubtful, Planning};
-use super::about::event_type;
-use super::{logout, scim, ssf, webhook};
+use crate::channels::about::event_type;
+use crate::channels::{logout, scim, ssf, webhook};
 use crate::identity::Recipient;
 use crate::queue::{self, DeliverySearch, Filter, Period, Term};
 use crate::receivers::{self, Receiver};
@@ -116,7 +116,7 @@ impl Criteria {
             };
             // Other channels need not be read then.
             if criterion == Criterion::Announcement {
-                filter.channel.get_or_insert_with(super::Announcement::channel_name);
+                filter.channel.get_or_insert_with(crate::channels::Announcement::channel_name);
             }
             if !is_in_filter {
                 self.texts.insert(criterion, value.to_owned());
