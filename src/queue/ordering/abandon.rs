@@ -71,8 +71,9 @@ pub(in crate::queue) async fn abandon(
     .bind(&keys)
     .fetch_all(&mut *transaction)
     .await?;
-    let taken = taken(&mut transaction, channel, free.iter().map(|(key, _)| key.as_str()).collect()).await?;
-    let locked = within(free.into_iter().filter(|(key, _)| !taken.contains(key)).collect(), ROWS);
+    let mut locked = within(free, ROWS);
+    let taken = taken(&mut transaction, channel, &locked).await?;
+    locked.retain(|key| !taken.contains(key));
     let ids: Vec<Uuid> = failures.iter().filter(|(_, key, _)| locked.contains(key)).map(|(id, ..)| *id).collect();
     // This is a statement of its own, so that it sees everything that was inserted before the keys were locked.
     let behind = choose(
@@ -101,7 +102,7 @@ pub(in crate::queue) async fn abandon(
 
 /// Locks the waiting deliveries of `keys`. Returns the keys with a delivery that another session has locked. A later
 /// pass abandons them.
-async fn taken(connection: &mut PgConnection, channel: &str, keys: Vec<&str>) -> Result<HashSet<String>, sqlx::Error> {
+async fn taken(connection: &mut PgConnection, channel: &str, keys: &[String]) -> Result<HashSet<String>, sqlx::Error> {
     let taken: Vec<String> = sqlx::query_scalar(
         "with waiting as materialized (
              select d.id, d.ordering_key
