@@ -69,13 +69,14 @@ async fn complete(transaction: &mut PgConnection, keys: &[Key]) -> Result<HashSe
 /// Completes the keys with the most postponed ends. It waits briefly for each, while it holds no other lock.
 pub(in crate::queue) async fn complete_contended(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
     let keys: Vec<Key> = sqlx::query_as(
+        // A key comes once for each transaction that it needs.
         "select r.channel, r.ordering_key
-           from postrider.delivery_releases r
-          where r.due_at = '-infinity'
-          group by r.channel, r.ordering_key
-         having count(*) > 1
-          order by count(*) desc
-          limit 10",
+           from (select r.channel, r.ordering_key, generate_series(count(*), 2, -5000) as ends
+                   from postrider.delivery_releases r
+                  where r.due_at = '-infinity'
+                  group by r.channel, r.ordering_key) r
+          order by r.ends desc
+          limit 20",
     )
     .fetch_all(&mut *connection)
     .await?;
