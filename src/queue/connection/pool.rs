@@ -113,6 +113,7 @@ impl Pool {
         place: Option<&Arc<Semaphore>>,
         purpose: Purpose,
     ) -> Result<ConnectionGuard, QueueError> {
+        let mut has_place = false;
         let lending = async {
             let wait_for = |turn| timeout(FOR_A_TURN.min(self.deadline() / 5), take(turn));
             let turn = match purpose.hurry {
@@ -121,6 +122,7 @@ impl Pool {
                 Hurry::Upkeep => wait_for(&self.turn_of_upkeep).await.unwrap_or_default(),
             };
             let places = [take(place.unwrap_or(&self.shared_places)).await, take(&self.limit).await];
+            has_place = true;
             loop {
                 let mut session = self.next_session(purpose).await?;
                 if session.prepare(purpose.setup).await {
@@ -132,8 +134,11 @@ impl Pool {
         };
         // Boxed, because every attempt would carry its state.
         let (during, deadline) = (purpose.during, self.deadline());
-        let lent = timeout(deadline, Box::pin(lending)).await.map_err(|_| QueueError::TimedOut { during, deadline })?;
-        lent.map_err(|error| queue_error(during, error))
+        let lent = timeout(deadline, Box::pin(lending)).await;
+        if !has_place {
+            crate::telemetry::metrics::count_database_error(&sqlx::Error::PoolTimedOut);
+        }
+        lent.map_err(|_| QueueError::TimedOut { during, deadline })?.map_err(|error| queue_error(during, error))
     }
 
     /// The first connection that becomes free or is opened. So calls share what they have if the server refuses more.
