@@ -58,11 +58,12 @@ run_daemon() {
 # Ends the daemon with its sessions.
 stop() {
     kill -TERM -- "-$daemon"
-    wait "$daemon" || true
     for _ in {1..500}; do
         kill -0 -- "-$daemon" 2>/dev/null || break
         sleep 0.02
     done
+    kill -KILL -- "-$daemon" 2>/dev/null || true
+    wait "$daemon" || true
 }
 
 keep_changes_in_memory
