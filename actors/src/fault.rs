@@ -78,6 +78,11 @@ impl DatabaseFault {
         self.needs_restart
     }
 
+    /// Whether the database works, and only this call took too long. 57014 is the server's own timeout.
+    pub(crate) fn is_only_slow(&self) -> bool {
+        self.is_slow || self.sqlstate() == Some("57014")
+    }
+
     /// True if the database answered with an error, false if it gave no answer.
     pub fn refuses(&self) -> bool {
         self.refuses

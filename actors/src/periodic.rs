@@ -112,8 +112,15 @@ impl<Q: Queue> Actor for Gauge<Q> {
     ) -> Result<(), ActorProcessingErr> {
         let _handling = self.stats.handling();
         let names: Vec<ChannelName> = self.channels.iter().map(|channel| channel.name.clone()).collect();
-        let call = self.queue.count_pending(&names);
-        let counts = state.periodic.outage.call("counting", self.config.queue_timeout, &self.stats, call).await;
+        let counts = match self.in_time("counting", self.queue.count_pending(&names)).await {
+            // A large backlog is no outage, and counting it again at once would only add to the load.
+            Err(error) if self.queue.fault(&error).is_only_slow() => {
+                tracing::warn!("counting the deliveries took too long and runs again later; deliveries are still sent");
+                Ok(None)
+            }
+            answer => answer.map(Some),
+        };
+        let counts = state.periodic.outage.heard(counts, false, &self.stats).flatten();
         let answers = counts.is_some();
         self.board.set_pending(counts.unwrap_or_default());
         if answers && Instant::now() >= state.audit_at {
@@ -126,6 +133,17 @@ impl<Q: Queue> Actor for Gauge<Q> {
 }
 
 impl<Q: Queue> Gauge<Q> {
+    async fn in_time<T>(
+        &self,
+        during: &'static str,
+        call: impl Future<Output = Result<T, QueueError>>,
+    ) -> Result<T, QueueError> {
+        let deadline = self.config.queue_timeout;
+        let answer = tokio::time::timeout(deadline, call).await;
+        self.stats.step_done();
+        answer.unwrap_or(Err(QueueError::TimedOut { during, deadline }))
+    }
+
     /// Logs what the audit finds. A failed audit does not mark the database as unreachable, because it may only have
     /// had too much to read.
     async fn audit(&self) {
@@ -134,13 +152,7 @@ impl<Q: Queue> Gauge<Q> {
             older_than: self.config.audit_older_than,
             rows: self.config.audit_rows,
         };
-        let deadline = self.config.queue_timeout;
-        let findings = match tokio::time::timeout(deadline, self.queue.audit(&policy)).await {
-            Ok(findings) => findings,
-            Err(_elapsed) => Err(QueueError::TimedOut { during: "auditing", deadline }),
-        };
-        self.stats.step_done();
-        match findings {
+        match self.in_time("auditing", self.queue.audit(&policy)).await {
             Ok(findings) => {
                 for FindingCount { kind, channel, found } in findings {
                     let channel = channel.as_ref().map(ChannelName::as_str);
