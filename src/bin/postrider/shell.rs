@@ -1,8 +1,9 @@
 //! Prepares foreign text for a terminal, and for commands that people copy from it.
 
-/// Escapes control characters, because a terminal could act on them.
+/// Escapes control characters and those that reverse text, because a terminal could act on them.
 pub(super) fn visible(text: &str) -> String {
-    let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
+    let reverses = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let escape = |c: char| if c.is_control() || reverses(c) { c.escape_default().to_string() } else { c.to_string() };
     text.chars().map(escape).collect()
 }
 
@@ -24,5 +25,6 @@ mod tests {
         assert_eq!(quoted("https://a.example/x"), "https://a.example/x");
         assert_eq!(quoted("Ann's shop; rm"), r"'Ann'\''s shop; rm'");
         assert_eq!(quoted(""), "''");
+        assert_eq!(quoted("a\u{202e}b"), r"'a\u{202e}b'");
     }
 }

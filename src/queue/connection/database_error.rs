@@ -65,7 +65,11 @@ fn own_fault(error: &io::Error) -> Option<DatabaseFault> {
 fn server_fault(error: &dyn DatabaseError) -> DatabaseFault {
     let code = error.code().unwrap_or_default();
     let file = error.try_downcast_ref::<PgDatabaseError>().and_then(PgDatabaseError::file);
-    let words = if message_holds_no_data(&code, file) { error.message() } else { class_words(&code) };
+    let words = match &*code {
+        "53100" => "its disk is full; make room there",
+        code if message_holds_no_data(code, file) => error.message(),
+        code => class_words(code),
+    };
     // 57014 ends one statement. The others of class 57 end the session or refuse a new one.
     let away = code.starts_with("08") || (code.starts_with("57") && code != "57014");
     let fault = if away { DatabaseFault::unreachable(words) } else { DatabaseFault::refusal(words) };

@@ -64,6 +64,7 @@ pub(super) async fn list(
     }
     let listed: Vec<_> = owners.iter().map(|owner| (channel.as_str(), owner.as_str())).collect();
     let names = Names::read(connection, &listed).await.map_err(failed("reading the owners' names"))?;
+    tell("SUCCEEDED counts only among the latest 10,000 successes of the channel");
     let mut table = Table::new(COLUMNS);
     for owner in &owners {
         let count = |status| {
