@@ -19,10 +19,11 @@ pub(crate) enum Cause {
     MailRefused,
     RefusesAll,
     Unanswered,
+    ContentRefused,
 }
 
 /// Each cause in the order of its declaration, with the word that is stored, and with the next step.
-const ALL: [(Cause, &str, &str); 15] = [
+const ALL: [(Cause, &str, &str); 16] = [
     (Cause::Expired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
         Cause::NotYetValid,
@@ -101,6 +102,11 @@ const ALL: [(Cause, &str, &str); 15] = [
         "smtp_unanswered",
         "the relay got the whole message and did not answer, so the next attempt may deliver the message twice",
     ),
+    (
+        Cause::ContentRefused,
+        "smtp_content",
+        "the relay has read the message and refuses it; look into its log for a spam verdict, a blocked link or attachment",
+    ),
 ];
 
 impl Cause {
@@ -116,6 +122,14 @@ impl Cause {
     /// The cause and the next step.
     pub(crate) const fn words(self) -> &'static str {
         ALL[self as usize].2
+    }
+
+    /// Whether the relay knew something of the message when it failed.
+    pub(crate) fn may_be_of_one_message(self) -> bool {
+        matches!(
+            self,
+            Self::SlowAnswer | Self::MailRefused | Self::RefusesAll | Self::Unanswered | Self::ContentRefused
+        )
     }
 
     pub(crate) fn is_of_tls(self) -> bool {

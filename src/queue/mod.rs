@@ -80,7 +80,7 @@ pub use self::inspect::activity::{Activity, activity};
 pub use self::inspect::bounded_count::{Counted, count};
 #[doc(hidden)]
 pub use self::inspect::channels::channels_with_rows;
-pub use self::inspect::explain::{Why, explain};
+pub use self::inspect::explain::explain;
 pub use self::inspect::filter::{Filter, Period};
 #[cfg(feature = "http")]
 pub(crate) use self::inspect::list::get_all;
@@ -102,9 +102,10 @@ pub(crate) use self::inspect::search::{Index, Term};
 #[doc(hidden)]
 pub use self::inspect::short_id::{ShortId, find_by_ending};
 pub use self::inspect::trouble::problem::{Problem, ProblemState};
-pub(crate) use self::inspect::trouble::{TEST_SUBJECT, itemized_problems};
+pub(crate) use self::inspect::trouble::{Look, TEST_SUBJECT};
 pub use self::inspect::trouble::{problems, problems_of_owner};
 use self::inspect::unregistered::Unregistered;
+pub use self::inspect::why::Why;
 pub(crate) use self::operate::act::{Act, note_event};
 pub use self::operate::bulk::{Operated, cancel_all, retry_all};
 #[doc(hidden)]
@@ -403,7 +404,6 @@ impl Queue for PgQueue {
         let channel = &channel.name;
         let (recorded, successors) = self.meters.time(Call::Record, outcome::record(recording, ended)).await?;
         self.observers.tell_of(channel, ended, &recorded.settled, Effect::why_not_sent);
-        self.watch.note(channel, ended);
         if !successors.is_empty() {
             self.meters.of(channel).claimed(successors.len());
         }
@@ -440,7 +440,7 @@ impl Queue for PgQueue {
     async fn count_pending(&self, channels: &[ChannelName]) -> Result<Vec<PendingCount>, QueueError> {
         // If the count fails or is dropped at its deadline, the gauges lose their numbers instead of showing old ones.
         let no_numbers = crate::telemetry::metrics::NoNumbers::unless_counted(channels);
-        let no_problems = self.watch.unless_looked();
+        let no_problems = crate::telemetry::metrics::NoProblems;
         let counting = async {
             let mut held = self.connection("counting").await?;
             let connection = held.get()?;

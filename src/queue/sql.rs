@@ -101,6 +101,14 @@ macro_rules! unfinished {
 }
 pub(super) use unfinished;
 
+/// A field of the last attempt in the history of a delivery `d`.
+macro_rules! last_attempt {
+    ($field:literal) => {
+        concat!("pg_catalog.split_part(d.history[pg_catalog.cardinality(d.history)], ' ', ", $field, ")")
+    };
+}
+pub(super) use last_attempt;
+
 /// The cause of the error in the last attempt of the delivery `d`, or null.
 macro_rules! cause {
     () => {

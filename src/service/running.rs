@@ -188,6 +188,7 @@ impl Postrider {
         let started = self.0.ending.run_until_cancelled(Box::pin(starting)).await.ok_or_else(too_late)?;
         let mut other =
             Arc::new(started.map_err(|failure| settings.naming.failure_on(parts.given_database(), failure))?);
+        let served = other.subsystem.policies();
         let is_replaced = current.send_if_modified(|current| {
             let is_running = !retired.is_closed();
             if is_running {
@@ -197,7 +198,13 @@ impl Postrider {
             is_running
         });
         let ending = self.0.ending.clone().cancelled_owned();
-        retired.spawn(async move { other.retire(ending).await });
+        retired.spawn(async move {
+            other.retire(ending).await;
+            // Nothing counts a channel that was switched off, and its last count would keep an alert on.
+            let before = other.subsystem.policies().into_iter().map(|policy| policy.name);
+            let off: Vec<_> = before.filter(|name| served.iter().all(|policy| policy.name != *name)).collect();
+            drop(crate::telemetry::metrics::NoNumbers::unless_counted(&off));
+        });
         if !is_replaced {
             return Err(too_late());
         }

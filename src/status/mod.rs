@@ -9,22 +9,23 @@ pub mod search;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use chrono::{DateTime, SubsecRound, TimeDelta, Timelike, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgConnection;
 
-pub(crate) use self::headline::ChannelState;
-#[cfg(feature = "http")]
-pub(crate) use self::headline::Flow;
 pub use self::headline::Headline;
+#[cfg(feature = "http")]
+pub(crate) use self::headline::share;
 use self::nouns::Nouns;
 #[cfg(feature = "http")]
 pub(crate) use self::nouns::role_in;
 use crate::channels::holds::is_mail;
 use crate::channels::name_receivers;
 use crate::model::diagnosis::{Diagnosis, Party, Severity};
-use crate::queue::{self, Counted, Problem, ProblemState, ReplicaReport, ReplicaTrouble};
+use crate::queue::{Counted, Look, Problem, ProblemState, ReplicaTrouble};
 
-/// Failures before this time are old.
+/// If more owners than this share an error, they are not told apart.
+const NAMED_OWNERS: usize = 25;
+/// An automatic hold is news for this long.
 const RECENT: TimeDelta = TimeDelta::days(1);
 /// A receiver counts as failing now if a delivery failed within this time.
 const NOW: TimeDelta = TimeDelta::hours(1);
@@ -44,11 +45,8 @@ pub struct Status {
     pub old: Vec<Incident>,
     /// The replicas in trouble, each with a sentence that sums its trouble up.
     pub replicas: Vec<(&'static str, ReplicaTrouble)>,
-    /// The channels that have deliveries or a sender.
     #[cfg_attr(not(feature = "http"), expect(dead_code))]
-    pub(crate) channels: Vec<ChannelState>,
-    #[cfg_attr(not(feature = "http"), expect(dead_code))]
-    pub(crate) reports: Vec<ReplicaReport>,
+    pub(crate) look: Look,
 }
 
 /// The trouble of one receiver, or one trouble that several share.
@@ -89,26 +87,17 @@ pub async fn status(
     channel: Option<&str>,
     owner: Option<&str>,
 ) -> Result<Status, sqlx::Error> {
-    let now = queue::now(&mut *connection).await?;
-    // A whole minute, so that links do not change with each update of the page.
-    let recent = (now - RECENT - TimeDelta::seconds(now.second().into())).trunc_subsecs(0);
-    let mut problems = queue::itemized_problems(&mut *connection, recent, channel.zip(owner)).await?;
-    problems.retain(|problem| channel.is_none_or(|channel| problem.channel == channel));
-    let reports = queue::replica_reports(&mut *connection).await?;
-    let channels = ChannelState::read(&mut *connection, &problems, &reports, now).await?;
+    let look = Look::take(connection, channel, owner).await?;
+    let (now, recent, mut problems) = (look.scene.now, look.scene.recent, look.merged(NAMED_OWNERS, true));
     // A role that may only use the queue sees ids instead.
     if let Err(error) = name_receivers(connection, &mut problems).await {
         tracing::debug!(%error, "cannot read the names of receivers");
     }
-    // An old failure still does harm while deliveries wait behind it.
-    let (old, current) = problems.into_iter().partition(|problem| problem.is_old && problem.blocked == 0);
-    let replicas = reports.iter().filter_map(|report| Some((report.in_short(), report.trouble()?))).collect();
+    let (old, current) = problems.into_iter().partition(Problem::is_past);
+    let replicas =
+        look.scene.reports.iter().filter_map(|report| Some((report.in_short(), report.trouble()?))).collect();
     let [incidents, old] = [current, old].map(|problems| incidents(problems, owner.is_some(), now));
-    Ok(Status { now, recent, headline: Headline::of(&channels), incidents, old, replicas, channels, reports })
-}
-
-fn is_hold(problem: &Problem) -> bool {
-    matches!(problem.state, ProblemState::Held | ProblemState::HeldByCustomer | ProblemState::HeldAutomatically)
+    Ok(Status { now, recent, headline: Headline::of(&look), incidents, old, replicas, look })
 }
 
 /// Whether the trouble goes on, or ended only just now.
@@ -130,21 +119,25 @@ fn urgency(problem: &Problem, now: DateTime<Utc>) -> impl Ord + use<> {
 fn incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) -> Vec<Incident> {
     let mut grouped: BTreeMap<_, BTreeMap<_, Vec<Problem>>> = BTreeMap::new();
     for problem in problems {
-        // A retry takes all failures with an error, whatever their cause.
+        // A retry takes all failures with an error, whatever their cause. But bounces must not look like a fault of the relay.
         let reason = match problem.state {
-            ProblemState::Failed => (Some(problem.is_old), problem.error.clone().unwrap_or_default()),
+            ProblemState::Failed => (
+                Some((problem.is_old, problem.diagnosis.party == Party::Person)),
+                problem.error.clone().unwrap_or_default(),
+            ),
             _ => (None, problem.diagnosis.sentence.clone()),
         };
-        // People share their relay, and there are too many to list.
-        let is_own = is_of_one_owner || is_hold(&problem) || !is_mail(&problem.channel);
+        // People share their relay, and there are too many to list. No single receiver is to blame for an outage.
+        let is_outage = (problem.diagnosis.severity, problem.diagnosis.party) == (Severity::Critical, Party::Service);
+        let is_own = is_of_one_owner || problem.is_hold() || !(is_mail(&problem.channel) || is_outage);
         let whose = problem.owner.clone().filter(|_| is_own).ok_or(reason.clone());
         grouped.entry((problem.channel.clone(), whose)).or_default().entry(reason).or_default().push(problem);
     }
     let incident = |reasons: BTreeMap<_, Vec<Problem>>| {
-        let reasons = reasons.into_values().filter_map(|parts| Reason::of(parts, is_of_one_owner));
+        let reasons = reasons.into_values().filter_map(|parts| Reason::of(&parts, is_of_one_owner));
         let mut reasons: Vec<Reason> = reasons.collect();
         // Nothing is sent to a held receiver, whatever else is wrong with it.
-        reasons.sort_by_key(|reason| (!is_hold(&reason.problem), urgency(&reason.problem, now)));
+        reasons.sort_by_key(|reason| (!reason.problem.is_hold(), urgency(&reason.problem, now)));
         let first = &reasons.first()?.problem;
         let (whom, role) = Nouns::of(&first.channel).whom(first);
         let (channel, owner, severity) = (first.channel.clone(), first.owner.clone(), first.diagnosis.severity);
@@ -156,9 +149,8 @@ fn incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) 
 }
 
 impl Reason {
-    fn of(mut parts: Vec<Problem>, is_of_one_owner: bool) -> Option<Self> {
-        parts.sort_by_key(|part| (part.error.is_none(), Reverse(part.deliveries)));
-        let mut problem = Problem::sum(&parts)?;
+    fn of(parts: &[Problem], is_of_one_owner: bool) -> Option<Self> {
+        let mut problem = Problem::sum(parts)?;
         problem.error = problem.error.filter(|error| parts.iter().all(|part| part.error.as_ref() == Some(error)));
         if problem.diagnosis.party == Party::Relay && !is_of_one_owner {
             problem.owner = None;
@@ -176,7 +168,7 @@ impl Reason {
     pub fn when(&self) -> (&'static str, DateTime<Utc>) {
         match self.problem.state {
             ProblemState::Failed => ("The last one failed", self.problem.latest),
-            _ if is_hold(&self.problem) => ("The hold began", self.problem.since),
+            _ if self.problem.is_hold() => ("The hold began", self.problem.since),
             _ if self.diagnosis.severity == Severity::Notice => ("The wait began", self.problem.since),
             _ => ("The trouble began", self.problem.since),
         }

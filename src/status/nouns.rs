@@ -41,8 +41,7 @@ impl Nouns {
             (None, Some(owner), _) => return (owner.clone(), Some(one)),
             _ if is_of_the_channel => "The whole channel".to_owned(),
             _ if problem.diagnosis.party == Party::Relay => "The mail relay".to_owned(),
-            (.., Some(least)) => format!("{} {many}", Counted { least: least as u64, more: problem.is_cut }),
-            (.., None) => format!("Many {many}"),
+            (.., least) => format!("{} {many}", Counted { least: least as u64, more: problem.is_cut }),
         };
         (words, None)
     }
@@ -53,6 +52,7 @@ impl Nouns {
         let is_one = count == Counted { least: 1, more: false };
         let own = match (problem.diagnosis.label, is_one) {
             ("mismatch", _) => return String::new(),
+            _ if count.least == 0 => "Nothing is waiting.".to_owned(),
             ("bounced", true) => format!("1 {one} has bounced."),
             ("bounced", false) => format!("{count} {many} have bounced."),
             ("failed", true) => format!("1 {one} has failed."),

@@ -301,7 +301,7 @@ impl Subsystem {
     }
 
     /// The channels' names and maximum ages.
-    #[cfg(feature = "http")]
+    #[cfg(any(feature = "http", feature = "embed"))]
     pub(crate) fn policies(&self) -> Vec<postrider_actors::ChannelPolicy> {
         self.channels.policies()
     }

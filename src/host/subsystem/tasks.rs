@@ -53,8 +53,6 @@ impl Tasks {
         });
         tasks.spawn("failure log", failures, |failures, Shared { end, .. }| Box::pin(failures.write(end.clone())));
         tasks
-            .spawn("receiver log", (), |(), Shared { queue, end, .. }| Box::pin(queue.log_failures_early(end.clone())));
-        tasks
     }
 
     /// Starts the exchange of wake-ups with other processes.

@@ -48,15 +48,20 @@ pub(super) fn far_end(channel: &str) -> &'static str {
 
 /// Explains an error of `channel` whose cause is not known.
 pub fn fault_in_words(channel: &str, error: &str) -> String {
-    Fault { error: error.to_owned(), ..Fault::default() }.in_words(channel)
+    Fault::of(error).in_words(channel)
 }
 
-/// Explains an error or a cause without knowing its channel. Returns any other text as it is.
-pub(crate) fn error_in_words(error: &str) -> String {
+/// Explains the error of a delivery or an attempt, such as [`DeliveryRow::last_error`](crate::queue::DeliveryRow::last_error).
+/// Returns a text that is no error of this release as it is.
+pub fn error_in_words(error: &str) -> String {
     Cause::stored(error).map_or_else(|| fault_in_words("", error), |cause| cause.words().to_owned())
 }
 
 impl Fault {
+    pub(crate) fn of(error: &str) -> Self {
+        Self { error: error.to_owned(), ..Self::default() }
+    }
+
     /// The clause and its advice.
     pub(crate) fn in_words(&self, channel: &str) -> String {
         self.read(channel).whole()

@@ -1,17 +1,21 @@
 //! Gives the reason why a delivery waits or has ended, the party that has the problem, and the next step.
 //!
-//! The queue reads a [`Situation`] for one delivery or for a group of them, and this module gives it its words. The admin page,
-//! the command line, the API and the metrics all read the result, so they cannot disagree. There is no clock and no SQL here.
+//! The queue reads facts. `rule.rs` makes a [`Situation`] of them, this file gives it its words, and `flow.rs` judges a channel.
+//! The admin page, the command line, the API and the metrics all read the result, so they cannot disagree. There is no clock and no SQL here.
 
+mod evidence;
 mod faults;
-mod outage;
+mod flow;
+mod rule;
 mod serving;
 
 use serde::Serialize;
 
-pub use self::faults::fault_in_words;
-pub(crate) use self::faults::{Fault, ORDINARY_DEFERRALS, error_in_words};
-pub(crate) use self::outage::Spread;
+pub(crate) use self::evidence::judge;
+pub(crate) use self::faults::{Fault, ORDINARY_DEFERRALS};
+pub use self::faults::{error_in_words, fault_in_words};
+pub(crate) use self::flow::{Flow, Outcomes, Successes};
+pub(crate) use self::rule::{Facts, Finding, Restraint};
 pub(crate) use self::serving::{CANNOT_SEND, SEND_OFF};
 pub use self::serving::{how_to_send, how_to_serve};
 use super::hold::HoldKind;
@@ -189,6 +193,9 @@ impl Situation {
     pub(crate) fn diagnose(&self, channel: &str) -> Diagnosis {
         let ordinary = |label, fault: &Fault| Diagnosis::new(label, fault.read(channel).clause);
         match self {
+            Self::Delivered if Party::far_end(channel) == Party::Relay => {
+                Diagnosis::new("succeeded", "the mail relay has accepted it")
+            }
             Self::Delivered => Diagnosis::new("succeeded", "it was delivered"),
             Self::NotNeeded(fault) => ordinary("not sent", fault),
             Self::Cancelled(Some(fault)) => ordinary("cancelled", fault),

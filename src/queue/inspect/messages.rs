@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use crate::model::diagnosis;
+pub use crate::model::diagnosis::error_in_words;
 use crate::queue::DeliveryRow;
 
 /// An instant as people compare it with their logs.
@@ -10,26 +10,15 @@ pub(crate) fn at(time: DateTime<Utc>) -> String {
     time.format("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
-/// Explains the error of a delivery or an attempt, such as [`DeliveryRow::last_error`]. Returns a text that is no error
-/// of this release as it is.
-pub fn error_in_words(error: &str) -> String {
-    diagnosis::error_in_words(error)
-}
-
-/// Where the delivery stands: `due in 12s`, `being sent, 43s left`, `waits for its turn`, `for 3m`. Take `now` from
+/// Where the delivery stands: `due in 12s`, `being sent, 43s left`, `for 3m`. Take `now` from
 /// the database, whose clock sets the times of a delivery.
 pub fn when(row: &DeliveryRow, now: DateTime<Utc>) -> String {
     if row.not_sent().is_some() {
         return format!("not sent, {}", ago(row.status_since, now));
     }
-    if row.status != "pending" {
+    // The row does not say whether a hold, a lane or its ordering key keeps it back.
+    if row.status != "pending" || !row.claimable {
         return format!("for {}", length(now - row.status_since));
-    }
-    if row.in_lane {
-        return "waits for its turn".to_owned();
-    }
-    if !row.claimable {
-        return "waits behind its key's head".to_owned();
     }
     match (row.leased_until, row.due_at) {
         (Some(until), _) if until > now => format!("being sent, {} left", length(until - now)),
@@ -96,9 +85,9 @@ mod tests {
         assert_eq!(when(&DeliveryRow { due_at: Some(at(97)), ..pending() }, now), "due 3s ago");
         assert_eq!(when(&DeliveryRow { leased_until: Some(at(143)), ..pending() }, now), "being sent, 43s left");
         assert_eq!(when(&DeliveryRow { leased_until: Some(at(90)), ..pending() }, now), "lease expired 10s ago");
-        assert_eq!(when(&DeliveryRow { claimable: false, ..pending() }, now), "waits behind its key's head");
+        assert_eq!(when(&DeliveryRow { claimable: false, ..pending() }, now), "for 100s");
         let in_lane = DeliveryRow { claimable: false, in_lane: true, ..pending() };
-        assert_eq!(when(&in_lane, now), "waits for its turn");
+        assert_eq!(when(&in_lane, now), "for 100s");
         assert_eq!(when(&DeliveryRow { status: "failed".to_owned(), ..pending() }, at(190)), "for 3m");
     }
 

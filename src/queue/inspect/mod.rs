@@ -16,3 +16,4 @@ pub(super) mod search;
 pub(super) mod short_id;
 pub(crate) mod trouble;
 pub(super) mod unregistered;
+pub(super) mod why;

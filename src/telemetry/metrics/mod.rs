@@ -16,7 +16,7 @@ use postrider_actors::{ChannelName, ChannelPolicy, FindingCount, FindingKind, Pe
 pub(crate) use self::activity::{ActivityCounts, BOUNDS};
 pub(crate) use self::errors::count_database_error;
 pub(crate) use self::meters::{Call, Meters};
-pub(crate) use self::problems::{NoProblems, ProblemGauges, ProblemGroup};
+pub(crate) use self::problems::{NoProblems, ProblemGauges};
 
 const ATTEMPTS: &str = "postrider_deliveries_attempts_total";
 const PENDING: &str = "postrider_deliveries_pending";

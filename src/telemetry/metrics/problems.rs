@@ -5,18 +5,21 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use metrics::{Unit, describe_gauge, gauge};
-use postrider_actors::ChannelName;
 
 const TROUBLED: &str = "postrider_deliveries_in_trouble";
 const AGE: &str = "postrider_deliveries_in_trouble_age_seconds";
 const BLOCKED: &str = "postrider_deliveries_blocked";
 const DOWN: &str = "postrider_channel_down";
+const DEGRADED: &str = "postrider_channel_degraded";
+const HELD: &str = "postrider_channel_held";
 
 pub(super) fn describe() {
+    describe_gauge!(DOWN, "1 while nothing gets out in the channel, although deliveries are due.");
     describe_gauge!(
-        DOWN,
-        "1 while deliveries wait for a fault of the whole channel, such as a refused login at the mail relay."
+        DEGRADED,
+        "1 while a large share of the channel's deliveries fails or is stuck, and it is not down."
     );
+    describe_gauge!(HELD, "1 while an operator holds the whole channel.");
     describe_gauge!(
         TROUBLED,
         "Deliveries that are retrying, failed, held, held_by_customer, held_automatically, paused, unserved or late, by the last error."
@@ -25,68 +28,55 @@ pub(super) fn describe() {
     describe_gauge!(BLOCKED, "Deliveries that wait behind a retried or failed one with the same ordering key.");
 }
 
-/// The deliveries of one channel with one state and error.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ProblemGroup {
-    pub(crate) channel: String,
-    pub(crate) state: &'static str,
-    pub(crate) error: String,
-    pub(crate) deliveries: u64,
-    pub(crate) blocked: u64,
-    pub(crate) is_critical: bool,
-    pub(crate) age: Duration,
-}
+/// A gauge's name and labels.
+type Series = (&'static str, Vec<(&'static str, String)>);
 
-type Labels = (String, &'static str, String);
+/// The series of the last look. A reload replaces the actors but not the gauges, so this belongs to the process.
+static PUBLISHED: Mutex<BTreeSet<Series>> = Mutex::new(BTreeSet::new());
 
-/// Remembers what was published, so that a problem that has ended becomes zero.
+/// The values of one look.
 #[derive(Debug, Default)]
-pub(crate) struct ProblemGauges(Mutex<BTreeSet<Labels>>);
+pub(crate) struct ProblemGauges(BTreeMap<Series, f64>);
 
 impl ProblemGauges {
-    /// Publishes the groups, and a zero for each of `channels`, so that rules have a value before the first problem.
-    pub(crate) fn publish(&self, groups: &[ProblemGroup], channels: &[ChannelName]) {
-        let mut now: BTreeMap<Labels, (u64, u64, Duration)> = BTreeMap::new();
-        for channel in channels {
-            now.insert((channel.to_string(), "retrying", String::new()), Default::default());
+    pub(crate) fn channel(&mut self, channel: &str, is_down: bool, is_held: bool, is_degraded: bool) {
+        *self.value(DOWN, &[channel]) = is_down.into();
+        *self.value(HELD, &[channel]) = is_held.into();
+        *self.value(DEGRADED, &[channel]) = is_degraded.into();
+        // Rules need a value before the first problem.
+        self.add([channel, "retrying", ""], 0, 0, Duration::ZERO);
+    }
+
+    /// The `labels` are a channel, a state and an error.
+    pub(crate) fn add(&mut self, labels: [&str; 3], deliveries: u64, blocked: u64, age: Duration) {
+        *self.value(TROUBLED, &labels) += deliveries as f64;
+        *self.value(BLOCKED, &labels[..1]) += blocked as f64;
+        let oldest = self.value(AGE, &labels);
+        *oldest = oldest.max(age.as_secs_f64());
+    }
+
+    fn value(&mut self, name: &'static str, labels: &[&str]) -> &mut f64 {
+        let labels = ["channel", "state", "error"].into_iter().zip(labels.iter().map(ToString::to_string));
+        self.0.entry((name, labels.collect())).or_default()
+    }
+
+    /// A problem that has ended becomes zero.
+    pub(crate) fn publish(self) {
+        let mut published = PUBLISHED.lock().unwrap_or_else(PoisonError::into_inner);
+        for series @ (name, labels) in published.iter().chain(self.0.keys()) {
+            gauge!(*name, labels).set(self.0.get(series).copied().unwrap_or_default());
         }
-        for ProblemGroup { channel, state, error, deliveries, blocked, age, .. } in groups {
-            let sum = now.entry((channel.clone(), *state, error.clone())).or_default();
-            *sum = (sum.0 + deliveries, sum.1 + blocked, sum.2.max(*age));
-        }
-        let mut published = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let ended = published.iter().filter(|labels| !now.contains_key(labels)).cloned();
-        let ended: Vec<Labels> = ended.collect();
-        let mut blocked: BTreeMap<&str, u64> = published.iter().map(|(channel, ..)| (channel.as_str(), 0)).collect();
-        for (labels, (deliveries, behind, age)) in &now {
-            set(labels, *deliveries as f64, age.as_secs_f64());
-            *blocked.entry(&labels.0).or_default() += behind;
-        }
-        ended.iter().for_each(|labels| set(labels, 0.0, 0.0));
-        for (channel, behind) in blocked {
-            gauge!(BLOCKED, "channel" => channel.to_owned()).set(behind as f64);
-            let is_down = groups.iter().any(|group| group.channel == channel && group.is_critical);
-            gauge!(DOWN, "channel" => channel.to_owned()).set(u8::from(is_down));
-        }
-        *published = now.into_keys().collect();
+        *published = self.0.into_keys().collect();
     }
 }
 
 /// Makes the gauges NaN when it is dropped, unless it is forgotten after a successful count.
-pub(crate) struct NoProblems<'a>(pub(crate) &'a ProblemGauges);
+pub(crate) struct NoProblems;
 
-impl Drop for NoProblems<'_> {
+impl Drop for NoProblems {
     fn drop(&mut self) {
-        for labels in self.0.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
-            set(labels, f64::NAN, f64::NAN);
-            gauge!(BLOCKED, "channel" => labels.0.clone()).set(f64::NAN);
-            gauge!(DOWN, "channel" => labels.0.clone()).set(f64::NAN);
+        for (name, labels) in PUBLISHED.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+            gauge!(*name, labels).set(f64::NAN);
         }
     }
-}
-
-fn set((channel, state, error): &Labels, deliveries: f64, age: f64) {
-    let labels = [("channel", channel.clone()), ("state", (*state).to_owned()), ("error", error.clone())];
-    gauge!(TROUBLED, &labels).set(deliveries);
-    gauge!(AGE, &labels).set(age);
 }

@@ -158,8 +158,8 @@ impl Problem {
     fn words(&self) -> (String, &'static str) {
         let (wrong, advice) = match self {
             Self::Database(_) => (
-                "The database does not answer",
-                "Nothing is lost: deliveries wait until it is back. Check that the server runs and accepts connections from this machine; the log of this process has the error. Then reload the page.",
+                "The database does not answer, or is a read-only standby",
+                "Nothing is lost: deliveries wait until it is back. `postrider doctor` and the log of this process name the cause. Then reload the page.",
             ),
             Self::TooMuch => (
                 "The search took too long",

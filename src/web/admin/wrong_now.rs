@@ -86,7 +86,7 @@ fn reason(visit: &Visit, status: &Status, reason: &Reason, owner: Option<&str>, 
     };
     let (event, when) = reason.when();
     json!({
-        "severity": if reason.is_old() && problem.blocked == 0 { Severity::Notice } else { diagnosis.severity },
+        "severity": if problem.is_past() { Severity::Notice } else { diagnosis.severity },
         "sentence": visit.shown(&diagnosis.sentence),
         "tally": tally,
         "count": format!("{} {}", problem.count(), if has_failed { "failed" } else { "waiting" }),

@@ -12,9 +12,8 @@ use super::holds::{HeldChannel, held_channels};
 use super::openapi::Route;
 use super::problem::Refusal;
 use crate::channels::name_receivers;
-use crate::model::diagnosis::Diagnosis;
-use crate::queue::{self, ChannelOverview, Problem, ProblemState, ReplicaReport};
-use crate::status::{ChannelState, Headline};
+use crate::queue::{self, ChannelOverview, Look, Problem, ReplicaReport};
+use crate::status::Headline;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     let route =
@@ -31,7 +30,7 @@ struct Summary {
     /// The channels that are held as a whole, also those without deliveries.
     held_channels: Vec<HeldChannel>,
     /// Those that hold up most come first.
-    problems: Vec<DeliveryProblem>,
+    problems: Vec<Problem>,
     /// The running replicas, and the latest 20 that fell silent within a day. Those with problems come first.
     replicas: Vec<ReplicaReport>,
 }
@@ -64,56 +63,14 @@ impl From<ChannelOverview> for ChannelSummary {
     }
 }
 
-/// Deliveries that do not arrive, grouped by receiver and error.
-#[derive(Serialize, ToSchema)]
-struct DeliveryProblem {
-    channel: String,
-    state: ProblemState,
-    /// The id of the receiver. Null if there are many.
-    #[schema(required)]
-    owner: Option<String>,
-    /// The name of the receiver.
-    #[schema(required)]
-    receiver: Option<String>,
-    /// The status code or kind of error.
-    #[schema(required)]
-    error: Option<String>,
-    /// The cause in words.
-    cause: String,
-    /// The reason in words, the party that has the problem, and the next step.
-    reason: Diagnosis,
-    deliveries: u64,
-    /// How many more wait behind these, because they share an ordering key.
-    blocked: u64,
-    since: DateTime<Utc>,
-    #[schema(required)]
-    next_attempt: Option<DateTime<Utc>>,
-}
-
-impl From<Problem> for DeliveryProblem {
-    fn from(problem: Problem) -> Self {
-        let Problem { channel, state, owner, receiver, error, cause, deliveries, blocked, since, next_attempt, .. } =
-            problem;
-        let reason = problem.diagnosis;
-        Self { channel, state, owner, receiver, error, cause, reason, deliveries, blocked, since, next_attempt }
-    }
-}
-
 async fn summary(call: Call) -> Result<Json<Summary>, Refusal> {
     call.refuse_customer("read the summary")?;
     let mut connection = call.connect().await?;
     let channels = queue::channels_with_rows(&mut connection).await?;
     let channels = queue::overview(&mut connection, &channels).await?.into_iter().map(Into::into).collect();
-    let mut problems = queue::problems(&mut connection).await?;
+    let look = Look::take(&mut connection, None, None).await?;
+    let (headline, mut problems) = (Headline::of(&look), look.problems());
     name_receivers(&mut connection, &mut problems).await?;
-    let (replicas, now) = (queue::replica_reports(&mut connection).await?, queue::now(&mut connection).await?);
-    let headline = Headline::of(&ChannelState::read(&mut connection, &problems, &replicas, now).await?);
     let held_channels = held_channels(&call, &mut connection).await?;
-    Ok(Json(Summary {
-        headline,
-        channels,
-        held_channels,
-        problems: problems.into_iter().map(Into::into).collect(),
-        replicas,
-    }))
+    Ok(Json(Summary { headline, channels, held_channels, problems, replicas: look.scene.reports }))
 }

@@ -67,7 +67,7 @@ async fn pages_of_a_claim_beside(waiting: i64) -> u64 {
     pages_of(&plans)
 }
 
-fn pages_of(plans: &[Value]) -> u64 {
+pub fn pages_of(plans: &[Value]) -> u64 {
     let pages = |kind: &str| plans.iter().map(|plan| plan["Plan"][kind].as_u64().unwrap()).sum::<u64>();
     pages("Shared Hit Blocks") + pages("Shared Read Blocks")
 }

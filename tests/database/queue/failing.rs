@@ -60,7 +60,7 @@ impl Site {
     async fn is_paused(&self) -> bool {
         let connection = &mut self.postgres.database.pool().acquire().await.unwrap();
         let (now, why) = queue::explain(connection, self.in_the_middle(), &[]).await.unwrap().unwrap();
-        matches!(why[0], Why::Backoff(..)) && why[0].sentence(now).starts_with("Its receiver fails every attempt")
+        matches!(why[0], Why::Backoff(..)) && why[0].sentence(now).starts_with("The receiver fails every attempt")
     }
 
     /// A delivery that probes come to last.

@@ -6,12 +6,13 @@ use postrider::identity::{NewClient, name_receivers, register_client};
 use postrider::outbound::AddressPolicy;
 use postrider::queue::{self, Operator, Problem, ProblemState, Waiting};
 use postrider::signing::SigningAlgorithm;
-use postrider_actors::laws::{Harness, channel};
-use postrider_actors::{Queue, Reason, ReplyCode, Search, Verdict};
+use postrider_actors::laws::{Harness, channel, wishes};
+use postrider_actors::{Outcome, Queue, Reason, ReplyCode, Search, Verdict};
 use sqlx::PgConnection;
 
 use crate::queue::asked::{LEASE, name};
 use crate::queue::harness::{Postgres, postgres};
+use crate::queue::scripted::{Script, patient, subsystem};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -205,4 +206,37 @@ async fn a_delivery_that_stays_due_is_a_problem_whatever_keeps_it_waiting() {
     let dies = "update postrider.replicas set seen_at = now() - interval '16 seconds'";
     sqlx::query(dies).execute(&mut connection).await.unwrap();
     assert_eq!(told().await, [(ProblemState::Unserved, None, 3)]);
+}
+
+#[tokio::test]
+async fn a_look_reads_few_buffers_beside_a_backlog_and_still_finds_a_small_problem() {
+    let explained = crate::queue::plans::explained(declared().await);
+    let fill = "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status, last_error, status_since, due_at, ready_at)
+                select postrider.new_id(), gen_random_uuid(), 'laws', coalesce(owner, n::text), 'd', '{}', status, error, t, t, t
+                  from (values ('small', 'failed', '404', 2, now() - interval '2 hours'), ('large', 'failed', '404', 10100, now() - interval '1 hour'),
+                               (null, 'pending', null, 12000, now() - interval '1 hour')) v (owner, status, error, count, t),
+                       generate_series(1, count) n";
+    sqlx::raw_sql(fill).execute(explained.postgres.database.pool()).await.unwrap();
+    let found = queue::problems(&mut explained.queue.pool().acquire().await.unwrap()).await.unwrap();
+    let mut counts: Vec<_> = found.iter().map(|one| format!("{:?} {}", one.owner, one.count())).collect();
+    counts.sort();
+    assert_eq!(counts, ["None 10,000+", "Some(\"large\") 10,000+", "Some(\"small\") 2+"]);
+    let buffers = crate::queue::backlog::pages_of(&explained.plans.take());
+    assert!((100..5_000).contains(&buffers), "{buffers} buffers");
+}
+
+#[tokio::test]
+async fn a_slow_count_is_no_unreachable_database() {
+    let (postgres, script) = (postgres().await, Script::new(|_| async { Outcome::Succeeded }));
+    let mut config = patient();
+    (config.engine.gauge_interval, config.engine.queue_timeout) = (Duration::from_millis(50), Duration::from_secs(2));
+    let subsystem = subsystem(&postgres, &script, config).await;
+    // Only the count writes to this table, after an attempt.
+    let mut lock = postgres.database.pool().begin().await.unwrap();
+    sqlx::raw_sql("lock postrider.channel_activity").execute(&mut *lock).await.unwrap();
+    let has_count = || subsystem.health().tree.channels[0].pending.is_some();
+    support::eventually(MINUTE, "the first count", async || has_count()).await;
+    postgres.record(wishes(1, None)).await;
+    support::eventually(MINUTE, "a count is given up", async || !has_count()).await;
+    assert!(subsystem.health().tree.is_well(), "{:?}", subsystem.health());
 }

@@ -25,7 +25,7 @@ async fn each_killed_task_runs_again() {
     let (settings, _relay, _dns) = with_relay(&database).await;
     let post = Postrider::builder(settings).database_of(database.pool()).start().await.unwrap();
     let chaos = Chaos::new(post.subsystem()).within(PATIENCE);
-    for name in ["heartbeat", "listener", "notifier", "primary", "metrics", "failure log", "receiver log"] {
+    for name in ["heartbeat", "listener", "notifier", "primary", "metrics", "failure log"] {
         chaos.kill(name).await.unwrap();
         assert_eq!(shown(&post, name), json!(["running", 1, "killed"]), "{name}");
     }

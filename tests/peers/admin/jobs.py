@@ -84,7 +84,7 @@ class Support:
         self.sees("2 deliveries match")
         self.check("1-ada-1-list")
         self.click("tbody th a", row=["password reset"])
-        self.sees("succeeded", "Delivered", "250", "password reset")
+        self.sees("succeeded", "The mail relay has accepted it", "250", "password reset")
         self.check("1-ada-2-delivery")
 
     def acme_did_not_get_invoice_7(self):
@@ -95,7 +95,7 @@ class Support:
         self.sees("Acme-Bank (Production)", "503", '"invoice": 7\n', "123456789012345678901")
         self.check("2-acme-2-delivery")
         self.click("button", "Retry now")
-        self.sees("Delivered")
+        self.sees("It was delivered")
 
     def correct_this_endpoint(self, url):
         self.click("a", "Edit", row=["globex"])

@@ -98,7 +98,7 @@ async fn json_is_an_array_of_objects_with_the_documented_fields() {
         chrono::DateTime::parse_from_rfc3339(one[time].as_str().unwrap()).unwrap();
     }
     let explained = run(&["deliveries", "explain", &id.to_string(), "--database-url", &url]).await.ok();
-    assert!(explained.starts_with("Due "), "{explained}");
+    assert!(explained.starts_with("The next free sender takes it.\nIt became due "), "{explained}");
     let mut shown = run(&["deliveries", "show", &id.to_string(), "--json", "--database-url", &url]).await.json();
     assert_eq!(shown.as_object_mut().unwrap().remove("history"), Some(Value::Array(Vec::new())));
     assert_eq!(shown, listed[0]);

@@ -1,7 +1,5 @@
 //! Each cause of a TLS error has a sentence of its own, wherever an operator looks.
 
-use std::time::Duration;
-
 use postrider::local::ca::Ca;
 use rcgen::date_time_ymd;
 use serde_json::json;
@@ -11,12 +9,9 @@ use uuid::Uuid;
 
 use crate::channels::webhooks::{LOOPBACK, Site, accepted};
 use crate::world::{ISSUER, NO_RETRIES};
+use support::eventually;
 use support::outbound::receiver::Receiver;
 use support::program::{PATIENCE, Serve, key, run};
-use support::{eventually, is_full, sized};
-
-/// The regular look for problems, twice a minute, waited for a minute of failures.
-const SOONER_THAN_A_MINUTE: Duration = Duration::from_secs(55);
 
 /// Starts a relay that offers no STARTTLS, and returns its URL.
 async fn plain_relay() -> String {
@@ -72,17 +67,14 @@ async fn each_cause_of_a_tls_error_has_its_sentence_and_the_stored_error_stays_t
     site.send("acme", "invoice.paid", json!({})).await;
     program(&["test", "email", "--to", "ada@rcpt.example"]).await.failed(1, &["does not offer STARTTLS", "smtps://"]);
 
-    if !is_full() {
-        age_the_failures(&site, cases.len()).await;
-    }
+    age_the_failures(&site, cases.len()).await;
+    // A reload looks for problems at once.
+    serve.signal("HUP");
     let logged = |id: &str| -> Vec<String> {
         let is_its = |line: &&str| line.contains(id) && line.contains("does not accept deliveries");
         serve.stderr().lines().filter(is_its).map(str::to_owned).collect()
     };
-    eventually(sized(PATIENCE, SOONER_THAN_A_MINUTE), "all are logged", async || {
-        cases.iter().all(|(id, ..)| !logged(id).is_empty())
-    })
-    .await;
+    eventually(PATIENCE, "all are logged", async || cases.iter().all(|(id, ..)| !logged(id).is_empty())).await;
     let summary = program(&["deliveries", "summary"]).await.ok();
     for (id, sentence, _) in &cases {
         let stored = sqlx::query_as("select id, last_error from postrider.deliveries where owner = $1").bind(id);

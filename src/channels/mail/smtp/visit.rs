@@ -222,6 +222,8 @@ impl Visit<'_> {
         let blame = place.budget.refusals().refused(&refused, &self.mail, Instant::now());
         if blame == Blame::Relay && matches!(refused.hint, None | Some(Hint::RelayFault)) {
             refused.cause.get_or_insert(Cause::RefusesAll);
+        } else if refused.step == Step::Dot && refused.is_final() && refused.hint.is_none() {
+            refused.cause.get_or_insert(Cause::ContentRefused);
         }
         let is_broken = !refused.is_unfit() && (refused.step < Step::Mail || is_of_the_session(refused.reason));
         let ruling = refused.ruling(blame);

@@ -3,12 +3,14 @@
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
-use super::GROUPS;
-use super::errors::last_faults;
 use super::problem::Problem;
+use super::restraints::restraints;
 use crate::model::diagnosis::Situation;
 use crate::model::hold::HoldKind;
 use crate::queue::inspect::bounded_count::COUNTED;
+
+/// The most holds that are read.
+const HOLDS: i64 = 500;
 
 #[derive(sqlx::FromRow)]
 struct Hold {
@@ -44,15 +46,13 @@ pub(super) async fn held(connection: &mut PgConnection) -> Result<Vec<Problem>, 
           order by h.channel, h.owner
           limit $1)",
     );
-    let holds: Vec<Hold> = holds.bind(GROUPS).bind(COUNTED + 1).persistent(false).fetch_all(&mut *connection).await?;
-    let automatic = holds.iter().filter(|hold| hold.kind == HoldKind::Automatic);
-    let automatic: Vec<_> =
-        automatic.filter_map(|hold| Some((hold.channel.as_str(), hold.owner.as_deref()?))).collect();
-    let mut faults = last_faults(connection, &automatic).await?;
+    let holds: Vec<Hold> = holds.bind(HOLDS).bind(COUNTED + 1).persistent(false).fetch_all(&mut *connection).await?;
+    let owners = holds.iter().filter_map(|hold| Some((&hold.channel, hold.owner.as_ref()?)));
+    let restraints = restraints(connection, owners.collect()).await?;
     let problem = |Hold { channel, kind, owner, held_by: by, deliveries, since, next_attempt }| {
-        let last = owner.clone().and_then(|owner| faults.remove(&(channel.clone(), owner)));
+        let last = owner.clone().and_then(|owner| restraints.get(&(channel.clone(), owner))?.last_fault());
         let situation = Situation::Held { kind, by, is_whole_channel: owner.is_none(), last };
-        Problem { next_attempt, ..Problem::new(&channel, owner, situation, deliveries, since) }
+        Problem { next_attempt, ..Problem::new(&channel, owner, &situation, deliveries, since) }
     };
     Ok(holds.into_iter().map(problem).collect())
 }

@@ -1,9 +1,12 @@
 //! Deliveries that are in trouble for the same reason.
 
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::model::diagnosis::{Diagnosis, Obstacle, Remedy, Situation};
+use crate::model::diagnosis::{Diagnosis, Finding, Obstacle, Remedy, Severity, Situation};
 use crate::model::hold::HoldKind;
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
 
@@ -56,17 +59,21 @@ impl ProblemState {
 
 /// Something that is wrong now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "http", derive(utoipa::ToSchema), schema(as = DeliveryProblem))]
 #[non_exhaustive]
 pub struct Problem {
     /// The channel.
     pub channel: String,
     /// The reason why the deliveries do not arrive.
     pub state: ProblemState,
-    /// The owner of the deliveries; `None` if there are many, or if the whole channel is held.
+    /// The owner of the deliveries, unless there are many or the whole channel is held.
+    #[cfg_attr(feature = "http", schema(required))]
     pub owner: Option<String>,
     /// The receiver's name, if Postrider knows one.
+    #[cfg_attr(feature = "http", schema(required))]
     pub receiver: Option<String>,
     /// The error of the last attempt, as a status code or a kind of error.
+    #[cfg_attr(feature = "http", schema(required))]
     pub error: Option<String>,
     /// The cause in words.
     pub cause: String,
@@ -77,18 +84,18 @@ pub struct Problem {
     /// When it began.
     pub since: DateTime<Utc>,
     /// When the next attempt is made.
+    #[cfg_attr(feature = "http", schema(required))]
     pub next_attempt: Option<DateTime<Utc>>,
+    /// The reason in words, the party that has the problem, and the next step.
     #[serde(rename = "reason")]
     pub(crate) diagnosis: Diagnosis,
+    /// The number of owners.
     #[serde(skip)]
-    pub(crate) situation: Situation,
-    /// The number of owners. `None` if they were too many to count.
-    #[serde(skip)]
-    pub(crate) owners: Option<usize>,
+    pub(crate) owners: usize,
     /// The last time that a delivery failed, or that one began to fail.
     #[serde(skip)]
     pub(crate) latest: DateTime<Utc>,
-    /// The deliveries failed before the time that the caller counts as recent.
+    /// The deliveries failed over a day ago.
     #[serde(skip)]
     pub(crate) is_old: bool,
     /// The count has stopped early.
@@ -106,11 +113,11 @@ impl Problem {
     pub(super) fn new(
         channel: &str,
         owner: Option<String>,
-        situation: Situation,
+        situation: &Situation,
         deliveries: i64,
         since: DateTime<Utc>,
     ) -> Self {
-        let (state, error) = match &situation {
+        let (state, error) = match situation {
             Situation::Failed(fault) => (ProblemState::Failed, Some(fault)),
             Situation::Retrying(fault) if fault.is_pause() => (ProblemState::Paused, Some(fault)),
             Situation::Retrying(fault) => (ProblemState::Retrying, Some(fault)),
@@ -125,7 +132,7 @@ impl Problem {
         Self {
             channel: channel.to_owned(),
             state,
-            owners: owner.as_ref().map(|_| 1),
+            owners: usize::from(owner.is_some()),
             owner,
             receiver: None,
             error: error.map(|fault| fault.error.clone()),
@@ -135,32 +142,60 @@ impl Problem {
             since,
             next_attempt: None,
             diagnosis,
-            situation,
             latest: since,
             is_old: false,
             is_cut: false,
         }
     }
 
-    /// Adds up `parts`. The sum has the state and the words of the first.
-    pub(crate) fn sum(parts: &[Self]) -> Option<Self> {
-        let first = parts.first()?;
-        let mut owners: Vec<&str> = parts.iter().filter_map(|part| part.owner.as_deref()).collect();
-        owners.sort_unstable();
-        owners.dedup();
-        let unnamed: Option<usize> = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
-        let has_one_owner = owners.len() == 1 && unnamed == Some(0);
-        let severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
+    /// `None` if the deliveries are in no trouble, or if a hold or the head of their key counts them.
+    pub(super) fn of(Finding { facts, restraint, situation, diagnosis }: Finding) -> Option<Self> {
+        let counts = facts.counts;
+        let (since, blocked, next_attempt) = match &situation {
+            Situation::Failed(_) => {
+                (counts.since, if restraint.held_since.is_some() { 0 } else { counts.blocked }, None)
+            }
+            Situation::Retrying(fault) => (counts.since, counts.blocked, (!fault.is_pause()).then_some(counts.due_at)),
+            Situation::Late(_) => (if facts.is_due { counts.due_at } else { counts.since }, 0, None),
+            _ => return None,
+        };
         Some(Self {
-            owner: first.owner.clone().filter(|_| has_one_owner),
-            owners: unnamed.map(|unnamed| unnamed + owners.len()),
+            blocked: blocked.try_into().unwrap_or(0),
+            next_attempt,
+            diagnosis,
+            latest: counts.latest,
+            is_old: facts.is_old,
+            is_cut: counts.is_cut,
+            ..Self::new(&facts.channel, Some(facts.owner), &situation, counts.deliveries, since)
+        })
+    }
+
+    pub(crate) fn is_hold(&self) -> bool {
+        matches!(self.state, ProblemState::Held | ProblemState::HeldByCustomer | ProblemState::HeldAutomatically)
+    }
+
+    /// An old failure still matters while deliveries wait behind it, or while nothing has got out since.
+    pub(crate) fn is_past(&self) -> bool {
+        self.is_old && self.blocked == 0 && self.diagnosis.severity != Severity::Critical
+    }
+
+    /// Adds up `parts`. The sum has the state and the words of the most urgent one.
+    pub(crate) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
+        let parts = Vec::from_iter(parts);
+        let first = *parts
+            .iter()
+            .min_by_key(|part| (part.diagnosis.severity, part.error.is_none(), Reverse(part.deliveries)))?;
+        let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
+        let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
+        Some(Self {
+            owner: first.owner.clone().filter(|_| parts.iter().all(|part| part.owner == first.owner)),
+            owners: named.len() + unnamed,
             deliveries: parts.iter().map(|part| part.deliveries).sum::<u64>().min(COUNTED.unsigned_abs() + 1),
             blocked: parts.iter().map(|part| part.blocked).sum(),
             since: parts.iter().map(|part| part.since).min()?,
             latest: parts.iter().map(|part| part.latest).max()?,
             next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
             is_cut: parts.iter().any(|part| part.is_cut),
-            diagnosis: Diagnosis { severity, ..first.diagnosis.clone() },
             ..first.clone()
         })
     }

@@ -217,11 +217,15 @@ async fn a_mail_that_succeeds_without_a_send_says_so_and_why_to_every_reader() {
 
     let results = format!("select concat_ws(' ', status, last_error) from postrider.results('{{{sent},{unsent}}}')");
     assert_eq!(page.sql(&results).await, ["succeeded", "succeeded not_a_recipient"]);
-    shows(&page.get(&format!("/deliveries/{sent}")).await, &["Delivered"], &["not sent"]);
-    shows(&page.get(&format!("/deliveries/{unsent}")).await, &["Not sent: ", why], &["Delivered", ">succeeded<"]);
+    shows(&page.get(&format!("/deliveries/{sent}")).await, &["has accepted it"], &["not sent"]);
+    shows(
+        &page.get(&format!("/deliveries/{unsent}")).await,
+        &["is not sent", &why[1..]],
+        &["has accepted it", ">succeeded<"],
+    );
     shows(&page.get("/deliveries?error=not_a_recipient").await, &[unsent, ">not sent<"], &[sent]);
     for command in ["explain", "show"] {
-        shows(&page.run(&["deliveries", command, unsent]).await.ok(), &[why], &["Delivered"]);
+        shows(&page.run(&["deliveries", command, unsent]).await.ok(), &[&why[1..]], &["has accepted it"]);
     }
     shows(&page.run(&["deliveries", "list", "--error", "not_a_recipient"]).await.ok(), &[unsent, "not sent"], &[sent]);
     for (id, is_unsent) in [(sent, false), (unsent, true)] {

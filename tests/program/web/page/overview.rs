@@ -4,6 +4,12 @@ use super::{Page, between, shows};
 
 async fn with_endpoints(count: u32) -> Page {
     let page = Page::start().await;
+    // Another customer gets its webhooks, so the channel is not down.
+    page.sql(
+        "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status)
+         values (gen_random_uuid(), gen_random_uuid(), 'webhook', 'healthy', 'd', '{}', 'succeeded')",
+    )
+    .await;
     let url = page.receiving.uri();
     page.sql(&format!(
         "insert into postrider.webhook_endpoints (id, owner, url, event_types, is_ordered)
@@ -125,7 +131,11 @@ async fn a_refused_login_is_critical_and_stands_above_a_customer_until_mail_gets
     assert_eq!(tables(&overview), [["7 people: 7 failed"]]);
     shows(
         &overview,
-        &["headline notice\">Resets and logouts are getting out.", "Nothing is wrong now", "bounced"],
+        &[
+            "headline notice\">No e-mail has got out in the last hour; 7 bounced or still waiting.",
+            "Nothing is wrong now",
+            "bounced",
+        ],
         &["retry-all"],
     );
 
@@ -135,13 +145,14 @@ async fn a_refused_login_is_critical_and_stands_above_a_customer_until_mail_gets
     let overview = page.get("").await;
     assert_eq!(tables(&overview), [["The mail relay: 32 waiting"], ["shop-1: 300 waiting"], ["7 people: 7 failed"]]);
     let words = [
-        "critical\">Resets and other e-mails are not getting out. Logouts are",
+        "critical\">Resets and other e-mails are not getting out. No logout was due",
         "The mail relay refuses the login (535).",
     ];
     shows(&overview, &words, &["receivers<"]);
 
     page.sql("select postrider.send_mail(array['ada@rcpt.example'], 'Reset', 'Text')").await;
-    let is_better = async || page.get("").await.contains("warning\">Some resets or other e-mails are not getting out.");
+    let is_better =
+        async || page.get("").await.contains("warning\">Some resets and other e-mails are not getting out.");
     support::eventually(support::program::PATIENCE, "a mail gets out", is_better).await;
 }
 
@@ -155,5 +166,5 @@ async fn recent_failures_are_counted_beside_more_old_ones_than_are_read() {
            from generate_series(1, 10013) n",
     )
     .await;
-    assert_eq!(tables(&page.get("").await), [["shop: 3 failed"], ["shop: 10,000+ failed"]]);
+    assert_eq!(tables(&page.get("").await), [["shop: 3 failed"], ["shop: 9,998+ failed"]]);
 }

@@ -70,7 +70,7 @@ fn timeline(attempts: &[Attempt]) -> String {
 }
 
 fn text(listed: Listed, now: DateTime<Utc>) -> String {
-    let when = messages::when(&listed.row, now);
+    let when = listed.when(now);
     let Listed { row, reason, event_type, address, handle, receiver, metadata } = listed;
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
@@ -80,7 +80,7 @@ fn text(listed: Listed, now: DateTime<Utc>) -> String {
         ("channel", Some(row.channel.clone())),
         ("event type", event_type),
         ("status", Some(format!("{}, {when}", row.status))),
-        ("reason", (row.status != "succeeded").then_some(reason.sentence)),
+        ("reason", row.not_sent().is_none().then_some(reason.sentence)),
         ("next", reason.next_step),
         ("not sent", row.not_sent().map(str::to_owned)),
         ("attempts", Some(row.attempts.to_string())),

@@ -13,7 +13,7 @@ use sqlx::PgConnection;
 
 use super::names::called;
 use super::remedy::command;
-use super::table::terminal_width;
+use super::table::{self, terminal_width};
 use super::{failed, hold};
 use crate::failure::Failure;
 use crate::json::to_json;
@@ -42,13 +42,12 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     let status = status(connection, None, None).await.map_err(failed("looking for problems"))?;
     let announcements = going_out(connection).await.map_err(failed("reading the announcements"))?;
     if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() {
-        if status.headline.severity != Severity::Notice {
-            tell(&status.headline.text);
-        }
-        if faults.is_empty() {
-            let yet = if status.headline.severity == Severity::Notice { "" } else { " yet" };
-            tell(format!("nothing is wrong{yet}: no delivery is retried, failed, held or late"));
-        }
+        tell(&status.headline.text);
+        let is_well = faults.is_empty() && status.headline.severity == Severity::Notice;
+        tell(format!(
+            "{}no delivery is retried, failed, held or late",
+            if is_well { "nothing is wrong: " } else { "" }
+        ));
         announcements.iter().for_each(|one| tell(announcement_lines(one).trim_end()));
         return Ok(String::new());
     }
@@ -141,13 +140,7 @@ async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Stat
 
 /// Indents `text` below a heading, after `label`. A pipe gets one line.
 fn wrapped(label: &str, text: &str) -> String {
-    let width = terminal_width().unwrap_or(usize::MAX);
-    let (indent, mut lines) = (2 + label.len(), Vec::<String>::new());
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if indent + line.chars().count() + word.chars().count() < width => line.extend([" ", word]),
-            _ => lines.push(word.to_owned()),
-        }
-    }
+    let indent = 2 + label.len();
+    let lines = table::wrapped(text.trim(), terminal_width().unwrap_or(usize::MAX).saturating_sub(indent));
     format!("  {label}{}\n", lines.join(&format!("\n{:indent$}", "")))
 }

@@ -1,0 +1,189 @@
+//! Decides what each delivery in trouble says about its channel. A wrong "down" wakes an operator, so one person's mailbox, one
+//! customer's endpoint and one refused mail say nothing about the others.
+
+use std::collections::HashSet;
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use super::flow::{Flow, MANY_PEOPLE, Outcomes, SEVERAL, Successes};
+use super::rule::Finding;
+use super::{Fault, Obstacle, Party, Severity, Situation, sentence};
+use crate::model::cause::Cause;
+use crate::model::names;
+
+/// A fault that has lasted for this long has survived some retries.
+const LASTING: TimeDelta = TimeDelta::minutes(2);
+
+/// Adds a channel's `findings` to its `outcomes`, and judges it. The findings on which the verdict rests get its severity.
+pub(crate) fn judge(outcomes: &mut Outcomes, findings: &mut [Finding], now: DateTime<Utc>) -> Flow {
+    for finding in &*findings {
+        finding.add_to(outcomes, now);
+    }
+    let witnesses = witnesses(findings, &outcomes.got_out);
+    outcomes.has_common_fault = are_several(&witnesses, |party| party == Party::Relay)
+        || witnesses.iter().any(|one| one.finding.is_of_the_session());
+    let is_stalled = are_several(&witnesses, |party| party != Party::Person) || mails(&witnesses) >= MANY_PEOPLE;
+    outcomes.stalled_since = witnesses.iter().map(|one| one.due_since).min().filter(|_| is_stalled);
+    let flow = outcomes.flow(now);
+
+    let errors: HashSet<_> = witnesses.iter().filter_map(|one| one.finding.diagnosis.error.clone()).collect();
+    let is_of_many = distinct(&witnesses, |finding| Some(&finding.facts.owner)) > 1;
+    for finding in findings.iter_mut().filter(|finding| finding.should_have_got_out()) {
+        let is_current = finding.current() > 0;
+        let is_common = if finding.is_bounce() { outcomes.bounces_most() } else { outcomes.misses_many() };
+        // A backlog is the cause only if there is no other.
+        let is_cause = finding.diagnosis.error.as_ref().map_or(errors.is_empty(), |error| errors.contains(error));
+        let is_outage = flow == Flow::Down && !outcomes.is_stopped && is_cause && !finding.is_bounce();
+        if is_outage && (is_current || finding.facts.counts.after_success > 0) {
+            finding.raise_to(Severity::Critical, is_of_many);
+        } else if is_current && is_common && finding.diagnosis.party == Party::Person {
+            finding.raise_to(Severity::Warning, false);
+        }
+    }
+    flow
+}
+
+/// Deliveries that should have got out after the channel's last success.
+#[derive(Clone, Copy)]
+struct Witness<'a> {
+    finding: &'a Finding,
+    deliveries: i64,
+    due_since: DateTime<Utc>,
+}
+
+fn witnesses<'a>(findings: &'a [Finding], got_out: &Successes) -> Vec<Witness<'a>> {
+    // These receivers failed while another one worked. Dead endpoints build up, and may get all the events of a night.
+    let has_failed_alone = |Finding { facts, restraint, .. }: &&Finding| {
+        let since = (facts.has_fault || (facts.status == "failed" && !facts.is_old))
+            .then_some(facts.counts.since)
+            .or(restraint.held_since);
+        let own_success = got_out.last_of_owner.get(&facts.owner).copied();
+        !got_out.last_of_owner.is_empty() && own_success < since && since < Some(got_out.last_at - LASTING)
+    };
+    let broken: HashSet<_> = findings.iter().filter(has_failed_alone).map(|one| &one.facts.owner).collect();
+    let witness = |finding: &'a Finding| {
+        let (facts, counts) = (&finding.facts, &finding.facts.counts);
+        // Bulk mail can wait, and a polled stream waits for its receiver.
+        let may_wait = matches!(facts.channel.as_str(), names::ANNOUNCEMENT | names::SSF_POLL);
+        let is_of_one_account = finding.is_bounce() || facts.fault.error == "uniqueness";
+        let is_of_relay = finding.party() == Party::Relay;
+        if may_wait || !facts.is_head || is_of_one_account || (broken.contains(&facts.owner) && !is_of_relay) {
+            return None;
+        }
+        let is_due_after_success = match finding.situation {
+            Situation::Late(Obstacle::Backlog) => true,
+            // The very receiver that took the last delivery has failed since.
+            Situation::Retrying(_) => {
+                counts.latest > got_out.last_at
+                    && (is_of_relay || got_out.last_of_owner.get(&facts.owner) == Some(&got_out.last_at))
+            }
+            _ => false,
+        };
+        // Successes are quick and timeouts are slow. So another receiver's failure counts only for a later event than the last success.
+        let (deliveries, due_since) = match is_due_after_success {
+            true => (counts.deliveries, counts.since.max(got_out.last_at)),
+            false => (counts.after_success, counts.first_after_success?),
+        };
+        Some(Witness { finding, deliveries, due_since })
+    };
+    findings.iter().filter(|finding| finding.should_have_got_out()).filter_map(witness).collect()
+}
+
+/// Whether the witnesses of some parties' faults are enough, and independent of each other.
+fn are_several(witnesses: &[Witness<'_>], counts: fn(Party) -> bool) -> bool {
+    let witnesses: Vec<_> = witnesses.iter().copied().filter(|one| counts(one.finding.party())).collect();
+    let Some(first) = witnesses.first() else { return false };
+    let are_independent = match Party::far_end(&first.finding.facts.channel) {
+        Party::Relay => mails(&witnesses) >= SEVERAL,
+        // The subject of a webhook is its customer.
+        Party::Customer => {
+            distinct(&witnesses, |finding| finding.facts.counts.subject.as_ref()) > 1
+                || witnesses.iter().any(|one| one.finding.facts.has_fault && one.finding.party() == Party::Service)
+        }
+        _ => true,
+    };
+    are_independent && witnesses.iter().map(|one| one.deliveries).sum::<i64>() >= SEVERAL
+}
+
+/// Several mails to one person count once, and so does one mail to several people.
+fn mails(witnesses: &[Witness<'_>]) -> i64 {
+    distinct(witnesses, |one| Some(&one.facts.owner)).min(distinct(witnesses, |one| Some(&one.facts.counts.event)))
+}
+
+fn distinct(witnesses: &[Witness<'_>], key: fn(&Finding) -> Option<&String>) -> i64 {
+    witnesses.iter().map(|one| key(one.finding)).collect::<HashSet<_>>().len() as i64
+}
+
+impl Finding {
+    fn party(&self) -> Party {
+        match self.situation {
+            Situation::Failed(_) => self.facts.root_fault().read(&self.facts.channel).party,
+            _ => self.diagnosis.party,
+        }
+    }
+
+    /// False for a wait that is ordinary or on purpose, and for a delivery that has expired in such a wait.
+    fn should_have_got_out(&self) -> bool {
+        (self.diagnosis.severity < Severity::Notice || self.diagnosis.party == Party::Person)
+            && !self.facts.root_fault().is_pause()
+    }
+
+    /// Whether the mailbox does not exist or is full. A mail that was put off until it expired is no bounce.
+    fn is_bounce(&self) -> bool {
+        self.party() == Party::Person && !self.facts.root_fault().error.starts_with('4')
+    }
+
+    /// The deliveries that still wait, or have failed lately.
+    fn current(&self) -> i64 {
+        match self.situation {
+            Situation::Failed(_) | Situation::Held { .. } => self.facts.counts.lately,
+            _ => self.facts.counts.deliveries,
+        }
+    }
+
+    fn add_to(&self, outcomes: &mut Outcomes, now: DateTime<Utc>) {
+        let (severity, counts) = (self.diagnosis.severity, &self.facts.counts);
+        if !self.should_have_got_out() {
+            outcomes.put_off += self.current();
+            return;
+        }
+        if self.is_bounce() {
+            outcomes.bounced += counts.lately;
+        } else if severity == Severity::Notice && self.facts.has_fault && now - counts.since < LASTING {
+            outcomes.put_off += counts.deliveries;
+        } else {
+            outcomes.missing += self.current();
+        }
+        outcomes.has_warning |=
+            severity == Severity::Warning && (self.current() > 0 || now - counts.latest < TimeDelta::hours(1));
+        outcomes.is_stopped |= severity == Severity::Critical;
+    }
+
+    /// Whether the relay failed before it knew the message.
+    fn is_of_the_session(&self) -> bool {
+        let Fault { error, cause, .. } = self.facts.root_fault();
+        self.facts.channel == names::EMAIL
+            && match cause.as_deref().and_then(Cause::stored) {
+                Some(cause) => !cause.may_be_of_one_message(),
+                None => ["dns", "connection", "tls", "530", "534", "535"].contains(&error.as_str()),
+            }
+    }
+
+    /// Many people or receivers do not fail at once by themselves, so the next step changes too.
+    fn raise_to(&mut self, severity: Severity, is_of_many: bool) {
+        let (party, step) = match self.diagnosis.party {
+            Party::Person => (
+                if is_of_many { Party::Relay } else { Party::Person },
+                Some("look into the log of the mail relay, because a large share of all mail gets this answer"),
+            ),
+            Party::Customer | Party::Receiver if is_of_many => (
+                Party::Service,
+                Some("check your own network, name servers and keys, because no receiver gets anything"),
+            ),
+            party => (party, None),
+        };
+        let diagnosis = &mut self.diagnosis;
+        (diagnosis.severity, diagnosis.party) = (severity, party);
+        diagnosis.next_step = step.map(sentence).or(diagnosis.next_step.take());
+    }
+}

@@ -1,0 +1,98 @@
+//! Judges a channel by what got out and what did not. The headline, `summary`, the API and the gauges all read this verdict.
+
+use std::collections::HashMap;
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+/// A channel is down if several deliveries have been due for this long, and nothing has got out.
+const STALLED_FOR: TimeDelta = TimeDelta::minutes(5);
+/// A success within this time shows that the channel is up, whatever else is known.
+const JUST_NOW: TimeDelta = TimeDelta::seconds(20);
+/// This many deliveries must have met a fault that may concern only one of them.
+pub(super) const SEVERAL: i64 = 3;
+/// A few mistyped addresses can be all the mail of a night.
+pub(super) const MANY_PEOPLE: i64 = 10;
+
+/// How well a channel gets its deliveries out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Flow {
+    Sending,
+    /// Nothing has got out lately, and nothing is missing.
+    Quiet,
+    /// Some deliveries do not get out, and an operator should look.
+    Troubled,
+    /// An operator holds the whole channel.
+    Held,
+    /// No replica sends in it, but that is on purpose or nothing is late yet.
+    Idle,
+    /// Nothing gets out.
+    Down,
+}
+
+/// The latest deliveries that got out of a channel.
+#[derive(Debug, Clone, Default, sqlx::FromRow)]
+pub(crate) struct Successes {
+    /// The start of the period that is counted: an hour ago, or later in a busy channel.
+    pub(crate) counted_since: DateTime<Utc>,
+    pub(crate) count: i64,
+    /// The time of the last one. If none is stored: a time since which there has been none.
+    pub(crate) last_at: DateTime<Utc>,
+    #[sqlx(json)]
+    pub(crate) last_of_owner: HashMap<String, DateTime<Utc>>,
+}
+
+/// The fate of a channel's latest deliveries.
+#[derive(Debug, Default)]
+pub(crate) struct Outcomes {
+    pub(crate) is_held: bool,
+    pub(crate) has_sender: bool,
+    /// The actors are down, or deliveries are late for lack of a replica.
+    pub(crate) is_stopped: bool,
+    pub(crate) got_out: Successes,
+    /// Deliveries that have failed, have expired or are stuck, whoever is to blame. Bounces are counted apart.
+    pub(crate) missing: i64,
+    pub(crate) bounced: i64,
+    /// Deliveries that wait on purpose, or were put off only a moment ago.
+    pub(crate) put_off: i64,
+    /// A delivery is missing for a reason that needs an operator.
+    pub(crate) has_warning: bool,
+    /// Since the last success, a delivery has met a fault that is known to concern all of them.
+    pub(crate) has_common_fault: bool,
+    /// Several deliveries have been due since this time, and nothing has got out.
+    pub(crate) stalled_since: Option<DateTime<Utc>>,
+}
+
+impl Outcomes {
+    pub(crate) fn flow(&self, now: DateTime<Utc>) -> Flow {
+        let is_cut_off = self.has_common_fault && now - self.got_out.last_at > JUST_NOW;
+        let is_stalled = self.stalled_since.is_some_and(|since| now - since > STALLED_FOR);
+        if self.is_held {
+            Flow::Held
+        } else if self.is_stopped {
+            Flow::Down
+        } else if !self.has_sender {
+            Flow::Idle
+        } else if is_cut_off || is_stalled {
+            Flow::Down
+        } else if self.has_warning || self.missing > self.got_out.count || self.misses_many() || self.bounces_most() {
+            Flow::Troubled
+        } else if self.got_out.count > 0 {
+            Flow::Sending
+        } else {
+            Flow::Quiet
+        }
+    }
+
+    pub(crate) fn misses_many(&self) -> bool {
+        self.missing >= SEVERAL && self.missing * 10 > self.got_out.count + self.missing
+    }
+
+    pub(crate) fn bounces_most(&self) -> bool {
+        self.bounced >= MANY_PEOPLE.max(self.got_out.count)
+    }
+
+    /// The deliveries that should have got out.
+    pub(crate) fn due(&self) -> i64 {
+        self.got_out.count + self.missing + self.bounced + self.put_off
+    }
+}

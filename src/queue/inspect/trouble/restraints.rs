@@ -1,0 +1,55 @@
+//! Reads the holds, lanes and rates of some owners.
+
+use std::collections::{HashMap, HashSet};
+
+use sqlx::PgConnection;
+
+use crate::model::diagnosis::Restraint;
+use crate::queue::sql::{cause, last_attempt, was_asked_to_wait};
+
+/// The restraint of each of `owners` that has one, by channel and owner. The planner sees their number, so it joins thousands of
+/// people without a lookup for each.
+pub(super) async fn restraints(
+    connection: &mut PgConnection,
+    owners: HashSet<(&String, &String)>,
+) -> Result<HashMap<(String, String), Restraint>, sqlx::Error> {
+    if owners.is_empty() {
+        return Ok(HashMap::new());
+    }
+    let (channels, owners): (Vec<_>, Vec<_>) = owners.into_iter().unzip();
+    let found = sqlx::query_as::<_, Restraint>(concat!(
+        "with recursive errors (channel, status, error) as (
+             select '', '', ''
+              union all
+             select n.* from errors e
+              cross join lateral (
+                    select d.channel, d.status, d.last_error from postrider.deliveries d
+                     where d.last_error is not null and d.status in ('pending', 'failed')
+                       and (d.channel, d.status, d.last_error) > (e.channel, e.status, e.error)
+                     order by d.channel, d.status, d.last_error
+                     limit 1) n)
+         select o.channel, o.owner, coalesce(c.held_since, h.held_since) as held_since, coalesce(c.held_by, h.held_by) as held_by,
+                case when c.held_since is null then h.kind end as hold_kind, h.is_probed is true as is_probed, l.turn_at,
+                ", was_asked_to_wait!(), " is true as was_asked_to_wait, (postrider.lane_state(l) = 'paused') is true as is_paused,
+                r.owner is not null as has_rate, coalesce(last.error, '') as error, last.cause, c.errors ->> last.error as meaning
+           from rows from (pg_catalog.unnest($1), pg_catalog.unnest($2)) as o (channel, owner)
+           left join postrider.channels c on c.name = o.channel
+           left join postrider.delivery_holds h on h.channel = o.channel and h.owner = o.owner
+           left join postrider.delivery_lanes l on l.channel = o.channel and l.owner = o.owner
+           left join postrider.owner_rates r on r.channel = o.channel and r.owner = o.owner
+           -- The owner's latest fault, among a few deliveries with each error.
+           left join lateral (
+                select e.error, ", cause!(), " as cause from errors e
+                 cross join lateral (
+                       select d.history from postrider.deliveries d
+                        where d.last_error is not null and d.status in ('pending', 'failed')
+                          and d.channel = e.channel and d.status = e.status and d.last_error = e.error and d.owner = o.owner
+                        limit 20) d
+                 where (h.kind = 'automatic' or postrider.lane_state(l) = 'paused') and e.channel = o.channel and e.error <> 'expired'
+                 order by ", last_attempt!("2"), " desc nulls last, e.error
+                 limit 1) last on true
+          where c.held_since is not null or coalesce(h.owner, l.owner, r.owner) is not null"
+    ));
+    let found = found.bind(channels).bind(owners).persistent(false).fetch_all(connection).await?;
+    Ok(found.into_iter().map(|one| ((one.channel.clone(), one.owner.clone()), one)).collect())
+}

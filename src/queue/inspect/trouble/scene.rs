@@ -1,0 +1,108 @@
+//! Reads what the reasons of all deliveries depend on: the time, the channels, their replicas and their latest successes.
+
+use std::collections::HashMap;
+
+use chrono::{DateTime, Utc};
+use sqlx::PgConnection;
+
+use super::restraints::restraints;
+use crate::model::diagnosis::{CANNOT_SEND, Facts, Finding, Obstacle, Successes};
+use crate::queue::inspect::channels::channels_with_rows;
+use crate::queue::replicas::report::{ChannelActors, ReplicaReport, replica_reports};
+use crate::queue::replicas::{Replicas, replicas};
+
+/// The most successes of a channel that are read.
+const SUCCESSES: i64 = 1_000;
+
+#[derive(Debug)]
+pub(crate) struct Scene {
+    pub(crate) now: DateTime<Utc>,
+    /// Failures before this time are old. It is a whole minute, so that links do not change with each update of a page.
+    pub(crate) recent: DateTime<Utc>,
+    is_standby: bool,
+    /// The channels that have deliveries or a sender.
+    pub(super) channels: Vec<String>,
+    pub(super) replicas: Replicas,
+    pub(crate) reports: Vec<ReplicaReport>,
+    /// Empty until [`Scene::read_successes`].
+    pub(super) successes: HashMap<String, Successes>,
+}
+
+impl Scene {
+    pub(super) async fn read(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
+        let (now, recent, is_standby) = sqlx::query_as(
+            "select t.now, pg_catalog.date_trunc('minute', t.now - interval '24 hours'), pg_catalog.pg_is_in_recovery()
+               from pg_catalog.statement_timestamp() as t (now)",
+        )
+        .fetch_one(&mut *connection)
+        .await?;
+        let (replicas, reports) = (replicas(connection).await?, replica_reports(connection).await?);
+        let mut channels = channels_with_rows(connection).await?;
+        let registered = reports.iter().flat_map(|replica| replica.channels.keys());
+        channels.extend(registered.filter(|name| ChannelActors::of(&reports, name) != ChannelActors::Absent).cloned());
+        channels.sort_unstable();
+        channels.dedup();
+        Ok(Self { now, recent, is_standby, channels, replicas, reports, successes: HashMap::new() })
+    }
+
+    /// A success with an error was not sent. Cleanup keeps failures for longer than successes, so a channel without a stored success
+    /// is judged only by its last day.
+    pub(super) async fn read_successes(&mut self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+        let successes = sqlx::query_as(
+            "select s.* from pg_catalog.unnest($1) with ordinality as c (name, place)
+              cross join lateral (
+                    select greatest(case when pg_catalog.count(*) = $2 then pg_catalog.min(d.at) end, $3 - interval '1 hour') as counted_since,
+                           pg_catalog.count(*) filter (where d.was_sent and d.at > $3 - interval '1 hour') as count,
+                           coalesce(pg_catalog.max(d.at) filter (where d.was_sent), greatest(pg_catalog.min(d.at), $4)) as last_at,
+                           coalesce(pg_catalog.jsonb_object_agg(d.owner, d.at order by d.at) filter (where d.was_sent), '{}') as last_of_owner
+                      from (select d.status_since as at, d.owner, d.last_error is null as was_sent
+                              from postrider.deliveries d
+                             where d.channel = c.name and d.status = 'succeeded'
+                               -- Further back lie the rows that cleanup has deleted, which stay while an older snapshot is open.
+                               and d.status_since > (select pg_catalog.max(l.status_since) - interval '1 day' from postrider.deliveries l
+                                                      where l.channel = c.name and l.status = 'succeeded')
+                             order by d.status_since desc
+                             limit (select $2)) d) s
+              order by c.place",
+        );
+        let successes = successes.bind(&self.channels).bind(SUCCESSES).bind(self.now).bind(self.recent);
+        let successes = successes.persistent(false).fetch_all(connection).await?;
+        self.successes = self.channels.iter().cloned().zip(successes).collect();
+        Ok(())
+    }
+
+    /// Says why no replica sends in `channel`. `None` if one does.
+    pub(crate) fn why_unserved(&self, channel: &str) -> Option<String> {
+        let why = self.replicas.why_unserved(channel)?;
+        // A replica cannot report this fault itself, because its heartbeat is a write.
+        Some(match self.is_standby && !self.has_replicas() {
+            true => format!("this database is a read-only standby, so replicas {CANNOT_SEND} from it"),
+            false => why,
+        })
+    }
+
+    pub(crate) fn has_replicas(&self) -> bool {
+        self.replicas.iter().next().is_some()
+    }
+
+    /// Gives each of `facts` its reason.
+    pub(super) async fn findings(
+        &self,
+        connection: &mut PgConnection,
+        facts: Vec<Facts>,
+    ) -> Result<Vec<Finding>, sqlx::Error> {
+        let restraints = restraints(connection, facts.iter().map(|one| (&one.channel, &one.owner)).collect()).await?;
+        let stoppage = |channel: &String| {
+            let are_down = ChannelActors::of(&self.reports, channel) == ChannelActors::Stopped;
+            let obstacle = self.why_unserved(channel).map(Obstacle::Unserved).or(are_down.then_some(Obstacle::Actors));
+            Some((channel.clone(), obstacle?))
+        };
+        let stoppages: HashMap<_, _> = self.channels.iter().filter_map(stoppage).collect();
+        let finding = |facts: Facts| {
+            let restraint = restraints.get(&(facts.channel.clone(), facts.owner.clone())).cloned().unwrap_or_default();
+            let stoppage = stoppages.get(&facts.channel).cloned();
+            Finding::new(facts, restraint, stoppage)
+        };
+        Ok(facts.into_iter().map(finding).collect())
+    }
+}
