@@ -61,8 +61,30 @@ groups:
           severity: critical
         annotations:
           summary: "{{ with $labels.database }}{{ . }}: {{ end }}Nothing gets out in channel {{ $labels.channel }}."
-          description: Deliveries wait for a fault that concerns all of them. `postrider deliveries summary` names it and the next step.
+          description: Deliveries are due, and none arrives. `postrider deliveries summary` names the fault and the next step.
           runbook_url: docs/runbooks/channel-down.md
+
+      # The other channels have alerts for single receivers.
+      - alert: PostriderMailMissing
+        expr: max by (database, channel) (postrider_channel_degraded{channel="email"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ with $labels.database }}{{ . }}: {{ end }}A large share of e-mail does not get out."
+          description: Password resets may be among it. `postrider deliveries summary` has the relay's answer.
+          runbook_url: docs/runbooks/channel-down.md
+
+      # A hold is on purpose, so it gets time for a repair. It is critical only if it stops resets or logouts.
+      - alert: PostriderChannelHeld
+        expr: max by (database, channel) (postrider_channel_held) > 0
+        for: 20m
+        labels:
+          severity: '{{ if match "^(email|backchannel_logout)$" $labels.channel }}critical{{ else }}warning{{ end }}'
+        annotations:
+          summary: "{{ with $labels.database }}{{ . }}: {{ end }}The whole channel {{ $labels.channel }} is still held."
+          description: Nothing has got out for 20 minutes. Release the channel if the hold was forgotten.
+          runbook_url: docs/runbooks/held.md
 
       # Replicas differ for a few minutes while a setting is changed on purpose.
       - alert: PostriderReplicasDisagree

@@ -131,7 +131,7 @@ tests:
           - exp_labels: { severity: critical, channel: email }
             exp_annotations:
               summary: Nothing gets out in channel email.
-              description: Deliveries wait for a fault that concerns all of them. `postrider deliveries summary` names it and the next step.
+              description: Deliveries are due, and none arrives. `postrider deliveries summary` names the fault and the next step.
               runbook_url: docs/runbooks/channel-down.md
 
   - name: a sender keeps restarting

@@ -268,14 +268,36 @@ tests:
       - { series: 'postrider_audit_findings{database="us", instance="c", kind="out_of_order"}', values: 3x20 }
       - { series: 'postrider_channel_down{database="eu", instance="a", channel="email"}', values: 0x20 }
       - { series: 'postrider_channel_down{database="us", instance="c", channel="email"}', values: 1x20 }
+      - { series: 'postrider_channel_held{database="eu", instance="a", channel="email"}', values: 0x20 }
+      - { series: 'postrider_channel_held{database="us", instance="c", channel="email"}', values: 1x20 }
+      - { series: 'postrider_channel_degraded{database="eu", instance="a", channel="email"}', values: 0x20 }
+      - { series: 'postrider_channel_degraded{database="us", instance="c", channel="email"}', values: 1x20 }
     alert_rule_test:
+      - { eval_time: 9m, alertname: PostriderMailMissing }
+      - eval_time: 10m
+        alertname: PostriderMailMissing
+        exp_alerts:
+          - exp_labels: { severity: warning, database: us, channel: email }
+            exp_annotations:
+              summary: "us: A large share of e-mail does not get out."
+              description: Password resets may be among it. `postrider deliveries summary` has the relay's answer.
+              runbook_url: docs/runbooks/channel-down.md
+      - { eval_time: 19m, alertname: PostriderChannelHeld }
+      - eval_time: 20m
+        alertname: PostriderChannelHeld
+        exp_alerts:
+          - exp_labels: { severity: critical, database: us, channel: email }
+            exp_annotations:
+              summary: "us: The whole channel email is still held."
+              description: Nothing has got out for 20 minutes. Release the channel if the hold was forgotten.
+              runbook_url: docs/runbooks/held.md
       - eval_time: 20m
         alertname: PostriderChannelDown
         exp_alerts:
           - exp_labels: { severity: critical, database: us, channel: email }
             exp_annotations:
               summary: "us: Nothing gets out in channel email."
-              description: Deliveries wait for a fault that concerns all of them. `postrider deliveries summary` names it and the next step.
+              description: Deliveries are due, and none arrives. `postrider deliveries summary` names the fault and the next step.
               runbook_url: docs/runbooks/channel-down.md
       - eval_time: 20m
         alertname: PostriderOldestPending
