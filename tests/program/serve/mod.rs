@@ -14,3 +14,4 @@ mod reload;
 mod replicas;
 pub mod running;
 mod tls_faults;
+mod verdicts;

@@ -11,7 +11,7 @@ use crate::world::{Receiving, sign_out, status};
 use support::eventually;
 use support::program::{PATIENCE, Scratch, Serve, run};
 
-fn file(path: &str) -> PathBuf {
+pub fn file(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
@@ -19,7 +19,7 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(file(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-fn promtool(arguments: &[&str]) {
+pub fn promtool(arguments: &[&str]) {
     let mut promtool = support::peer::command("promtool");
     let output = promtool.args(arguments).current_dir(file("ops/prometheus")).output();
     let output = output.expect("promtool is missing: run scripts/install-test-peers.sh");
