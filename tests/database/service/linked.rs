@@ -26,7 +26,9 @@ impl Actor for Root {
     }
 
     async fn handle(&self, _: ActorRef<Self::Msg>, reply: Self::Msg, state: &mut Self::State) -> Done {
-        Ok(reply.send(state.0.clone())?)
+        // The caller may have timed out. An error here would end this actor, and Postrider with it.
+        let _ = reply.send(state.0.clone());
+        Ok(())
     }
 
     async fn handle_supervisor_evt(&self, _: ActorRef<Self::Msg>, event: Event, state: &mut Self::State) -> Done {
