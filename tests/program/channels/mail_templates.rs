@@ -94,8 +94,8 @@ async fn the_example_of_the_manual_has_the_output_that_it_shows() {
         blocks.iter().filter_map(|(line, code)| Some((line.strip_suffix("`:")?.split_once(folder)?.1, *code))).collect()
     };
     write(&scratch, &named("`templates/"));
-    assert!(guide.contains("`templates/en/.keep`"));
-    write(&scratch, &[("en/.keep", "")]);
+    assert!(guide.contains("`templates/en/.gitkeep`"));
+    write(&scratch, &[("en/.gitkeep", "")]);
     let preview = blocks.iter().find_map(|(_, code)| code.strip_prefix("postrider ")).unwrap();
     let mut preview = command(&preview.split_whitespace().collect::<Vec<_>>());
     preview.current_dir(scratch.path(""));
