@@ -24,6 +24,7 @@ pub async fn serve(
     let primary = Primary::find(database_url.parse()?, settings.database_timeout).await?;
     let pool = primary.pool(PgPoolOptions::new());
     let post = Postrider::builder(settings).following(&primary).start().await?;
+    // Health has no login. If this port is public, serve health on POSTRIDER_LISTEN instead, as reset_mail.rs does.
     let app = routes().merge(post.health_routes()).with_state((pool, post.clone()));
     let drained = async move {
         stop.await;

@@ -75,9 +75,9 @@ def new_database(name):
     return cluster.replace("/postgres?", f"/{name}?")
 
 
-def example(language):
-    """The README's first block of code in this language."""
-    return re.search(rf"^```{language}\S*\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)[1]
+def example(language, page="docs/embedding.md"):
+    """The page's first block of code in this language."""
+    return re.search(rf"^```{language}\S*\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S)[1]
 
 
 def try_program(way, folder, receiver, install):
@@ -106,11 +106,16 @@ def try_library(way, folder, receiver, source, patch=""):
     host = folder / "host"
     manifest = (host / "Cargo.toml").read_text().replace("[dependencies]\n", "")
     (host / "Cargo.toml").write_text(manifest + example("toml").replace('git = "…"', source) + patch)
-    (host / "src" / "main.rs").write_text(example("rust") + (ROOT / "tests" / "install" / "host.rs").read_text())
+    excerpt = example("rust", "README.md")
+    (host / "src" / "main.rs").write_text(excerpt + (ROOT / "tests" / "install" / "host.rs").read_text())
+    # The guide's whole program must build with the dependencies that the guide lists.
+    (host / "src" / "bin").mkdir()
+    (host / "src" / "bin" / "shop.rs").write_text(example("rust"))
     shutil.copy(folder / "signing.pem", host)
     run("cargo", "build", "--quiet", cwd=host)
     variables = os.environ | {"DATABASE_URL": new_database(f"host_{way}"), "LOGOUT_URI": receiver.uri}
     variables |= {"POSTRIDER_ISSUER": ISSUER, "POSTRIDER_SIGNING_KEYS": "signing.pem"}
+    variables |= {"POSTRIDER_SEAL_KEY": os.urandom(32).hex()}
     with subprocess.Popen([TARGET / "debug" / "host"], cwd=host, env=variables, stdin=subprocess.PIPE) as process:
         receiver.expect_logout(f"the README's example from {way}")
     assert process.returncode == 0

@@ -6,7 +6,7 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use crate::surroundings::job::{Letter, Letters, PATIENCE, Written, greetings, status};
 use support::eventually;
 
-/// Records an event with the retry that docs/embedding.md describes.
+/// Records an event with the retry that docs/sql.md describes.
 async fn record(
     host: &mut PgConnection,
     begin: &str,

@@ -1,7 +1,6 @@
-//! The code of docs/embedding.md that is not in the example. It compiles here, and `database/service` runs the same calls.
+//! The code of docs/rust-host.md. It compiles here, and `database/service` runs the same calls.
 #![allow(dead_code)]
 
-use axum::Router;
 use postrider::identity::directory::{Directory, SessionClient};
 use postrider::identity::{AccountId, RevokedBy, SessionId, SessionRevoked};
 use postrider::keys::signing::SigningAlgorithm;
@@ -10,12 +9,6 @@ use sqlx::{PgConnection, PgPool};
 use tokio::signal::unix::{SignalKind, signal};
 
 type Anything<T> = Result<T, Box<dyn std::error::Error>>;
-
-async fn from_variables(app: Router) -> Anything<Router> {
-    let post = Postrider::from_env()?.start().await?;
-    let app = app.merge(post.receiver_routes()).nest("/post", post.health_routes().merge(post.admin_routes()));
-    Ok(app)
-}
 
 async fn from_code(pool: PgPool) -> Anything<Postrider> {
     let mut settings = Settings::default(); // or Settings::from_env()?, to change only some
@@ -26,10 +19,7 @@ async fn from_code(pool: PgPool) -> Anything<Postrider> {
     Ok(post)
 }
 
-async fn listening_and_reloading(your_settings: fn() -> Anything<Settings>) -> Anything<()> {
-    let mut settings = Settings::from_env()?;
-    settings.listen = Some("127.0.0.1:8642".parse()?); // or POSTRIDER_LISTEN
-    let post = Postrider::builder(settings).install_metrics().start().await?;
+async fn reloading(post: Postrider, your_settings: fn() -> Anything<Settings>) -> Anything<()> {
     let mut hangups = signal(SignalKind::hangup())?;
     while hangups.recv().await.is_some() {
         let reloaded = match your_settings() {

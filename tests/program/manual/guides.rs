@@ -15,7 +15,7 @@ use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use postrider::queue::Operator;
 use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::webhooks::{self, NewEndpoint, WebhookKey};
-use postrider::{Channels, Event, Postrider, RecordError, Recorder, Subsystem, WebhookEvent};
+use postrider::{Channels, Postrider, Recorder, Subsystem};
 use serde_json::json;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{PgConnection, PgPool};
@@ -128,41 +128,6 @@ async fn through_a_transaction_pool(options: PgConnectOptions) -> Anything<()> {
     Ok(())
 }
 
-#[allow(dead_code)]
-async fn in_a_stricter_transaction(pool: PgPool, recorder: Recorder, event: impl Event) -> Result<(), RecordError> {
-    loop {
-        let mut transaction = pool.begin_with("begin isolation level serializable").await?;
-        let done = async {
-            // your own changes
-            let recorded = recorder.record(&mut transaction, &event).await?;
-            transaction.commit().await?;
-            Ok(recorded)
-        };
-        match done.await {
-            Err(RecordError::Database(error))
-                if error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "40001") =>
-            {
-                continue;
-            }
-            done => break done?.committed(),
-        }
-    }
-    Ok(())
-}
-
-#[allow(dead_code)] // sends to the world
-async fn a_host_that_sends_webhooks(pool: PgPool) -> Anything<()> {
-    let post = Postrider::from_env()?.start().await?; // with POSTRIDER_WEBHOOK_KEY
-
-    let mut transaction = pool.begin().await?;
-    // your own changes
-    post.send(&mut transaction, WebhookEvent::new("acme", "invoice.paid", &json!({ "invoice": 7 }))).await?;
-    transaction.commit().await?;
-
-    post.shut_down().await; // at the end
-    Ok(())
-}
-
 #[tokio::test]
 async fn the_host_of_the_guide_about_webhooks_records_what_its_endpoint_wants() -> Anything<()> {
     let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
@@ -240,7 +205,7 @@ fn the_code_of_each_page_is_compiled() {
     let read = |path: &str| std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     // The code of pages with `rust,no_run` is compiled as documentation tests.
     let tests = ["guides", "embedding", "chaos"].map(|name| read(&format!("tests/program/manual/{name}.rs")));
-    let examples = ["audit_witness", "first_mail", "axum_service/host", "axum_service/main"];
+    let examples = ["audit_witness", "first_mail", "reset_mail"];
     let tests = tests.concat() + &read("tests/database/service/linked.rs") + &read("tests/database/service/testing.rs");
     let sources = bare(&(tests + &examples.map(|name| read(&format!("examples/{name}.rs"))).concat()));
     let mut snippets = 0;

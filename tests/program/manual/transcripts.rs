@@ -8,6 +8,7 @@
 //! * A comment, such as `<!-- the receiver answers 503 -->`, changes the receiver or the [`Scene`]. One that begins with `$`
 //!   runs a command that the guide's reader ran long ago.
 
+mod reset_mail;
 mod scene;
 mod shown;
 

@@ -1,0 +1,95 @@
+//! Runs the first example of docs/embedding.md with the variables that the page prints.
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::process::Command;
+
+use super::{Outside, built};
+use support::eventually;
+use support::program::{PATIENCE, Scratch, Serve, run_command, secret};
+
+const GUIDE: &str = include_str!("../../../../docs/embedding.md");
+const EXAMPLE: &str = include_str!("../../../../examples/reset_mail.rs");
+
+fn first_block<'a>(page: &'a str, language: &str) -> &'a str {
+    page.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0
+}
+
+/// The guide's variables, apart from its database and its ports.
+fn exports() -> String {
+    let lines = first_block(GUIDE, "sh").split_inclusive('\n');
+    let exports = lines.filter(|line| line.starts_with("export ") && !line.contains("DATABASE_URL"));
+    String::from_iter(exports).replace(":8642", ":0").replace(":3000", ":0")
+}
+
+async fn ask_for_a_reset(service: &Serve, address: &str) {
+    let mut stream = TcpStream::connect(service.address()).await.unwrap();
+    let request = format!("POST /reset HTTP/1.0\r\nContent-Length: {}\r\n\r\n{address}", address.len());
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    tokio::time::timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
+    assert!(answer.contains(" 202 "), "{answer}\n{}", service.stderr());
+}
+
+#[test]
+fn the_guide_prints_the_whole_example_and_the_readme_takes_its_lines_from_it() {
+    assert_eq!(first_block(GUIDE, "rust"), EXAMPLE.split_once("\n\n").unwrap().1);
+    let excerpt = first_block(include_str!("../../../../README.md"), "rust,no_run");
+    for line in excerpt.lines().filter(|line| line.starts_with(' ')).map(str::trim) {
+        assert!(line.starts_with("//") || line == "Ok(post)" || EXAMPLE.contains(line), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
+    let (scratch, outside, database) = (Scratch::new(), Outside::new().await, support::empty_database().await);
+    secret(&scratch, "seal.key");
+    let program = built("reset_mail").await;
+    let started_after = |line: &str| {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-ec", &outside.with_ports(&format!("{}{line}\nexec \"$0\"", exports()))]).arg(&program);
+        shell.current_dir(scratch.path(".")).kill_on_drop(true).env_clear().envs([
+            ("PATH", "/usr/bin:/bin"),
+            ("DATABASE_URL", &database.url()),
+            ("POSTRIDER_NAME_SERVER", &outside.names.address().to_string()),
+            ("POSTRIDER_EXTRA_ROOTS", outside.ca.path().to_str().unwrap()),
+        ]);
+        shell
+    };
+    let unsealed = run_command(started_after("unset POSTRIDER_SEAL_KEY")).await;
+    assert!(unsealed.code == Some(1) && unsealed.stderr.contains("stored in clear"), "{unsealed:?}");
+
+    let service = Serve::of(&scratch, started_after("")).await;
+    let log = service.stderr();
+    let health = log.lines().find_map(|line| line.strip_prefix("health is on ")).unwrap();
+    eventually(PATIENCE, "readiness", async || {
+        Serve::get_from(health, "/health/ready").await.unwrap().2.trim() == "ready"
+    })
+    .await;
+    assert_eq!(service.get("/health/ready").await.0, 404);
+
+    // A success erases the sealed content, so a trigger keeps each row as it was recorded.
+    let keep = "create table public.recorded as select * from postrider.deliveries;
+                create function public.keep() returns trigger language plpgsql
+                    as 'begin insert into public.recorded select new.*; return null; end';
+                create trigger keep after insert on postrider.deliveries for each row execute function public.keep()";
+    let mut connection = database.connect().await;
+    sqlx::raw_sql(keep).execute(&mut connection).await.unwrap();
+    ask_for_a_reset(&service, "stranger@example.com").await;
+    ask_for_a_reset(&service, "ada@example.com").await;
+    eventually(PATIENCE, "the mail", async || !outside.relay.received().is_empty()).await;
+    service.terminate().await;
+
+    let mail = &outside.relay.received_by("ada@example.com")[0];
+    let link = &mail.links()[0];
+    assert!(mail.plain_text().unwrap().contains(link) && mail.html().unwrap().contains(link));
+    let token = link.strip_prefix("https://shop.example/reset/").unwrap();
+    let recorded = "select to_jsonb(recorded)::text, round(extract(epoch from expires_at - created_at) / 60)::int
+                      from public.recorded";
+    let rows: Vec<(String, i32)> = sqlx::query_as(recorded).fetch_all(&mut connection).await.unwrap();
+    let [(row, minutes)] = &rows[..] else { panic!("only Ada gets a mail: {rows:?}") };
+    assert!(row.contains("sealed") && !row.contains(token), "{row}");
+    assert_eq!(*minutes, 30);
+    let replicas = sqlx::query("select from postrider.replicas").fetch_all(&mut connection).await.unwrap();
+    assert!(replicas.is_empty(), "a replica that shuts down leaves the list");
+}
