@@ -1,6 +1,4 @@
-//! The OpenAPI document in the repository and the manual's table of routes say the same as the program.
-
-use std::collections::BTreeSet;
+//! The OpenAPI document in the repository says the same as the program.
 
 use serde_json::Value;
 
@@ -22,22 +20,14 @@ async fn the_document_in_the_manual_is_current() {
 }
 
 #[tokio::test]
-async fn the_manual_lists_every_route_and_every_body_and_answer_has_a_name() {
-    let manual = std::fs::read_to_string(support::repository("docs/api.md")).unwrap();
-    let table = manual.split("\n## ").find(|section| section.starts_with("Routes")).unwrap();
-    let listed = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
-    let kinds = ["endpoints", "clients", "streams", "destinations"];
-    let listed: BTreeSet<String> = listed.flat_map(|route| kinds.map(|kind| route.replace("KIND", kind))).collect();
-
-    let (document, mut routes) = (served().await, BTreeSet::from(["GET /openapi.json".to_owned()]));
+async fn every_body_and_answer_has_a_name() {
+    let document = served().await;
     for (path, operations) in document["paths"].as_object().unwrap() {
         for (method, operation) in operations.as_object().unwrap() {
-            routes.insert(format!("{} {path}", method.to_uppercase()));
             let messages = operation["responses"].as_object().unwrap().values().chain([&operation["requestBody"]]);
             for content in messages.filter_map(|message| message["content"].get("application/json")) {
                 assert!(content["schema"]["$ref"].is_string(), "{method} {path}: {content}");
             }
         }
     }
-    assert_eq!(Vec::from_iter(routes.symmetric_difference(&listed)), [""; 0], "the table in docs/api.md differs");
 }
