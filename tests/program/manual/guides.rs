@@ -106,13 +106,10 @@ async fn the_test_with_a_receiver_that_is_down_makes_the_attempts_that_the_guide
 }
 
 #[allow(dead_code)] // needs a certificate and receivers
-fn a_client_for_tests() -> Anything<HttpsClient> {
-    let client = HttpsClient::new(HttpsConfig {
-        policy: AddressPolicy::allowing_networks_for_tests_and_demos(vec!["127.0.0.0/8".parse()?]),
-        extra_roots: Some("tests/receiver-ca.pem".into()),
-        ..HttpsConfig::default()
-    })?;
-    Ok(client)
+fn with_a_local_receiver(settings: &mut postrider::Settings) -> Anything<()> {
+    settings.extra_roots = Some("tests/receiver-ca.pem".into());
+    settings.networks.allow_network_for_tests_and_demos = vec!["127.0.0.0/8".parse()?];
+    Ok(())
 }
 
 #[allow(dead_code)] // changes the whole process; tests/database/identity/transaction_pool.rs does the same behind PgBouncer
@@ -183,7 +180,7 @@ async fn within_a_trace(
 }
 
 #[allow(dead_code)]
-async fn following_the_primary(database_url: &str) -> Anything<(PgPool, Postrider)> {
+async fn following_the_primary(database_url: &str, settings: postrider::Settings) -> Anything<(PgPool, Postrider)> {
     use sqlx::postgres::PgPoolOptions;
     use std::time::Duration;
 
@@ -191,7 +188,7 @@ async fn following_the_primary(database_url: &str) -> Anything<(PgPool, Postride
 
     let primary = Primary::find(database_url.parse()?, Duration::from_secs(5)).await?;
     let pool = primary.pool(PgPoolOptions::new().max_connections(20));
-    let post = Postrider::from_env()?.following(&primary).start().await?;
+    let post = Postrider::builder(settings).install_metrics().following(&primary).start().await?;
     Ok((pool, post))
 }
 
