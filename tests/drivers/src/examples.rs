@@ -7,7 +7,7 @@ use crate::Any;
 
 include!(concat!(env!("OUT_DIR"), "/tokio-postgres.rs"));
 
-#[expect(dead_code, unused_variables)]
+#[expect(dead_code)]
 async fn examples(
     post: Outbox,
     pool: sqlx::PgPool,
