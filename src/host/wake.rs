@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use postrider_actors::{ChannelName, Engine};
@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+use crate::model::mutex::IgnorePoison;
 use crate::primary::Server;
 use crate::queue::{Hurry, PgQueue};
 
@@ -62,7 +63,7 @@ impl Waker {
     pub(crate) fn wake(&self, channels: &BTreeSet<ChannelName>) {
         let Some(engine) = self.0.engine.get() else { return };
         channels.iter().for_each(|channel| engine.hint(channel));
-        self.0.to_notify.lock().unwrap_or_else(PoisonError::into_inner).extend(channels.iter().cloned());
+        self.0.to_notify.locked().extend(channels.iter().cloned());
         self.0.something.notify_one();
     }
 
@@ -99,7 +100,7 @@ impl Waker {
     }
 
     async fn notify(&self, queue: &PgQueue) {
-        let committed = std::mem::take(&mut *self.0.to_notify.lock().unwrap_or_else(PoisonError::into_inner));
+        let committed = std::mem::take(&mut *self.0.to_notify.locked());
         let returned = queue.returned().take_untold().into_iter().map(|channel| format!("{BEHIND}{channel}"));
         let words: Vec<String> = returned.chain(committed.iter().map(ChannelName::to_string)).collect();
         if words.is_empty() {

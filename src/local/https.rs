@@ -16,7 +16,8 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 use super::ca::Identity;
-use super::listener::{accept_all, bind, lock};
+use super::listener::{accept_all, bind};
+use crate::model::mutex::IgnorePoison;
 
 /// Serves a router over TLS.
 pub struct Server {
@@ -120,7 +121,7 @@ impl Receiver {
         let requests = Arc::<Mutex<Vec<Request>>>::default();
         let kept = Arc::clone(&requests);
         let receive = Arc::new(move |request| {
-            let mut kept = lock(&kept);
+            let mut kept = kept.locked();
             let answer = script(&request, kept.len());
             kept.push(request);
             answer
@@ -147,6 +148,6 @@ impl Receiver {
 
     /// All requests so far, in the order of arrival.
     pub fn requests(&self) -> Vec<Request> {
-        lock(&self.requests).clone()
+        self.requests.locked().clone()
     }
 }

@@ -11,6 +11,7 @@ pub mod event;
 pub(crate) mod functions;
 pub(crate) mod hold;
 pub mod limits;
+pub(crate) mod mutex;
 pub(crate) mod names;
 pub(crate) mod not_sent;
 pub mod policy;

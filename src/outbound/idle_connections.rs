@@ -5,7 +5,7 @@
 //! every address of the answer is judged, and a kept connection is used only if it leads to one of them.
 
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::address::PublicAddr;
 use super::exchange::Link;
+use crate::model::mutex::IgnorePoison;
 use crate::outbound::open_files::most_idle_connections;
 
 /// The longest that a connection is used, however busy, because the certificate is verified only at its start.
@@ -54,7 +55,7 @@ impl IdleConnections {
 
     /// Takes out a connection to one of `addresses` that is still open and on which the peer has sent nothing since.
     pub(super) fn take(&self, destination: &str, addresses: &[PublicAddr]) -> Option<Link> {
-        let mut links = self.0.lock();
+        let mut links = self.0.links.locked();
         let idle = links.by_destination.get_mut(destination)?;
         let mut found = None;
         while found.is_none() {
@@ -77,17 +78,11 @@ impl IdleConnections {
             return;
         }
         let Ok(_place) = PLACES.try_acquire() else { return };
-        let mut links = self.0.lock();
+        let mut links = self.0.links.locked();
         links.by_destination.entry(destination).or_default().push(Idle { link, since: Instant::now(), _place });
         if links.closer.as_ref().is_none_or(JoinHandle::is_finished) {
             links.closer = Some(runtime.spawn(close_the_stale(Arc::downgrade(&self.0))));
         }
-    }
-}
-
-impl Shared {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Links> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -111,7 +106,7 @@ async fn close_the_stale(shared: Weak<Shared>) {
         let Some(wait) = shared.upgrade().map(|shared| shared.keep_for / 4) else { return };
         tokio::time::sleep(wait).await;
         let Some(shared) = shared.upgrade() else { return };
-        let mut links = shared.lock();
+        let mut links = shared.links.locked();
         for idle in links.by_destination.values_mut() {
             idle.retain_mut(|idle| idle.is_fresh(shared.keep_for) && idle.link.is_quiet());
         }

@@ -3,12 +3,13 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::reply::MAX_BODY_BYTES;
+use crate::model::mutex::IgnorePoison;
 
 /// Reads up to the allowed number of bytes, then fails with [`OverLimit`].
 pub(super) struct Metered<S> {
@@ -31,7 +32,7 @@ struct Meter {
 
 impl Allowance {
     fn meter(&self) -> MutexGuard<'_, Meter> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     pub(super) fn begin_answer(&self, bytes: usize) {

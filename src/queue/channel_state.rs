@@ -1,12 +1,13 @@
 //! Keeps each channel's scheduler, and passes the current time to it, because a scheduler reads no clock.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use postrider_actors::{ChannelName, ClaimToken, DeliveryId};
 use tokio::sync::Semaphore;
 
+use crate::model::mutex::IgnorePoison;
 use crate::queue::claim::due::Forms;
 use crate::queue::claim::give_back::{Mark, Unreturned};
 use crate::queue::connection::purpose::Use;
@@ -39,7 +40,7 @@ impl ChannelState {
     }
 
     pub(super) fn scheduler<T>(&self, with: impl FnOnce(&mut Scheduler, Instant) -> T) -> T {
-        let (scheduler, skipped) = &mut *self.scheduler.lock().unwrap_or_else(PoisonError::into_inner);
+        let (scheduler, skipped) = &mut *self.scheduler.locked();
         with(scheduler, Instant::now() + *skipped)
     }
 
@@ -64,13 +65,13 @@ impl ChannelStates {
     }
 
     pub(super) fn of(&self, channel: &ChannelName) -> Arc<ChannelState> {
-        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.all.locked();
         Arc::clone(all.entry(channel.clone()).or_insert_with(|| ChannelState::new(Policy::default())))
     }
 
     pub(super) fn skip(&self, time: Duration) {
-        for state in self.all.lock().unwrap_or_else(PoisonError::into_inner).values() {
-            state.scheduler.lock().unwrap_or_else(PoisonError::into_inner).1 += time;
+        for state in self.all.locked().values() {
+            state.scheduler.locked().1 += time;
         }
     }
 }

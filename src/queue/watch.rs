@@ -1,13 +1,14 @@
 //! Watches for problems twice a minute: publishes them as metrics, and logs when a receiver begins to fail and when it recovers.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
 use crate::model::diagnosis::Flow;
+use crate::model::mutex::IgnorePoison;
 use crate::queue::inspect::trouble::Look;
 use crate::queue::inspect::trouble::problem::{Problem, ProblemState};
 use crate::telemetry::metrics::{NoProblems, ProblemGauges};
@@ -73,7 +74,7 @@ impl ProblemWatch {
             .filter(|problem| problem.state == ProblemState::Retrying && now - problem.since >= LOGGED_AFTER)
             .map(|problem| ((problem.channel.clone(), problem.owner.clone()), problem))
             .collect();
-        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = self.log.locked();
         let Log { logged, recovered_at } = &mut *log;
         recovered_at.retain(|_, at| now - *at < REMEMBERED_FOR);
         logged.retain(|receiver, cause| {

@@ -4,12 +4,13 @@
 //! rolls back and starts over. So it never keeps its own locks while it waits for a host that needs them.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
+use crate::model::mutex::IgnorePoison;
 use crate::queue::was_cut_off;
 
 /// Begins a third party's transaction. A removal can wait for up to six locks while it holds an ordering key. Together they
@@ -54,7 +55,7 @@ impl OneAtATime {
     /// Waits behind the party's earlier requests. The caller sets the deadline.
     pub(crate) async fn lock(&self, party: &str) -> OwnedMutexGuard<()> {
         let lock = {
-            let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = self.0.locked();
             all.retain(|_, lock| lock.strong_count() > 0);
             let lock = all.get(party).and_then(Weak::upgrade).unwrap_or_default();
             all.insert(party.to_owned(), Arc::downgrade(&lock));

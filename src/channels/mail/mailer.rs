@@ -1,7 +1,7 @@
 //! Renders a channel's letter into a message and hands it to the relays.
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -15,6 +15,7 @@ use super::unsent::{MISSING_MAIL_DOMAIN, NoMessage, TEMPLATE_FIELDS};
 use crate::channels::mail::content::{Content, Renderer};
 use crate::identity::email_address::{AddressError, EmailAddress, host_name};
 use crate::keys::seal_key::SealKey;
+use crate::model::mutex::IgnorePoison;
 use crate::model::policy::ChannelPolicy;
 use crate::model::service::SharedSetting;
 
@@ -175,7 +176,7 @@ impl Mailer {
 
     /// Logs a missing setting for the first delivery that needs it.
     pub(super) fn name_missing(&self, delivery: DeliveryId, kind: &ErrorKind, next: &str) {
-        let mut named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut named = self.named.locked();
         if named.len() < MOST_NAMED && named.insert(format!("{} {next}", kind.name())) {
             tracing::warn!(%delivery, kind = kind.name(), next, "e-mail waits, because {}", kind.meaning());
         }

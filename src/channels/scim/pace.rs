@@ -1,7 +1,7 @@
 //! Keeps the requests of a comparison to the destination's rate, and decides which of them are repeated.
 
 use std::num::NonZeroU32;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use postrider_actors::{Outcome, Reason};
@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::body::Unreadable;
 use super::peer::Answered;
+use crate::model::mutex::IgnorePoison;
 
 /// The wait before the first repetition of a request. It doubles with each further one.
 const FIRST_WAIT: Duration = Duration::from_millis(200);
@@ -33,7 +34,7 @@ impl Pace {
 
     /// Waits until the next request may start.
     pub(super) async fn turn(&self) {
-        let next = *self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = *self.next.locked();
         if next > Instant::now() {
             sleep_until(next).await;
         }
@@ -66,7 +67,7 @@ impl Pace {
     }
 
     fn postpone(&self, wait: Duration) {
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next.locked();
         *next = (*next).max(Instant::now() + wait);
     }
 }

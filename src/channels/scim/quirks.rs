@@ -1,10 +1,11 @@
 //! Remembers how destinations differ from most others. This only saves requests, so it is not stored.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use crate::identity::directory::ids::DestinationId;
+use crate::model::mutex::IgnorePoison;
 
 /// How long a destination that does not say whether it supports PATCH is not asked again.
 const UNDECLARED_FOR: Duration = Duration::from_secs(600);
@@ -65,10 +66,10 @@ pub(crate) struct Quirks(Mutex<HashMap<DestinationId, Quirk>>);
 
 impl Quirks {
     pub(super) fn of(&self, destination: DestinationId) -> Quirk {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&destination).copied().unwrap_or_default()
+        self.0.locked().get(&destination).copied().unwrap_or_default()
     }
 
     pub(super) fn note(&self, destination: DestinationId, note: impl FnOnce(&mut Quirk)) {
-        note(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(destination).or_default());
+        note(self.0.locked().entry(destination).or_default());
     }
 }

@@ -19,7 +19,7 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, Path, State};
@@ -45,6 +45,7 @@ use crate::identity::directory::signals::StreamStatus;
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
 use crate::keys::secrets::Secrets;
 use crate::keys::signing::SigningKeys;
+use crate::model::mutex::IgnorePoison;
 use crate::model::names;
 use crate::queue::fetch::{self, Which};
 use crate::telemetry::failures::StandaloneFailureLog;
@@ -313,7 +314,7 @@ struct KeptWaiting<'a>(&'a Mutex<HashMap<StreamId, usize>>, StreamId);
 impl<'a> KeptWaiting<'a> {
     /// Adds a waiting request. `None` if the stream already has [`WAITING`] of them.
     fn begin(waiting: &'a Mutex<HashMap<StreamId, usize>>, stream: StreamId) -> Option<Self> {
-        let mut streams = waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = waiting.locked();
         let requests = streams.entry(stream).or_default();
         if *requests >= WAITING {
             return None;
@@ -325,7 +326,7 @@ impl<'a> KeptWaiting<'a> {
 
 impl Drop for KeptWaiting<'_> {
     fn drop(&mut self) {
-        let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = self.0.locked();
         if let Entry::Occupied(mut requests) = streams.entry(self.1) {
             *requests.get_mut() -= 1;
             if *requests.get() == 0 {

@@ -1,7 +1,7 @@
 //! Notes since when an endpoint has been failing, and holds one that is gone or keeps failing.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use postrider_actors::{DeliveryId, Lease, Outcome, Reason};
@@ -10,6 +10,7 @@ use sqlx::PgConnection;
 use super::channel::GONE;
 use super::{EndpointId, Target, Targets};
 use crate::model::answer::Answer;
+use crate::model::mutex::IgnorePoison;
 use crate::model::names;
 use crate::queue::{Effect, HoldKind, Operator, hold_as};
 
@@ -75,9 +76,9 @@ impl Failures {
     }
 
     fn note(&self, id: EndpointId, is_failing: bool) -> Effect {
-        let mut next = lock(&self.0);
+        let mut next = self.0.locked();
         if let Some((effect, changes)) = &*next
-            && let Changes { endpoints, is_closed: false } = &mut *lock(changes)
+            && let Changes { endpoints, is_closed: false } = &mut *changes.locked()
         {
             endpoints.insert(id.0, is_failing);
             return effect.clone();
@@ -86,7 +87,7 @@ impl Failures {
             Arc::new(Mutex::new(Changes { endpoints: HashMap::from([(id.0, is_failing)]), is_closed: false }));
         let shared = Arc::clone(&changes);
         let effect = Effect::built_in(move |connection| {
-            let mut changes = lock(&shared);
+            let mut changes = shared.locked();
             changes.is_closed = true;
             let (failing, recovered) = changes.endpoints.keys().partition(|id| changes.endpoints[id]);
             Box::pin(async move {
@@ -97,10 +98,6 @@ impl Failures {
         *next = Some((effect.clone(), changes));
         effect
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Whether a failed attempt may be the last of its delivery. [`hold_if_blocked`] finds out.

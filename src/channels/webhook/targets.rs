@@ -4,7 +4,7 @@
 //! One statement reads the endpoints of all attempts that wait, and they are kept for a second.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use postrider_actors::{Lease, QueueError};
@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::EndpointId;
 use super::credentials::{Credentials, credential_columns};
+use crate::model::mutex::IgnorePoison;
 use crate::queue::Reads;
 
 /// A change of an endpoint reaches attempts after this time at the latest.
@@ -83,10 +84,10 @@ impl Targets {
             return Ok(Some(target));
         }
         let mut reading = self.reads.for_one_statement().await?;
-        let (wanted, now): (Vec<_>, _) = (self.known().wanted.drain().map(|id| id.0).collect(), Instant::now());
+        let (wanted, now): (Vec<_>, _) = (self.known.locked().wanted.drain().map(|id| id.0).collect(), Instant::now());
         let targets = read(reading.get()?, &wanted).await;
         let targets: Vec<Arc<Target>> = reading.end(targets)?.into_iter().map(Arc::new).collect();
-        let mut known = self.known();
+        let mut known = self.known.locked();
         known.kept.retain(|_, (_, read_at)| now - *read_at < KEPT_FOR);
         known.kept.extend(targets.iter().map(|target| (target.credentials.id, (Arc::clone(target), now))));
         Ok(targets.into_iter().find(|target| target.credentials.id == id))
@@ -94,11 +95,11 @@ impl Targets {
 
     /// Makes the next attempt read the endpoint, because an outcome changes it.
     pub(super) fn forget(&self, id: EndpointId) {
-        self.known().kept.remove(&id);
+        self.known.locked().kept.remove(&id);
     }
 
     fn kept(&self, id: EndpointId, asked_at: Instant, age: Duration) -> Option<Arc<Target>> {
-        let mut known = self.known();
+        let mut known = self.known.locked();
         let kept = known
             .kept
             .get(&id)
@@ -108,10 +109,6 @@ impl Targets {
             known.wanted.insert(id);
         }
         kept.map(|(target, _)| target)
-    }
-
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,11 +1,12 @@
 //! Lets a test stop an attempt at a known step, so that a kill hits it on a machine of any speed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
 use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, RunningAttempt, Transport};
 use tokio::sync::oneshot;
 
+use crate::model::mutex::IgnorePoison;
 use crate::queue::Effect;
 
 /// The step of an attempt at which it pauses.
@@ -38,7 +39,7 @@ pub(crate) struct Pauses(Arc<Mutex<Vec<Request>>>);
 
 impl Pauses {
     fn requests(&self) -> MutexGuard<'_, Vec<Request>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     pub(crate) fn request(&self, channel: ChannelName, moment: Moment) -> oneshot::Receiver<PausedAttempt> {

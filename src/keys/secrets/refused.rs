@@ -1,13 +1,14 @@
 //! Warns operators when a receiver refuses a secret. The deliveries only wait, so no failure would show it in time.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use postrider_actors::{Outcome, Reason};
 use uuid::Uuid;
 
 use super::SecretRef;
+use crate::model::mutex::IgnorePoison;
 
 /// A receiver with many deliveries is logged once in this time.
 const BETWEEN_WARNINGS: Duration = Duration::from_secs(600);
@@ -30,7 +31,7 @@ impl RefusedSecrets {
         if !matches!(reason, Reason::Code(code) if code.get() == UNAUTHORIZED) {
             return false;
         }
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.0.locked();
         told.retain(|_, since| since.elapsed() < BETWEEN_WARNINGS);
         told.insert(receiver, Instant::now()).is_none()
     }

@@ -18,7 +18,8 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 pub use self::received::Received;
-use super::listener::{accept_all, bind, lock};
+use super::listener::{accept_all, bind};
+use crate::model::mutex::IgnorePoison;
 
 /// More than the largest mail has when it is encoded.
 const LARGEST_MESSAGE: usize = 64 * 1024 * 1024;
@@ -52,13 +53,13 @@ impl State {
     }
 
     fn keep(&self, received: Received) {
-        lock(&self.received).push(received);
+        self.received.locked().push(received);
         self.changed.notify_one();
     }
 
     /// The reply to RCPT if the recipient is refused.
     fn refusal(&self, recipient: &str) -> Option<String> {
-        let mut refusals = lock(&self.refusals);
+        let mut refusals = self.refusals.locked();
         let refusal = refusals.get(recipient)?.clone();
         if refusal.once {
             refusals.remove(recipient);
@@ -95,17 +96,17 @@ impl Mailbox {
 
     /// All accepted messages, in the order of arrival.
     pub fn received(&self) -> Vec<Received> {
-        lock(&self.state.received).clone()
+        self.state.received.locked().clone()
     }
 
     /// Returns the accepted messages and forgets them.
     pub fn take(&self) -> Vec<Received> {
-        std::mem::take(&mut *lock(&self.state.received))
+        std::mem::take(&mut *self.state.received.locked())
     }
 
     /// The accepted messages for one recipient.
     pub fn received_by(&self, address: &str) -> Vec<Received> {
-        lock(&self.state.received).iter().filter(|received| received.to == address).cloned().collect()
+        self.state.received.locked().iter().filter(|received| received.to == address).cloned().collect()
     }
 
     /// The number of connections so far.
@@ -120,18 +121,20 @@ impl Mailbox {
 
     /// Answers every RCPT for `address` with this line from now on.
     pub fn refuse_saying(&self, address: &str, reply: &str) {
-        lock(&self.state.refusals).insert(address.to_owned(), Refusal { reply: reply.to_owned(), once: false });
+        self.state.refusals.locked().insert(address.to_owned(), Refusal { reply: reply.to_owned(), once: false });
     }
 
     /// Refuses the next RCPT for `address` with `code` and accepts later ones, as a greylisting server does.
     pub fn refuse_once(&self, address: &str, code: u16) {
-        lock(&self.state.refusals)
+        self.state
+            .refusals
+            .locked()
             .insert(address.to_owned(), Refusal { reply: format!("{code} not here"), once: true });
     }
 
     /// Requires this login by AUTH PLAIN (RFC 4616) from now on.
     pub fn require_login(&self, user: &str, password: &str) {
-        *lock(&self.state.login) = BASE64_STANDARD.encode(format!("\0{user}\0{password}"));
+        *self.state.login.locked() = BASE64_STANDARD.encode(format!("\0{user}\0{password}"));
     }
 
     /// Waits for the next message. Returns at once if one arrived since the last call.
@@ -146,7 +149,7 @@ impl Mailbox {
 
     /// Waits for `time` before it confirms a message, from now on.
     pub fn answer_after(&self, time: Duration) {
-        *lock(&self.state.answer_after) = time;
+        *self.state.answer_after.locked() = time;
     }
 
     /// Takes the server down or brings it back. While it is down, it closes each new connection at once and each open
@@ -182,11 +185,11 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
         match command.as_str() {
             "EHLO" => say(&mut stream, EXTENSIONS).await?,
             "AUTH" => {
-                let required = lock(&state.login).clone();
+                let required = state.login.locked().clone();
                 logged_in = required.is_empty() || line.split(' ').nth(2) == Some(&required);
                 say(&mut stream, if logged_in { "235 2.7.0 ok" } else { "535 5.7.8 who is this?" }).await?;
             }
-            "MAIL" if !logged_in && !lock(&state.login).is_empty() => {
+            "MAIL" if !logged_in && !state.login.locked().is_empty() => {
                 say(&mut stream, "530 5.7.0 log in first").await?
             }
             "MAIL" => {
@@ -214,7 +217,7 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
                 if state.loses_an_answer() {
                     return Ok(());
                 }
-                let wait = *lock(&state.answer_after);
+                let wait = *state.answer_after.locked();
                 tokio::time::sleep(wait).await;
                 say(&mut stream, "250 2.0.0 kept").await?;
             }

@@ -25,7 +25,7 @@ mod server;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -35,6 +35,8 @@ use sqlx::{AssertSqlSafe, ConnectOptions, Connection};
 use account::Account;
 use folder::Folder;
 use server::Server;
+
+use crate::model::mutex::IgnorePoison;
 
 pub use attach::{Attached, Found, look};
 pub use binaries::{Binaries, OLDEST_MAJOR};
@@ -204,7 +206,7 @@ impl Drop for PrivatePostgres {
 
 impl Running {
     fn stop(&self) -> Result<(), Error> {
-        let mut folder = self.folder.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut folder = self.folder.locked();
         if !self.server.stop() {
             return Err(Error::DoesNotStop { pid: self.server.pid() });
         }

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::model::mutex::IgnorePoison;
+
 /// The time limit for a fast shutdown (SIGINT), which ends sessions and writes a checkpoint.
 pub(super) const FAST_SHUTDOWN: Duration = Duration::from_secs(10);
 /// The time limit for an immediate shutdown (SIGQUIT), which makes the next start run a recovery. The server itself
@@ -36,7 +38,7 @@ struct End {
 
 impl End {
     fn status(&self) -> MutexGuard<'_, Option<ExitStatus>> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.locked()
     }
 }
 

@@ -6,11 +6,13 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use hickory_resolver::proto::rr::{Name, RecordType};
 use tokio::time::Instant;
+
+use crate::model::mutex::IgnorePoison;
 
 /// All answers are forgotten this often. It is the shortest time to live that allows keeping an answer at all.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -43,7 +45,7 @@ impl BusyNames {
     }
 
     fn period(&self) -> MutexGuard<'_, Period> {
-        let mut period = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut period = self.0.locked();
         if period.began.is_none_or(|began| began.elapsed() >= PERIOD) {
             *period = Period { began: Some(Instant::now()), answers: HashMap::new() };
         }

@@ -3,12 +3,13 @@
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use hickory_resolver::proto::rr::Name;
 
 use super::servers::Servers;
+use crate::model::mutex::IgnorePoison;
 
 const PORT: u16 = 53;
 /// The C library uses no more of them either.
@@ -78,7 +79,7 @@ impl<T> Watched<T> {
 
     fn now(&self) -> Arc<T> {
         let stamp = std::fs::metadata(&self.path).ok().and_then(|file| Some((file.modified().ok()?, file.len())));
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.locked();
         match &*seen {
             Some((known, content)) if *known == stamp => Arc::clone(content),
             _ => {

@@ -1,7 +1,7 @@
 //! Asks several name servers in turn until one answers.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::busy_names::BusyNames;
 use super::question::{Fault, Found, Server};
 use crate::model::boxed::Boxed;
+use crate::model::mutex::IgnorePoison;
 
 /// The limit for one question, over all servers. It leaves some of the 5 s that a connect has.
 const TOTAL_TIMEOUT: Duration = Duration::from_millis(4500);
@@ -99,12 +100,12 @@ impl Servers {
     }
 
     fn first(&self) -> usize {
-        let stand_in = *self.stand_in.lock().unwrap_or_else(PoisonError::into_inner);
+        let stand_in = *self.stand_in.locked();
         stand_in.filter(|(_, since)| since.elapsed() < ASKED_LATER_FOR).map_or(0, |(server, _)| server)
     }
 
     fn begin_with(&self, server: usize) {
-        *self.stand_in.lock().unwrap_or_else(PoisonError::into_inner) = Some((server, Instant::now()));
+        *self.stand_in.locked() = Some((server, Instant::now()));
     }
 }
 

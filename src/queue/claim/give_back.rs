@@ -6,7 +6,7 @@
 //! statement. If the answer is lost, the next claim gives back the leases with that mark.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, ClaimToken, DeliveryId, QueueError};
@@ -14,6 +14,7 @@ use sqlx::PgConnection;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+use crate::model::mutex::IgnorePoison;
 use crate::queue::PgQueue;
 use crate::queue::connection::database_error::fault;
 use crate::queue::connection::purpose::Purpose;
@@ -39,7 +40,7 @@ impl<T> Unreturned<T> {
     }
 
     fn all(&self) -> MutexGuard<'_, Vec<T>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// Keeps `leases` for the next claim if the result is dropped unsettled, by an error or at the call's deadline.
@@ -96,12 +97,12 @@ pub(crate) struct Returned {
 
 impl Returned {
     pub(in crate::queue) fn tell_others(&self, channel: &ChannelName) {
-        self.untold.lock().unwrap_or_else(PoisonError::into_inner).insert(channel.clone());
+        self.untold.locked().insert(channel.clone());
         self.news.notify_one();
     }
 
     pub(crate) fn take_untold(&self) -> BTreeSet<ChannelName> {
-        std::mem::take(&mut self.untold.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.untold.locked())
     }
 }
 

@@ -9,7 +9,7 @@
 //! After a failover, the new primary would confirm the commit, but it may never have received the claim. So the claim and the
 //! confirming commit each return their server's start time, and the two times must be equal.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
@@ -18,6 +18,7 @@ use postrider_actors::{QueueError, RestartIntensity};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::model::mutex::IgnorePoison;
 use crate::queue::connection::pool::Pool;
 use crate::queue::connection::purpose::Purpose;
 use crate::queue::queue_error;
@@ -80,7 +81,7 @@ impl Standby {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.state.locked()
     }
 
     /// The longest time that a call waits: half of the time that it has, so that it can still undo what it did.

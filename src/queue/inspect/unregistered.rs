@@ -1,11 +1,12 @@
 //! Finds channels that have deliveries but are not registered here. They were given up, are not deployed yet, or belong
 //! to another program.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use postrider_actors::{ChannelName, PendingCount};
 use sqlx::PgConnection;
 
+use crate::model::mutex::IgnorePoison;
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::inspect::pending::count_pending;
 
@@ -24,7 +25,7 @@ impl Unregistered {
         let others: Vec<ChannelName> = names.into_iter().filter(|name| !registered.contains(name)).collect();
         let mut counts = if others.is_empty() { Vec::new() } else { count_pending(connection, &others).await? };
         counts.retain(|count| count.pending > 0);
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.locked();
         for count in &counts {
             if !last.iter().any(|known| known.channel == count.channel) {
                 let PendingCount { channel, pending, .. } = count;
@@ -36,6 +37,6 @@ impl Unregistered {
     }
 
     pub(in crate::queue) fn last(&self) -> Vec<PendingCount> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.locked().clone()
     }
 }

@@ -9,7 +9,7 @@
 //! lost and the delivery is sent again.
 
 use std::collections::HashSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ClaimToken, Ended, QueueError, Settled};
@@ -17,6 +17,7 @@ use sqlx::PgConnection;
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
+use crate::model::mutex::IgnorePoison;
 use crate::queue::PgQueue;
 use crate::queue::connection::purpose::Purpose;
 use crate::queue::outcome::effect::{Effect, effect_of};
@@ -44,7 +45,7 @@ struct LockedOutcome {
 
 impl LockedOutcomes {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     pub(in crate::queue) fn keeps(&self, token: ClaimToken) -> bool {

@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Instant, SystemTime};
 
+use crate::model::mutex::IgnorePoison;
 use crate::service::failure::Failure;
 use crate::service::http::credentials::Credentials;
 use crate::web::admin::Visitor;
@@ -52,7 +53,7 @@ impl Logins {
 
     /// The logins as the file has them now. If it cannot be used, the last ones stay.
     fn current(&self) -> MutexGuard<'_, Current> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.locked();
         let stamp = stamp(&self.file);
         if stamp != current.stamp {
             current.stamp = stamp;

@@ -1,10 +1,12 @@
 //! Publishes what is wrong now. Labels name the channel, the state and the error, never a receiver.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use metrics::{Unit, describe_gauge, gauge};
+
+use crate::model::mutex::IgnorePoison;
 
 const TROUBLED: &str = "postrider_deliveries_in_trouble";
 const AGE: &str = "postrider_deliveries_in_trouble_age_seconds";
@@ -62,7 +64,7 @@ impl ProblemGauges {
 
     /// A problem that has ended becomes zero.
     pub(crate) fn publish(self) {
-        let mut published = PUBLISHED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut published = PUBLISHED.locked();
         for series @ (name, labels) in published.iter().chain(self.0.keys()) {
             gauge!(*name, labels).set(self.0.get(series).copied().unwrap_or_default());
         }
@@ -75,7 +77,7 @@ pub(crate) struct NoProblems;
 
 impl Drop for NoProblems {
     fn drop(&mut self) {
-        for (name, labels) in PUBLISHED.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for (name, labels) in PUBLISHED.locked().iter() {
             gauge!(*name, labels).set(f64::NAN);
         }
     }

@@ -5,13 +5,14 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Visitor;
+use crate::model::mutex::IgnorePoison;
 
 /// A line verifies this many wrong guesses without a wait, and then one in each `INTERVAL`.
 const AT_ONCE: u32 = 5;
@@ -120,9 +121,9 @@ impl Guesses {
 
     fn enter(&self, line: LineName, address: Option<&str>) -> Option<Place> {
         let new = || Arc::new(Line { waiting: Mutex::default(), clear_at: AsyncMutex::new(Instant::now()) });
-        let line = Arc::clone(locked(&self.lines).entry(line).or_insert_with(new));
+        let line = Arc::clone(self.lines.locked().entry(line).or_insert_with(new));
         let address = address.map(|address| self.hasher.hash_one(address));
-        let mut waiting = locked(&line.waiting);
+        let mut waiting = line.waiting.locked();
         let of_address = waiting.iter().filter(|other| other.is_some() && **other == address).count();
         if waiting.len() >= IN_LINE || of_address >= OF_ADDRESS {
             return None;
@@ -153,7 +154,7 @@ impl Guesses {
     /// Takes about as long as a hash, so that the time does not show which names exist. It rarely takes a hash's turn.
     async fn take_as_long(&self, guess: &Guess<'_>) -> Option<Visitor> {
         let known = {
-            let (next, took) = &mut *locked(&self.measured);
+            let (next, took) = &mut *self.measured.locked();
             let is_fresh = Instant::now() < *next;
             if !is_fresh {
                 *next = Instant::now() + MEASURE_EVERY;
@@ -181,22 +182,18 @@ impl Guesses {
             verify(&name, &password)
         });
         let visitor = verified.await.ok().flatten();
-        locked(&self.measured).1 = began.elapsed();
+        self.measured.locked().1 = began.elapsed();
         visitor
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut waiting = locked(&self.line.waiting);
+        let mut waiting = self.line.waiting.locked();
         if let Some(own) = waiting.iter().position(|address| *address == self.address) {
             waiting.swap_remove(own);
         }
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -263,7 +260,7 @@ mod tests {
         let began = Instant::now();
         guesses.verify(&right(Standing::KnownName)).await.unwrap();
         assert!(began.elapsed() < Duration::from_millis(100) && hashes.load(Ordering::Relaxed) <= 2, "{hashes:?}");
-        assert!(locked(&guesses.lines).len() <= 1025);
+        assert!(guesses.lines.locked().len() <= 1025);
         assert!(flood.join_all().await.contains(&Err(Refusal::TooMany)));
     }
 

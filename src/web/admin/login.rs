@@ -1,7 +1,7 @@
 //! The login of [`Admin::with_login`]: sessions in memory, bounded in time and number.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
@@ -24,6 +24,7 @@ use super::view::render;
 use super::visit::{cookie, is_from_here};
 use super::{Admin, LARGEST_BODY, Visitor, guard};
 use crate::channels::body_limit::name_limit;
+use crate::model::mutex::IgnorePoison;
 
 const COOKIE: &str = "postrider_admin_session";
 /// From signing in.
@@ -67,10 +68,6 @@ pub(super) fn before(pages: Router, admin: Admin, login: Arc<Login>) -> Router {
     pages.layer(from_fn_with_state(door, only_known)).merge(forms)
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Two UUIDs: 244 random bits.
 fn random_token() -> String {
     format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
@@ -83,13 +80,13 @@ impl Login {
 
     /// The visitor whose session the request belongs to, and the time at which it began.
     pub(super) fn session(&self, headers: &HeaderMap) -> Option<(Visitor, Instant)> {
-        let sessions = locked(&self.sessions);
+        let sessions = self.sessions.locked();
         let session = sessions.get(cookie(headers, COOKIE)?)?;
         (session.since.elapsed() < LIFETIME).then(|| (session.visitor.clone(), session.since))
     }
 
     fn begin(&self, visitor: Visitor) -> String {
-        let mut sessions = locked(&self.sessions);
+        let mut sessions = self.sessions.locked();
         sessions.retain(|_, session| session.since.elapsed() < LIFETIME);
         if sessions.len() >= SESSIONS {
             let oldest = sessions.iter().min_by_key(|(_, session)| session.since).map(|(token, _)| token.clone());
@@ -197,7 +194,7 @@ async fn log_out(State(door): State<Door>, base: NestedPath, headers: HeaderMap)
     if is_from_here(&headers)
         && let Some(token) = cookie(&headers, COOKIE)
     {
-        locked(&door.login.sessions).remove(token);
+        door.login.sessions.locked().remove(token);
     }
     let cookie = format!("{COOKIE}=; Path={}; Max-Age=0; SameSite=Strict; HttpOnly", base.as_str());
     with_cookies([cookie], &format!("{}/login", base.as_str()))

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use super::problem::Refusal;
 use super::tokens::Token;
+use crate::model::mutex::IgnorePoison;
 
 /// The size of the API's own pool.
 pub(super) const CONNECTIONS: u32 = 4;
@@ -99,7 +100,7 @@ impl Limits {
 
     /// Counts a customer's request as under way until the result is dropped.
     pub(super) fn enter_as(&self, customer: &str) -> Result<Arc<()>, Refusal> {
-        let mut all = self.of_customers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.of_customers.locked();
         all.retain(|_, requests| requests.strong_count() > 0);
         let place = all.get(customer).and_then(Weak::upgrade).unwrap_or_default();
         if Arc::strong_count(&place) > UNDER_WAY_OF_CUSTOMER {

@@ -1,10 +1,11 @@
 //! Keeps connections between two messages.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use tokio::time::Instant;
 
 use super::config::ConnectionLimits;
+use crate::model::mutex::IgnorePoison;
 
 /// The idle connections of each relay. A connection is either here or lent to a single transaction. A transaction that
 /// is dropped drops its connection too.
@@ -75,7 +76,7 @@ impl<C> Pool<C> {
     }
 
     fn of(&self, relay: usize) -> MutexGuard<'_, Vec<Idle<C>>> {
-        self.idle[relay].lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle[relay].locked()
     }
 }
 

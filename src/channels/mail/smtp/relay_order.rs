@@ -1,9 +1,11 @@
 //! Remembers which relays have failed, so that mail tries them last.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::model::mutex::IgnorePoison;
 
 /// How long a relay is tried last after it could not be used.
 pub(super) const TRIED_LAST: Duration = Duration::from_secs(30);
@@ -18,31 +20,27 @@ impl RelayOrder {
 
     /// The relays in order of preference, but those that failed recently come last.
     pub(super) fn order(&self) -> Vec<usize> {
-        let failures = self.lock();
+        let failures = self.0.locked();
         let mut order: Vec<usize> = (0..failures.len()).collect();
         order.sort_by_key(|relay| failures[*relay].filter(is_recent)); // stable
         order
     }
 
     pub(super) fn has_failed(&self, relay: usize) -> bool {
-        self.lock()[relay].is_some()
+        self.0.locked()[relay].is_some()
     }
 
     pub(super) fn is_tried_last(&self, relay: usize) -> bool {
-        self.lock()[relay].as_ref().is_some_and(is_recent)
+        self.0.locked()[relay].as_ref().is_some_and(is_recent)
     }
 
     /// Notes that a relay could not be used. Returns whether this is news: it had not failed recently.
     pub(super) fn failed(&self, relay: usize) -> bool {
-        self.lock()[relay].replace(Instant::now()).filter(is_recent).is_none()
+        self.0.locked()[relay].replace(Instant::now()).filter(is_recent).is_none()
     }
 
     pub(super) fn accepted(&self, relay: usize) {
-        self.lock()[relay] = None;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Option<Instant>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()[relay] = None;
     }
 }
 

@@ -4,7 +4,7 @@
 //! A replica that sends nothing may still hold all of a relay's connections, so a background task does this work. The task ends
 //! when the last connection closes, or at an error. The next attempt starts the task again, and no attempt waits for the task.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -14,6 +14,7 @@ use super::config::ConnectionLimits;
 use super::connection::Connection;
 use super::pool::Pool;
 use super::relay::Relay;
+use crate::model::mutex::IgnorePoison;
 use crate::queue::Reads;
 
 /// The budgets and the kept connections, by the relay's position.
@@ -35,7 +36,7 @@ impl Sharing {
     }
 
     pub(super) fn start(self: &Arc<Self>, reads: &Reads) {
-        let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut task = self.task.locked();
         if task.as_ref().is_none_or(JoinHandle::is_finished) {
             *task = Some(tokio::spawn(share(Arc::downgrade(self), reads.clone())));
         }

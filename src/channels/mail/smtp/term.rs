@@ -1,12 +1,13 @@
 //! The time limit of an attempt. The limit is extended while a slow relay needs more time.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use postrider_actors::Reason;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::attempt::AttemptContext;
+use crate::model::mutex::IgnorePoison;
 
 pub(super) struct Term<'a> {
     pub(super) context: &'a dyn AttemptContext,
@@ -20,13 +21,9 @@ impl<'a> Term<'a> {
         Self { context, setting, times: Mutex::new((Instant::now() + setting, Instant::now())) }
     }
 
-    fn times(&self) -> MutexGuard<'_, (Instant, Instant)> {
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// No message begins later, because one whose answer comes too late is sent again.
     pub(super) fn begin_by(&self) -> Instant {
-        self.times().0 - self.setting / 4
+        self.times.locked().0 - self.setting / 4
     }
 
     /// The deadline of steps before the message that may take `time`.
@@ -37,9 +34,9 @@ impl<'a> Term<'a> {
 
     /// Gives a step from the message on this `time`, as far as the attempt can be extended.
     pub(super) async fn allow<T>(&self, time: Duration, step: impl Future<Output = T>) -> Result<T, Reason> {
-        self.times().1 = Instant::now() + time;
+        self.times.locked().1 = Instant::now() + time;
         let (mut step, deadline) =
-            (std::pin::pin!(step), || Some(*self.times()).map(|(ends, wanted)| ends.min(wanted)));
+            (std::pin::pin!(step), || Some(*self.times.locked()).map(|(ends, wanted)| ends.min(wanted)));
         let mut result = Err(Reason::Timeout);
         while let Some(until) = deadline().filter(|until| *until > Instant::now()) {
             if let Ok(end) = timeout_at(until, &mut step).await {
@@ -47,7 +44,7 @@ impl<'a> Term<'a> {
                 break;
             }
         }
-        self.times().1 = Instant::now();
+        self.times.locked().1 = Instant::now();
         result
     }
 
@@ -55,11 +52,11 @@ impl<'a> Term<'a> {
     pub(super) async fn keep_up<T>(&self) -> T {
         loop {
             // Later than the longest wait in line, because an extended attempt gives its slot to another.
-            let ends = self.times().0;
+            let ends = self.times.locked().0;
             sleep_until(ends - self.setting * 3 / 5).await;
-            let time = (self.times().1 - Instant::now()).max(self.setting * 2);
+            let time = (self.times.locked().1 - Instant::now()).max(self.setting * 2);
             match timeout_at(ends, self.context.more_time(time)).await {
-                Ok(Some(later)) => self.times().0 = later,
+                Ok(Some(later)) => self.times.locked().0 = later,
                 _ => sleep(self.setting / 5).await,
             }
         }

@@ -1,7 +1,7 @@
 //! Checks access tokens that are JWTs (RFC 9068) against the keys that their issuer publishes.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 use super::access::{AccessToken, AccessTokens, TokenError};
 use super::signed_token::{self, Fault};
 use super::split_issuer;
+use crate::model::mutex::IgnorePoison;
 use crate::outbound::header::{ACCEPT, HeaderValue};
 use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method, ReplyBody};
 
@@ -71,7 +72,7 @@ impl IssuerTokens {
     }
 
     fn known(&self, longest: Duration) -> Option<Arc<Published>> {
-        let published = self.published.lock().unwrap_or_else(PoisonError::into_inner);
+        let published = self.published.locked();
         published.clone().filter(|published| published.at.elapsed() < longest)
     }
 
@@ -93,7 +94,7 @@ impl IssuerTokens {
             match timeout(LONGEST_FETCH, self.fetch()).await.unwrap_or_else(|_| Err("it took too long".to_owned())) {
                 Ok(keys) => {
                     let published = Arc::new(Published { at: Instant::now(), keys });
-                    *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(published);
+                    *self.published.locked() = Some(published);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot fetch the issuer's keys, which check receivers' access tokens")

@@ -1,10 +1,12 @@
 //! Limits the number of connections that have no request under way.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio_util::sync::CancellationToken;
+
+use crate::model::mutex::IgnorePoison;
 
 /// The connections without a request under way, the longest wait first.
 pub(super) struct Waiting {
@@ -27,7 +29,7 @@ impl Waiting {
     /// Adds a connection. If there are too many then, asks the one that has waited longest to close.
     pub(super) fn enter(&self, closing: &CancellationToken) -> Place<'_> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let mut connections = self.lock();
+        let mut connections = self.connections.locked();
         connections.insert(number, closing.clone());
         if connections.len() > self.most
             && let Some((_, longest)) = connections.pop_first()
@@ -36,14 +38,10 @@ impl Waiting {
         }
         Place { waiting: self, number }
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, CancellationToken>> {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        self.waiting.lock().remove(&self.number);
+        self.waiting.connections.locked().remove(&self.number);
     }
 }

@@ -14,7 +14,7 @@ mod shared;
 mod simulation;
 mod throttle;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -25,6 +25,7 @@ pub(super) use self::admission::{Advice, Decision};
 use self::line::Ticket;
 use self::shared::SharedBudget;
 use super::blame::Refusals;
+use crate::model::mutex::IgnorePoison;
 
 /// How often a replica that uses a relay looks for the requests of others.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -56,11 +57,11 @@ impl Budget {
     }
 
     pub(super) fn admission(&self) -> MutexGuard<'_, Admission> {
-        self.admission.lock().unwrap_or_else(PoisonError::into_inner)
+        self.admission.locked()
     }
 
     pub(super) fn refusals(&self) -> MutexGuard<'_, Refusals> {
-        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
+        self.refusals.locked()
     }
 
     /// Also wakes the attempts that wait.
