@@ -183,7 +183,7 @@ impl SessionClientRow {
             backchannel_logout_uri: self.backchannel_logout_uri,
             sub: Some(self.sub),
             sid: Some(self.sid),
-            algorithm: algorithm.map_err(|error| sqlx::Error::Decode(Box::new(error)))?,
+            algorithm: algorithm.map_err(sqlx::Error::decode)?,
         };
         let options = LogoutOptions {
             jti_per_attempt: self.logout_jti_per_attempt,

@@ -44,7 +44,7 @@ impl StreamRow {
 pub(super) fn read<T: std::str::FromStr<Err: std::error::Error + Send + Sync + 'static>>(
     text: &str,
 ) -> sqlx::Result<T> {
-    text.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))
+    text.parse().map_err(sqlx::Error::decode)
 }
 
 /// The streams whose receivers asked for events of the type `event`.

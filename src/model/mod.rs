@@ -16,6 +16,7 @@ pub(crate) mod names;
 pub(crate) mod not_sent;
 pub mod policy;
 pub(crate) mod service;
+pub(crate) mod sqlstate;
 pub(crate) mod tables;
 #[doc(hidden)]
 pub mod time;

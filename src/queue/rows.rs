@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider_actors::{ChannelName, MalformedId};
+use postrider_actors::ChannelName;
 use sqlx::postgres::types::PgInterval;
 
 /// Longer durations are cut to this. It is later than any MAX_AGE, and still within the range of a timestamp.
@@ -32,5 +32,5 @@ pub(crate) fn unsigned(count: i32) -> u32 {
 
 /// Parses the name of a row's channel.
 pub(crate) fn channel_name(text: &str) -> Result<ChannelName, sqlx::Error> {
-    text.parse().map_err(|error: MalformedId| sqlx::Error::Decode(Box::new(error)))
+    text.parse().map_err(sqlx::Error::decode)
 }

@@ -139,7 +139,7 @@ pub(crate) async fn find(
 
 fn read(rows: Vec<(String, String, Option<String>, String)>) -> Result<Vec<Receiver>, sqlx::Error> {
     let read = |(id, name, url, channel): (_, _, _, String)| {
-        Ok(Receiver { id, name, url, channel: channel.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))? })
+        Ok(Receiver { id, name, url, channel: channel.parse().map_err(sqlx::Error::decode)? })
     };
     rows.into_iter().map(read).collect()
 }

@@ -11,6 +11,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
 use crate::model::mutex::IgnorePoison;
+use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::was_cut_off;
 
 /// Begins a third party's transaction. A removal can wait for up to six locks while it holds an ordering key. Together they
@@ -27,7 +28,7 @@ const RETRY_FOR: Duration = Duration::from_secs(5);
 
 /// Whether the transaction was rolled back for the host's sake: it waited too long for a lock, or stalled with its own.
 pub(crate) fn gave_way(error: &sqlx::Error) -> bool {
-    was_cut_off(error) || error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "55P03")
+    was_cut_off(error) || is_lock_timeout(error)
 }
 
 /// The retries of one request that gave way.

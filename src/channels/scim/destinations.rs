@@ -113,7 +113,7 @@ impl ScimDestination {
     fn read(
         (id, name, base_url, secret, is_paused, patches, method): Row,
     ) -> Result<(Self, ChangeMethod), sqlx::Error> {
-        let secret = secret.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+        let secret = secret.parse().map_err(sqlx::Error::decode)?;
         let method = ChangeMethod::of(method.as_deref());
         let patches = if method == ChangeMethod::Automatic { patches } else { Some(method == ChangeMethod::Patch) };
         Ok((Self { id, name, base_url, secret, is_paused, patches }, method))

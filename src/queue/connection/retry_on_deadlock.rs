@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use postrider_actors::QueueError;
 
+use crate::model::sqlstate::has_code;
 use crate::queue::connection::silence::was_cut_off;
 
 /// The most times that a call is made.
@@ -39,6 +40,5 @@ fn is_victim(error: &QueueError) -> bool {
     let Some(error) = std::error::Error::source(error).and_then(|source| source.downcast_ref::<sqlx::Error>()) else {
         return false;
     };
-    let code = error.as_database_error().and_then(|database| database.code());
-    was_cut_off(error) || matches!(code.as_deref(), Some("40P01" | "40001"))
+    was_cut_off(error) || has_code(error, &["40P01", "40001"])
 }

@@ -8,6 +8,7 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
+use crate::model::sqlstate::has_code;
 use crate::queue::operate::act::Act;
 use crate::queue::operate::single::Operator;
 use crate::queue::ordering::abandon::within;
@@ -83,8 +84,7 @@ pub async fn relocate(
 
 /// Whether a host that is creating a key was in the way (55P03, 40P01). Neither side has waited long for the other.
 fn was_in_the_way(error: &sqlx::Error) -> bool {
-    let code = error.as_database_error().and_then(|database| database.code());
-    code.is_some_and(|code| matches!(&*code, "55P03" | "40P01"))
+    has_code(error, &["55P03", "40P01"])
 }
 
 async fn step(

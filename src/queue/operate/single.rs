@@ -100,7 +100,7 @@ pub(super) async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Resul
     let lock = "select d.status, d.ordering_key is not null from postrider.deliveries d where d.id = $1 for update";
     let found: Option<(String, bool)> = sqlx::query_as(lock).bind(id.as_uuid()).fetch_optional(connection).await?;
     let (status, ordered) = found.ok_or(OperateError::NotFound(id))?;
-    let status = status.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+    let status = status.parse().map_err(sqlx::Error::decode)?;
     Ok((status, ordered))
 }
 

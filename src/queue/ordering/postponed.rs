@@ -8,6 +8,7 @@ use std::collections::HashSet;
 
 use sqlx::{Connection, PgConnection};
 
+use crate::model::sqlstate::has_code;
 use crate::queue::connection::plans::BEGIN_AND_PLAN_EACH_TIME;
 use crate::queue::ordering::unblock::{EndedOrdered, Key, columns, make_heads_claimable, unblock};
 
@@ -85,7 +86,7 @@ pub(in crate::queue) async fn complete_contended(connection: &mut PgConnection) 
         let lock = "select from postrider.delivery_orderings o where o.channel = $1 and o.ordering_key = $2 for update";
         match sqlx::query(lock).bind(&key.0).bind(&key.1).execute(&mut *transaction).await {
             // The lock timeout starts over for each host in the queue, so the statement may time out first.
-            Err(sqlx::Error::Database(error)) if matches!(error.code().as_deref(), Some("55P03" | "57014")) => {
+            Err(error) if has_code(&error, &["55P03", "57014"]) => {
                 transaction.rollback().await?;
             }
             locked => {

@@ -18,10 +18,11 @@ use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use crate::model::mutex::IgnorePoison;
+use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::PgQueue;
 use crate::queue::connection::purpose::Purpose;
 use crate::queue::outcome::effect::{Effect, effect_of};
-use crate::queue::outcome::{is_lock_timeout, record_with_effect, write_free};
+use crate::queue::outcome::{record_with_effect, write_free};
 
 const DURING: &str = "recording outcomes";
 const PAUSE: Duration = Duration::from_millis(100);

@@ -18,6 +18,7 @@ use postrider_actors::{ChannelPolicy, ClaimToken, Ended, QueueError, Reason, Rec
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use tokio::time::{Instant, timeout_at};
 
+use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::PgQueue;
 use crate::queue::claim::give_back::new_mark;
 use crate::queue::connection::plans::Plans;
@@ -314,9 +315,4 @@ async fn apply_guarded(transaction: &mut PgConnection, effect: &Effect) -> Resul
     let brief = format!("set local idle_in_transaction_session_timeout = {}", LONGEST_SILENCE.as_millis());
     sqlx::raw_sql(AssertSqlSafe(brief)).execute(transaction).await?;
     Ok(())
-}
-
-/// Whether another session held a lock for longer than this one waits (55P03).
-pub(in crate::queue) fn is_lock_timeout(error: &sqlx::Error) -> bool {
-    error.as_database_error().is_some_and(|database| database.code().as_deref() == Some("55P03"))
 }

@@ -102,7 +102,7 @@ pub(super) async fn write(
     let mut written = Written::default();
     for row in &statement.fetch_all(connection).await? {
         let (token, status, key, retried): (Uuid, &str, Option<&str>, bool) = FromRow::from_row(row)?;
-        let status = status.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+        let status = status.parse().map_err(sqlx::Error::decode)?;
         written.statuses.insert(token, status);
         if going_on.is_some() {
             written.released.postponed = usize::try_from(row.try_get::<i64, _>("postponed")?).unwrap_or_default();

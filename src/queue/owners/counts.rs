@@ -107,7 +107,7 @@ pub async fn count_by_owner(
     .await?;
     rows.into_iter()
         .map(|row| {
-            let status = row.status.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+            let status = row.status.parse().map_err(sqlx::Error::decode)?;
             let CountRow { owner, deliveries, subjects, capped, .. } = row;
             let (deliveries, subjects) = (deliveries.unsigned_abs(), subjects.unsigned_abs());
             Ok(OwnerCount { owner, status, deliveries, subjects, capped })

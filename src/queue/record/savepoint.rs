@@ -3,6 +3,7 @@
 use sqlx::{Connection, PgConnection, PgTransaction};
 
 use crate::model::event::RecordError;
+use crate::model::sqlstate::has_code;
 
 /// SQLSTATE `no_active_sql_transaction`.
 pub(super) const NO_TRANSACTION: &str = "25P01";
@@ -18,9 +19,7 @@ impl<'a> Savepoint<'a> {
     pub(crate) async fn set(connection: &'a mut PgConnection) -> Result<Self, sqlx::Error> {
         match sqlx::raw_sql("savepoint postrider_record").execute(&mut *connection).await {
             Ok(_) => Ok(Self::InHosts(connection)),
-            Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(NO_TRANSACTION) => {
-                Ok(Self::Own(connection.begin().await?))
-            }
+            Err(error) if has_code(&error, &[NO_TRANSACTION]) => Ok(Self::Own(connection.begin().await?)),
             Err(error) => Err(error),
         }
     }

@@ -5,6 +5,7 @@ use tokio::time::timeout;
 
 use super::watch::watch;
 use super::{ANSWER_TIMEOUT, Database, Patience, connect, schema_failure};
+use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::{MigrateError, has_identity_schema};
 use crate::service::failure::{Exit, Failure, exit_of, is_denied};
 
@@ -46,7 +47,7 @@ pub async fn migrate(database: &Database, without_identity: bool) -> Result<Stri
             let failure = cannot(exit).because(&error);
             match source {
                 Execute(error) | ExecuteMigration(error, _) if is_denied(error) => failure.advise(AS_OWNER),
-                Execute(error) | ExecuteMigration(error, _) if is_locked(error) => failure.advise(WHEN_FREE),
+                Execute(error) | ExecuteMigration(error, _) if is_lock_timeout(error) => failure.advise(WHEN_FREE),
                 _ => failure,
             }
         }
@@ -55,10 +56,6 @@ pub async fn migrate(database: &Database, without_identity: bool) -> Result<Stri
     // The migrations are committed, so an error while closing does not matter.
     let _ = connection.close().await;
     versions.map_err(|error| Failure::new(exit_of(&error), "migrated, but cannot read the versions").because(&error))
-}
-
-fn is_locked(error: &sqlx::Error) -> bool {
-    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "55P03")
 }
 
 async fn versions(connection: &mut PgConnection) -> Result<String, sqlx::Error> {
