@@ -2,6 +2,8 @@
 
 use sqlx::PgConnection;
 
+use crate::receivers::table_access;
+
 /// The owner of the e-mails to an address, or to the account with this handle. `None` if there is no such account, and no
 /// stored e-mail went to the address.
 ///
@@ -51,14 +53,7 @@ pub async fn owner_of_mail(
 
 /// False without the identity schema, and for a role that may only use the queue.
 pub(crate) async fn may_read_accounts(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar(
-        "select pg_catalog.count(*) = 2
-           from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace
-          where n.nspname = 'postrider_identity' and c.relname in ('accounts', 'email_addresses')
-            and pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select')",
-    )
-    .fetch_one(connection)
-    .await
+    Ok(table_access(connection, "postrider_identity", &["accounts", "email_addresses"]).await? == Some(true))
 }
 
 /// The names that a person has in deliveries.

@@ -5,6 +5,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::Counted;
+use crate::receivers::table_access;
 
 /// The number of latest announcements that may count as going out.
 const LATEST: i64 = 10;
@@ -166,11 +167,5 @@ pub(crate) async fn progress(
 
 /// False without the identity schema, and for a role that may only use the queue.
 async fn may_read(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar(
-        "select exists (select from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace
-                         where n.nspname = 'postrider_identity' and c.relname = 'announcements'
-                           and pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select'))",
-    )
-    .fetch_one(connection)
-    .await
+    Ok(table_access(connection, "postrider_identity", &["announcements"]).await? == Some(true))
 }

@@ -144,17 +144,26 @@ fn read(rows: Vec<(String, String, Option<String>, String)>) -> Result<Vec<Recei
     rows.into_iter().map(read).collect()
 }
 
-/// Whether the role may read their table, or `None` if there is no such table. Asks the catalog, because a statement that
-/// fails would abort the caller's transaction.
 async fn access(receivers: &dyn Receivers, connection: &mut PgConnection) -> Result<Option<bool>, sqlx::Error> {
     let (schema, table) = receivers.table().split_once('.').unwrap_or_default();
+    table_access(connection, schema, &[table]).await
+}
+
+/// Whether the role may read all these tables, or `None` if one does not exist. Asks the catalog, because a statement that
+/// fails would abort the caller's transaction.
+pub(crate) async fn table_access(
+    connection: &mut PgConnection,
+    schema: &str,
+    tables: &[&str],
+) -> Result<Option<bool>, sqlx::Error> {
     sqlx::query_scalar(
-        "select pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select')
+        "select pg_catalog.bool_and(pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select'))
            from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace
-          where n.nspname = $1::name and c.relname = $2::name",
+          where n.nspname = $1::name and c.relname = any ($2::name[])
+         having pg_catalog.count(*) = pg_catalog.cardinality($2)",
     )
     .bind(schema)
-    .bind(table)
+    .bind(tables)
     .fetch_optional(connection)
     .await
 }

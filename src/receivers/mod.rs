@@ -30,7 +30,7 @@ pub use self::error::{ReceiverError, refusal};
 #[cfg(feature = "http")]
 pub(crate) use self::find::with_holds;
 pub use self::find::{Listed, get, list, named, names, search};
-pub(crate) use self::find::{find, known_by};
+pub(crate) use self::find::{find, known_by, table_access};
 pub(crate) use self::life::cancel_unfinished;
 pub use self::life::{Change, Changed, add, at_old_url, change, hold, release, remove};
 #[cfg(feature = "http")]
