@@ -22,6 +22,8 @@ mod exchange;
 mod extra_roots;
 mod https;
 mod idle_connections;
+#[cfg(any(feature = "embed", feature = "http"))]
+pub(crate) mod json;
 mod judge;
 mod last_code;
 mod metered;

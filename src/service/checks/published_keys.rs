@@ -4,9 +4,8 @@ use serde_json::Value;
 
 use super::check::Check;
 use crate::keys::signing::{SigningKey, SigningKeys};
-use crate::outbound::header::{ACCEPT, HeaderValue};
-use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method, ReplyBody};
-use crate::queue::messages::error_in_words;
+use crate::outbound::json::get_json;
+use crate::outbound::{Destination, HttpsClient};
 use crate::service::plan;
 use crate::service::settings::Settings;
 
@@ -28,7 +27,7 @@ pub(super) async fn examine(settings: &Settings, jwks_uri: Option<&str>) -> Vec<
             Err(check) => return vec![check],
         },
     };
-    match fetch(&client, &jwks_uri).await {
+    match get_json(&client, &jwks_uri).await {
         Ok(set) => match set.get("keys").and_then(Value::as_array) {
             Some(published) => compare(&keys, published, &jwks_uri),
             None => vec![Check::warn(NAME, format!("{jwks_uri} is no key set: it has no `keys`"), NAME_IT)],
@@ -40,7 +39,7 @@ pub(super) async fn examine(settings: &Settings, jwks_uri: Option<&str>) -> Vec<
 /// Reads the URL of the key set from the issuer's metadata (OpenID Connect Discovery 1.0, 4).
 async fn find_jwks_uri(client: &HttpsClient, issuer: &str) -> Result<String, Check> {
     let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-    let metadata = fetch(client, &url)
+    let metadata = get_json(client, &url)
         .await
         .map_err(|why| Check::warn(NAME, format!("{url} could not be read: {why}"), NAME_IT))?;
     let text = |member: &str| metadata.get(member).and_then(Value::as_str);
@@ -57,21 +56,6 @@ async fn find_jwks_uri(client: &HttpsClient, issuer: &str) -> Result<String, Che
             }
             None => Err(Check::warn(NAME, format!("{url} names no jwks_uri"), NAME_IT)),
         },
-    }
-}
-
-/// Gets a JSON document. The error is a phrase for people.
-async fn fetch(client: &HttpsClient, url: &str) -> Result<Value, String> {
-    let destination = Destination::parse_with(url, client.policy()).map_err(|error| error.to_string())?;
-    let headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static("application/json"))]);
-    let reply = client.send(Method::GET, &destination, headers, Bytes::new()).await;
-    let reply = reply.map_err(|reason| error_in_words(&reason.to_string()))?;
-    if reply.status.get() != 200 {
-        return Err(format!("the answer was {}", reply.status.get()));
-    }
-    match reply.body(MAX_BODY_BYTES).await {
-        ReplyBody::Complete(json) => serde_json::from_slice(&json).map_err(|_| "the answer is not JSON".to_owned()),
-        ReplyBody::Truncated(_) => Err("the answer broke off, or is over 64 KiB".to_owned()),
     }
 }
 

@@ -14,8 +14,8 @@ use super::access::{AccessToken, AccessTokens, TokenError};
 use super::signed_token::{self, Fault};
 use super::split_issuer;
 use crate::model::mutex::IgnorePoison;
-use crate::outbound::header::{ACCEPT, HeaderValue};
-use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, MAX_BODY_BYTES, Method, ReplyBody};
+use crate::outbound::HttpsClient;
+use crate::outbound::json::get_json;
 
 /// A key that the issuer has withdrawn is refused after this time.
 const FRESH_FOR: Duration = Duration::from_secs(300);
@@ -110,35 +110,21 @@ impl IssuerTokens {
             Some(uri) => uri.clone(),
             None => self.discover().await.map_err(|why| format!("its metadata: {why}"))?,
         };
-        let set = self.get(&jwks_uri).await.map_err(|why| format!("its key set: {why}"))?;
+        let set = get_json(&self.client, &jwks_uri).await.map_err(|why| format!("its key set: {why}"))?;
         let keys = set["keys"].as_array().ok_or("its key set has no member `keys`")?;
         Ok(keys.iter().filter_map(PublicKey::read).collect())
     }
 
     async fn discover(&self) -> Result<String, String> {
         let (origin, path) = split_issuer(&self.issuer);
-        let metadata = match self.get(&format!("{origin}{path}/.well-known/openid-configuration")).await {
+        let metadata = match get_json(&self.client, &format!("{origin}{path}/.well-known/openid-configuration")).await {
             Ok(metadata) => metadata,
-            Err(_) => self.get(&format!("{origin}/.well-known/oauth-authorization-server{path}")).await?,
+            Err(_) => get_json(&self.client, &format!("{origin}/.well-known/oauth-authorization-server{path}")).await?,
         };
         if metadata["issuer"] != self.issuer.as_str() {
             return Err("it names another issuer".to_owned());
         }
         Ok(metadata["jwks_uri"].as_str().ok_or("it names no jwks_uri")?.to_owned())
-    }
-
-    async fn get(&self, url: &str) -> Result<Value, String> {
-        let destination = Destination::parse_with(url, self.client.policy()).map_err(|error| error.to_string())?;
-        let headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static("application/json"))]);
-        let reply = self.client.send(Method::GET, &destination, headers, Bytes::new()).await;
-        let reply = reply.map_err(|reason| reason.to_string())?;
-        if reply.status.get() != 200 {
-            return Err(format!("the answer was {}", reply.status.get()));
-        }
-        match reply.body(MAX_BODY_BYTES).await {
-            ReplyBody::Complete(json) => serde_json::from_slice(&json).map_err(|_| "the answer is not JSON".to_owned()),
-            ReplyBody::Truncated(_) => Err("the answer broke off, or is over 64 KiB".to_owned()),
-        }
     }
 }
 
