@@ -1,16 +1,18 @@
 //! Indents stored JSON for people. It works on the text, because a parser would round long numbers and refuse deep nesting.
 
+use crate::channels::mail::content::json_text::tokens;
+
 /// Deeper levels get no more indentation, so that the result is at most a multiple of the text's size.
 const DEEPEST: usize = 16;
 
 /// Indents valid JSON, and passes each string and each member's name through `shown`.
 pub(super) fn indented(json: &str, shown: impl Fn(&str) -> String) -> String {
-    let (mut result, mut rest, mut depth) = (String::new(), json.trim_start(), 0_usize);
+    let (mut result, mut rest, mut depth) = (String::new(), tokens(json).peekable(), 0_usize);
     let line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(DEEPEST)));
-    while !rest.is_empty() {
-        let (token, after) = rest.split_at(token_length(rest));
-        rest = after.trim_start();
+    while let Some(token) = rest.next() {
         match token {
+            "{" if rest.next_if_eq(&"}").is_some() => result += "{}",
+            "[" if rest.next_if_eq(&"]").is_some() => result += "[]",
             "{" | "[" => {
                 depth += 1;
                 result += &format!("{token}{}", line(depth));
@@ -29,24 +31,6 @@ pub(super) fn indented(json: &str, shown: impl Fn(&str) -> String) -> String {
         }
     }
     result
-}
-
-/// The length of the first token in bytes. An empty object or list counts as one token.
-fn token_length(json: &str) -> usize {
-    match json.as_bytes() {
-        [b'{', b'}', ..] | [b'[', b']', ..] => 2,
-        [b'{' | b'}' | b'[' | b']' | b',' | b':', ..] => 1,
-        [b'"', text @ ..] => {
-            let mut is_escaped = false;
-            let end = text.iter().position(|byte| {
-                let is_end = *byte == b'"' && !is_escaped;
-                is_escaped = *byte == b'\\' && !is_escaped;
-                is_end
-            });
-            end.map_or(json.len(), |end| end + 2)
-        }
-        _ => json.find(['}', ']', ',']).unwrap_or(json.len()),
-    }
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl TryFrom<Box<RawValue>> for Fields {
             return Err("the fields are not a JSON object: pass names and their values");
         }
         let (mut text, mut depth) = (String::new(), 0);
-        for token in tokens(&json) {
+        for token in tokens(json.get()) {
             match token.as_bytes() {
                 [b'{' | b'['] if depth == 128 => {
                     return Err("the fields are nested over 100 levels deep: flatten them");
@@ -83,7 +83,7 @@ impl Fields {
 
     /// The names, values and signs, as JSON.
     pub(crate) fn tokens(&self) -> impl Iterator<Item = &str> {
-        tokens(&self.0)
+        tokens(self.0.get())
     }
 
     /// Only the shape: without texts, numbers and truth values.

@@ -37,8 +37,8 @@ impl<'a, F: FnMut(String, &'a RawValue) -> Option<()>> Visitor<'a> for Children<
 }
 
 /// The strings with their quotes, numbers, words and signs of `json`, without the white space between them.
-pub(super) fn tokens(json: &RawValue) -> impl Iterator<Item = &str> {
-    let mut rest = json.get();
+pub(crate) fn tokens(json: &str) -> impl Iterator<Item = &str> {
+    let mut rest = json;
     std::iter::from_fn(move || {
         rest = rest.trim_ascii_start();
         let (bytes, mut end) = (rest.as_bytes(), 1);

@@ -35,7 +35,7 @@ mod facts;
 mod fields;
 mod folder;
 mod harmless;
-mod json_text;
+pub(crate) mod json_text;
 mod links;
 mod lists;
 mod needs;

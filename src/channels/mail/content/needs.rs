@@ -98,5 +98,5 @@ impl Needs {
 }
 
 fn has_children(list_or_object: &RawValue) -> bool {
-    tokens(list_or_object).nth(2).is_some()
+    tokens(list_or_object.get()).nth(2).is_some()
 }
