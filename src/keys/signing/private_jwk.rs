@@ -124,6 +124,6 @@ fn der(tag: u8, content: &[u8]) -> Vec<u8> {
     }
 }
 
-fn without_leading_zeros(number: &[u8]) -> &[u8] {
+pub(super) fn without_leading_zeros(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|octet| **octet == 0).count()..]
 }
