@@ -6,3 +6,8 @@ pub(crate) mod sealing;
 pub mod secrets;
 pub mod signing;
 pub mod text_file;
+
+/// Writes bytes as hex digits in lower case.
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

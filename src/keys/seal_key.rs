@@ -8,6 +8,7 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
 use super::link_key::{LinkKey, LinkKeyError, LinkKeyProblem};
 use super::sealing;
 use super::signing::CryptographyFailed;
+use crate::keys::hex;
 
 const VERSION: u8 = 1;
 const ID_BYTES: usize = 8;
@@ -103,10 +104,6 @@ impl SealKey {
         }
         data
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl fmt::Debug for SealKey {

@@ -10,6 +10,7 @@ use super::{
     IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, newest, oldest_supported_server, ownership, retired,
     table_locks,
 };
+use crate::keys::hex;
 
 /// The SQL that does the same as [`migrate`](crate::migrate), or, unless it `adds_identity`, as
 /// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It applies only
@@ -52,7 +53,7 @@ pub fn migration_sql(adds_identity: bool) -> String {
 }
 
 pub(super) fn checksum(migration: &Migration) -> String {
-    migration.checksum.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex(&migration.checksum)
 }
 
 /// One of Postrider's own texts as a string constant.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
+use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use uuid::Uuid;
@@ -119,17 +119,9 @@ fn binding(endpoint: EndpointId, label: &str) -> Vec<u8> {
 #[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3)
 fn derive(key: &Prk, info: &[&[u8]]) -> [u8; DERIVED_BYTES] {
     let mut derived = [0; DERIVED_BYTES];
-    let filled = key.expand(info, Length(DERIVED_BYTES)).and_then(|okm| okm.fill(&mut derived));
+    let filled = key.expand(info, HKDF_SHA256).and_then(|okm| okm.fill(&mut derived));
     filled.expect("32 bytes are within HKDF's limit");
     derived
-}
-
-struct Length(usize);
-
-impl KeyType for Length {
-    fn len(&self) -> usize {
-        self.0
-    }
 }
 
 #[cfg(test)]

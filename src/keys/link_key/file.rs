@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
 
 use super::LinkKey;
+use crate::keys::hex;
 use crate::keys::signing::write_private;
 use crate::keys::text_file::{self, TextProblem, cause, only_line, shown};
 
@@ -85,9 +86,7 @@ impl LinkKey {
 
     /// Returns the **secret** as one line of hex digits, for a file that only its owner can read.
     pub fn to_text(&self) -> String {
-        let mut line: String = self.secret().iter().map(|byte| format!("{byte:02x}")).collect();
-        line.push('\n');
-        line
+        hex(self.secret()) + "\n"
     }
 
     /// Writes the **secret** to a new file that only its owner can read and write (mode 0600). Blocks until the file is

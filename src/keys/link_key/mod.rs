@@ -5,6 +5,7 @@ mod file;
 use std::fmt;
 
 pub use self::file::{LinkKeyError, LinkKeyProblem};
+use crate::keys::hex;
 use crate::keys::signing::CryptographyFailed;
 
 /// The shortest secret, in bytes.
@@ -45,5 +46,5 @@ impl fmt::Debug for LinkKey {
 
 /// Names a key by the first bytes of a value that was derived from it for nothing else.
 pub(crate) fn fingerprint(derived: &[u8]) -> String {
-    derived.iter().take(6).map(|byte| format!("{byte:02x}")).collect()
+    hex(derived).chars().take(12).collect()
 }

@@ -1,6 +1,5 @@
 //! Adds, lists and revokes the tokens of the API. The database stores only their digests.
 
-use std::fmt::Write;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use uuid::Uuid;
 
 use crate::channels::webhook::POSTRIDER;
 use crate::identity::directory::TokenDigest;
+use crate::keys::hex;
 use crate::model::delivery::MAX_KEY_BYTES;
 use crate::queue::{Operator, interval, note_event};
 
@@ -191,10 +191,7 @@ pub(super) async fn issue(
     let mut random = [0; RANDOM_BYTES];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| TokenError::Random)?;
     let mark = if scope.is_send_only { Some(SENDS) } else { scope.expires_in.map(|_| EXPIRES) };
-    let mut text = [PREFIX, mark.unwrap_or_default()].concat();
-    for byte in random {
-        let _ = write!(text, "{byte:02x}");
-    }
+    let text = [PREFIX, mark.unwrap_or_default(), &hex(&random)].concat();
     let mut transaction = connection.begin().await?;
     delete_expired(&mut transaction, name).await?;
     let added: Option<Row> = sqlx::query_as(concat!(
