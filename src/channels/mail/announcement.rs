@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, Transport};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::custom;
-use super::post::{Attempt, Prepared, post};
-use super::unsent::{MISSING_LINK_KEY, NoMessage};
+use super::post::{Linking, MailTransport, Prepared};
+use super::unsent::NoMessage;
 use crate::channels::LEFT_FOR_NEWER;
 use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
@@ -119,8 +119,14 @@ impl Channel for Announcement {
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         let Some(mailer) = self.mailer.clone() else { return Arc::new(LeftToOthers) };
         mailer.start(&Self::channel_name());
-        let linking = self.directory.clone().zip(self.links.clone());
-        Arc::new(AnnouncementTransport { linking, mailer, reads: reads.clone() })
+        let linking =
+            self.directory.clone().zip(self.links.clone()).map(|(directory, links)| Linking { directory, links });
+        Arc::new(MailTransport {
+            linking,
+            mailer,
+            reads: reads.clone(),
+            prepare: |transport, lease| Box::pin(prepare(transport, lease)),
+        })
     }
 }
 
@@ -138,64 +144,38 @@ impl Transport<Effect> for LeftToOthers {
     }
 }
 
-struct AnnouncementTransport {
-    linking: Option<(Arc<dyn Directory>, Links)>,
-    mailer: Arc<Mailer>,
-    reads: Reads,
-}
-
-#[async_trait]
-impl Transport<Effect> for AnnouncementTransport {
-    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await
-    }
-}
-
-impl AnnouncementTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
-        let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer, link_ends: None };
-        post(attempt, self.prepare(lease)).await
-    }
-
-    /// Reads and composes the letter. No connection is held when this returns.
-    async fn prepare(&self, lease: &Lease) -> Result<Prepared, QueueError> {
-        let Ok(AnnouncementPayload { account, announcement }) = serde_json::from_str(&lease.delivery.payload) else {
-            return custom::prepare(&self.mailer, &self.reads, lease).await;
+async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, QueueError> {
+    let Ok(AnnouncementPayload { account, announcement }) = serde_json::from_str(&lease.delivery.payload) else {
+        return custom::prepare(&transport.mailer, &transport.reads, lease).await;
+    };
+    let Some(Linking { directory, links }) = &transport.linking else {
+        return Ok(Prepared::without_links());
+    };
+    let mut reading = transport.reads.connection().await?;
+    let connection = reading.get()?;
+    let found = async {
+        let mail = directory.announcement(&mut *connection, announcement, account).await?;
+        let language = match transport.mailer.renderer().has_languages() {
+            true => directory.language(connection, account).await?,
+            false => None,
         };
-        let Some((directory, links)) = &self.linking else {
-            let next = "start a replica with --link-key and --pages; in Rust, Settings.link_keys and .pages".to_owned();
-            return Ok(Prepared::Message(Err(NoMessage::Missing(&MISSING_LINK_KEY, next))));
-        };
-        let mut reading = self.reads.connection().await?;
-        let connection = reading.get()?;
-        let found = async {
-            let mail = directory.announcement(&mut *connection, announcement, account).await?;
-            let language = match self.mailer.renderer().has_languages() {
-                true => directory.language(connection, account).await?,
-                false => None,
-            };
-            Ok(mail.map(|mail| (mail, language.unwrap_or_default())))
-        };
-        let found = found.await;
-        let Some((mail, language)) = reading.end(found)? else { return Ok(Prepared::Moot(&NOT_A_RECIPIENT)) };
-        let unsubscribe = (!mail.essential).then(|| {
-            let token = links.keys.unsubscribe_token(account);
-            links.pages.unsubscribe(&token)
-        });
-        // RFC 8058 3.1 knows https alone; pages on this machine may have none.
-        let one_click = unsubscribe.clone().filter(|link| link.starts_with("https://"));
-        let content = content::Announcement {
-            handle: mail.handle,
-            subject: mail.subject,
-            text: mail.text,
-            page: links.pages.notification(mail.notification),
-            unsubscribe,
-        };
-        let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
-        Ok(Prepared::Message(self.mailer.message_in(lease.delivery.id, &letter, &language).map_err(NoMessage::from)))
-    }
+        Ok(mail.map(|mail| (mail, language.unwrap_or_default())))
+    };
+    let found = found.await;
+    let Some((mail, language)) = reading.end(found)? else { return Ok(Prepared::Moot(&NOT_A_RECIPIENT)) };
+    let unsubscribe = (!mail.essential).then(|| {
+        let token = links.keys.unsubscribe_token(account);
+        links.pages.unsubscribe(&token)
+    });
+    // RFC 8058 3.1 knows https alone; pages on this machine may have none.
+    let one_click = unsubscribe.clone().filter(|link| link.starts_with("https://"));
+    let content = content::Announcement {
+        handle: mail.handle,
+        subject: mail.subject,
+        text: mail.text,
+        page: links.pages.notification(mail.notification),
+        unsubscribe,
+    };
+    let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
+    Ok(Prepared::Message(transport.mailer.message_in(lease.delivery.id, &letter, &language).map_err(NoMessage::from)))
 }

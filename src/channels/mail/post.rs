@@ -1,18 +1,21 @@
 //! One attempt of a mail channel: prepare a letter (the recipient and the content), then send it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use chrono::{DateTime, Utc};
-use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt};
+use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport};
 use tokio::time::Instant;
 
 use crate::channels::left_for_newer;
 use crate::channels::mail::content::Content;
+use crate::channels::mail::links::Links;
 use crate::channels::mail::mailer::{no_relay, unmade};
 use crate::channels::mail::smtp::{AttemptContext, Facts, LARGE, NO_RELAY, Pace};
-use crate::channels::mail::unsent::NoMessage;
+use crate::channels::mail::unsent::{MISSING_LINK_KEY, NoMessage};
 use crate::channels::mail::{Letter, Mailer, Message};
+use crate::identity::directory::Directory;
 use crate::model::boxed::Boxed;
 use crate::model::names;
 use crate::queue::{Effect, Reads, UNTIL_READABLE, was_served};
@@ -40,9 +43,49 @@ pub(super) enum Prepared {
 }
 
 impl Prepared {
+    /// The mail has a link, which this process cannot make.
+    pub(super) fn without_links() -> Self {
+        let next = "start a replica with --link-key and --pages; in Rust, Settings.link_keys and .pages".to_owned();
+        Self::Message(Err(NoMessage::Missing(&MISSING_LINK_KEY, next)))
+    }
+
     /// A letter without an unsubscribe link.
     pub(super) fn letter(to: String, content: impl Into<Content>) -> Self {
         Self::Letter(Letter { to, content: content.into(), unsubscribe: None })
+    }
+}
+
+/// The parts that links, and the events of the identity domain, need.
+#[derive(Clone)]
+pub(super) struct Linking {
+    pub(super) directory: Arc<dyn Directory>,
+    pub(super) links: Links,
+}
+
+/// The transport of both mail channels.
+pub(super) struct MailTransport {
+    pub(super) linking: Option<Linking>,
+    pub(super) mailer: Arc<Mailer>,
+    pub(super) reads: Reads,
+    /// Reads and composes the channel's letter. No connection is held when this returns.
+    pub(super) prepare: for<'a> fn(&'a Self, &'a Lease) -> Boxed<'a, Result<Prepared, QueueError>>,
+}
+
+#[async_trait]
+impl Transport<Effect> for MailTransport {
+    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        self.send(lease, None).await
+    }
+
+    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
+        self.send(lease, Some(running)).await
+    }
+}
+
+impl MailTransport {
+    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
+        let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer, link_ends: None };
+        post(attempt, (self.prepare)(self, lease)).await
     }
 }
 
@@ -97,10 +140,7 @@ impl AttemptContext for Attempt<'_> {
 }
 
 /// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent.
-pub(super) async fn post(
-    attempt: Attempt<'_>,
-    prepare: impl Future<Output = Result<Prepared, QueueError>>,
-) -> Attempted<Effect> {
+async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Result<Prepared, QueueError>>) -> Attempted<Effect> {
     let Attempt { lease, mailer, .. } = attempt;
     let channel = &lease.delivery.channel;
     let prepare = async {

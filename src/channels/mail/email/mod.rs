@@ -9,13 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, QueueError, Reason, RunningAttempt, Transport};
+use postrider_actors::{ChannelName, Lease, QueueError, Reason, Transport};
 use sqlx::PgConnection;
 
 pub use self::payload::{EmailMessage, EmailPayload};
 use super::custom;
-use super::post::{Attempt, Prepared, post};
-use super::unsent::{MISSING_LINK_KEY, NoMessage};
+use super::post::{Linking, MailTransport, Prepared};
 use crate::channels::mail::content::{RecoveryLink, VerificationLink};
 use crate::channels::mail::links::Links;
 use crate::channels::mail::smtp::ERRORS;
@@ -39,13 +38,6 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(16).unwrap();
 pub struct Email {
     linking: Option<Linking>,
     mailer: Arc<Mailer>,
-}
-
-/// The parts that links, and the events of the identity domain, need.
-#[derive(Clone)]
-struct Linking {
-    directory: Arc<dyn Directory>,
-    links: Links,
 }
 
 impl Email {
@@ -92,70 +84,44 @@ impl Channel for Email {
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         self.mailer.start(&Self::channel_name());
-        Arc::new(EmailTransport {
+        Arc::new(MailTransport {
             linking: self.linking.clone(),
             mailer: Arc::clone(&self.mailer),
             reads: reads.clone(),
+            prepare: |transport, lease| Box::pin(prepare(transport, lease)),
         })
     }
 }
 
-struct EmailTransport {
-    linking: Option<Linking>,
-    mailer: Arc<Mailer>,
-    reads: Reads,
-}
-
-#[async_trait]
-impl Transport<Effect> for EmailTransport {
-    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await
-    }
-}
-
-impl EmailTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
-        let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer, link_ends: None };
-        post(attempt, self.prepare(lease)).await
-    }
-
-    /// Reads and composes the letter. No connection is held when this returns.
-    async fn prepare(&self, lease: &Lease) -> Result<Prepared, QueueError> {
-        let Ok(payload) = serde_json::from_str::<EmailPayload>(&lease.delivery.payload) else {
-            return custom::prepare(&self.mailer, &self.reads, lease).await;
-        };
-        match (payload.message, &self.linking) {
-            (EmailMessage::VerificationLink { address }, Some(Linking { directory, links })) => {
-                let mut reading = self.reads.connection().await?;
-                let found = directory.verification(reading.get()?, payload.account, address).await;
-                let Some(to) = reading.end(found)? else { return Ok(Prepared::Moot(&VERIFICATION_ENDED)) };
-                let token = links.keys.verification_token_for(address, &to.token_digest);
-                let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
-                let link = links.pages.verification(&token);
-                Ok(Prepared::letter(to.address, VerificationLink { handle: to.handle, link }))
-            }
-            (EmailMessage::RecoveryLink { recovery, address }, Some(Linking { directory, links })) => {
-                let mut reading = self.reads.connection().await?;
-                let found = directory.recovery(reading.get()?, recovery, address).await;
-                let Some(found) = reading.end(found)? else { return Ok(Prepared::Moot(&RECOVERY_ENDED)) };
-                let (to, expires_at) = (found.to, found.expires_at);
-                let token = links.keys.recovery_token_for(recovery, &to.token_digest);
-                let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
-                let link = links.pages.recovery(&token);
-                Ok(Prepared::letter(to.address, RecoveryLink { handle: to.handle, link, expires_at }))
-            }
-            (EmailMessage::VerificationLink { .. } | EmailMessage::RecoveryLink { .. }, None) => {
-                let next =
-                    "start a replica with --link-key and --pages; in Rust, Settings.link_keys and .pages".to_owned();
-                Ok(Prepared::Message(Err(NoMessage::Missing(&MISSING_LINK_KEY, next))))
-            }
-            (EmailMessage::Notification { address, notice, .. }, _) => {
-                Ok(Prepared::Letter(Letter { to: address, content: *notice, unsubscribe: None }))
-            }
+async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, QueueError> {
+    let Ok(payload) = serde_json::from_str::<EmailPayload>(&lease.delivery.payload) else {
+        return custom::prepare(&transport.mailer, &transport.reads, lease).await;
+    };
+    match (payload.message, &transport.linking) {
+        (EmailMessage::VerificationLink { address }, Some(Linking { directory, links })) => {
+            let mut reading = transport.reads.connection().await?;
+            let found = directory.verification(reading.get()?, payload.account, address).await;
+            let Some(to) = reading.end(found)? else { return Ok(Prepared::Moot(&VERIFICATION_ENDED)) };
+            let token = links.keys.verification_token_for(address, &to.token_digest);
+            let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
+            let link = links.pages.verification(&token);
+            Ok(Prepared::letter(to.address, VerificationLink { handle: to.handle, link }))
+        }
+        (EmailMessage::RecoveryLink { recovery, address }, Some(Linking { directory, links })) => {
+            let mut reading = transport.reads.connection().await?;
+            let found = directory.recovery(reading.get()?, recovery, address).await;
+            let Some(found) = reading.end(found)? else { return Ok(Prepared::Moot(&RECOVERY_ENDED)) };
+            let (to, expires_at) = (found.to, found.expires_at);
+            let token = links.keys.recovery_token_for(recovery, &to.token_digest);
+            let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
+            let link = links.pages.recovery(&token);
+            Ok(Prepared::letter(to.address, RecoveryLink { handle: to.handle, link, expires_at }))
+        }
+        (EmailMessage::VerificationLink { .. } | EmailMessage::RecoveryLink { .. }, None) => {
+            Ok(Prepared::without_links())
+        }
+        (EmailMessage::Notification { address, notice, .. }, _) => {
+            Ok(Prepared::Letter(Letter { to: address, content: *notice, unsubscribe: None }))
         }
     }
 }
