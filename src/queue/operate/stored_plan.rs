@@ -4,8 +4,10 @@
 
 use chrono::{DateTime, Utc};
 use postrider_actors::DeliveryId;
+use serde::Serialize;
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
+use utoipa::ToSchema;
 use uuid::Uuid;
 
 use crate::queue::operate::bulk_action::BulkAction;
@@ -30,7 +32,9 @@ macro_rules! is_current {
     };
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
+/// An operator can stop a running plan on the admin page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
 #[sqlx(type_name = "text", rename_all = "lowercase")]
 pub(crate) enum PlanState {
     /// The plan waits for a confirmation.

@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 use super::call::Call;
 use super::customer;
+use super::enums::AttemptOutcome;
 use super::holds::{HeldChannel, held_channels};
 use super::inputs::{period, why_empty};
 use super::openapi::Route;
@@ -70,7 +71,8 @@ struct Delivery {
     event_type: Option<String>,
     /// The caller's own name for the message, such as `invoice 7`.
     reference: Option<String>,
-    status: DeliveryStatus,
+    #[schema(value_type = DeliveryStatus)]
+    status: String,
     status_since: DateTime<Utc>,
     created_at: DateTime<Utc>,
     /// A read-only token does not see the query of a URL.
@@ -88,7 +90,7 @@ struct Delivery {
 }
 
 /// A delivery that is being sent, or waits for a retry, is `pending`.
-#[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum DeliveryStatus {
     Pending,
@@ -108,25 +110,14 @@ impl From<DeliveryStatus> for Status {
     }
 }
 
-/// A `deferred` attempt could not be made yet. An `unrecorded` one has no known outcome.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-enum AttemptOutcome {
-    Succeeded,
-    Retried,
-    Deferred,
-    Failed,
-    UnderWay,
-    Unrecorded,
-}
-
 /// One try to send a delivery. The text of the receiver's answer is never kept.
 #[derive(Serialize, ToSchema)]
 struct Attempt {
     number: u32,
     started_at: Option<DateTime<Utc>>,
     duration_ms: Option<u32>,
-    outcome: AttemptOutcome,
+    #[schema(value_type = AttemptOutcome)]
+    outcome: queue::AttemptOutcome,
     /// The HTTP status or SMTP code of the answer, if there was one.
     code: Option<u16>,
     /// The status code or kind of error.
@@ -135,14 +126,6 @@ struct Attempt {
 
 impl From<queue::Attempt> for Attempt {
     fn from(queue::Attempt { number, started_at, duration_ms, outcome, code, error, .. }: queue::Attempt) -> Self {
-        let outcome = match outcome {
-            queue::AttemptOutcome::Succeeded => AttemptOutcome::Succeeded,
-            queue::AttemptOutcome::Retried => AttemptOutcome::Retried,
-            queue::AttemptOutcome::Deferred => AttemptOutcome::Deferred,
-            queue::AttemptOutcome::Failed => AttemptOutcome::Failed,
-            queue::AttemptOutcome::UnderWay => AttemptOutcome::UnderWay,
-            queue::AttemptOutcome::Unrecorded => AttemptOutcome::Unrecorded,
-        };
         Self { number, started_at, duration_ms, outcome, code, error }
     }
 }
@@ -170,25 +153,23 @@ async fn show(
     let mut topics = channels::topics(connection, &ids).await?;
     let mut attempts = queue::attempt_logs(connection, &ids).await?;
     let held = held_channels(call, connection).await?;
-    let show = |row: DeliveryRow| {
-        Ok(Delivery {
-            id: row.id,
-            event_type: topics.remove(&row.id).and_then(|topic| topic.event_type),
-            reference: row.reference().map(str::to_owned),
-            not_sent: row.not_sent().map(str::to_owned),
-            is_channel_held: held.iter().any(|held| held.channel == row.channel),
-            channel: row.channel,
-            owner: row.owner,
-            status: serde_json::from_value(row.status.into()).map_err(sqlx::Error::decode)?,
-            status_since: row.status_since,
-            created_at: row.created_at,
-            destination: call.shown_url(row.destination),
-            next_attempt_at: row.due_at,
-            last_error: row.last_error,
-            attempts: attempts.remove(&row.id).into_iter().flatten().map(Attempt::from).collect(),
-        })
+    let show = |row: DeliveryRow| Delivery {
+        id: row.id,
+        event_type: topics.remove(&row.id).and_then(|topic| topic.event_type),
+        reference: row.reference().map(str::to_owned),
+        not_sent: row.not_sent().map(str::to_owned),
+        is_channel_held: held.iter().any(|held| held.channel == row.channel),
+        channel: row.channel,
+        owner: row.owner,
+        status: row.status,
+        status_since: row.status_since,
+        created_at: row.created_at,
+        destination: call.shown_url(row.destination),
+        next_attempt_at: row.due_at,
+        last_error: row.last_error,
+        attempts: attempts.remove(&row.id).into_iter().flatten().map(Attempt::from).collect(),
     };
-    rows.into_iter().map(show).collect()
+    Ok(rows.into_iter().map(show).collect())
 }
 
 /// The delivery with this id, if the token may see it.

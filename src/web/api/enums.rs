@@ -37,4 +37,6 @@ enums! {
     StreamStatus = ssf::StreamStatus::ALL;
     /// The method that changes accounts and groups at a SCIM destination.
     ScimMethod = ["auto", "patch", "put"];
+    /// A `deferred` attempt could not be made yet. An `unrecorded` one has no known outcome.
+    AttemptOutcome = ["succeeded", "retried", "deferred", "failed", "under_way", "unrecorded"];
 }

@@ -17,7 +17,7 @@ use super::deliveries::{Among, DeliveryStatus, Filters, matching};
 use super::inputs::why_empty;
 use super::openapi::Route;
 use super::problem::Refusal;
-use crate::queue::{self, BulkAction, Remark, StoredPlan};
+use crate::queue::{self, BulkAction, PlanState, Remark, StoredPlan};
 use crate::status::search::{Doubtful, Planning};
 
 /// The time that one request spends on a plan. It leaves room for a last statement within the limit of a request.
@@ -104,7 +104,8 @@ struct Plan {
 #[derive(Serialize, ToSchema)]
 struct PlanPart {
     channel: String,
-    status: DeliveryStatus,
+    #[schema(value_type = DeliveryStatus)]
+    status: &'static str,
     deliveries: usize,
 }
 
@@ -123,16 +124,6 @@ impl From<&Remark> for PlanRemark {
     }
 }
 
-/// An operator can stop a running plan on the admin page.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-enum PlanState {
-    Planned,
-    Running,
-    Stopped,
-    Done,
-}
-
 /// The changes that a plan has made so far.
 #[derive(Serialize, ToSchema)]
 struct PlanResult {
@@ -149,12 +140,6 @@ struct PlanResult {
 
 impl From<StoredPlan> for PlanResult {
     fn from(StoredPlan { state, planned, result, .. }: StoredPlan) -> Self {
-        let state = match state {
-            queue::PlanState::Planned => PlanState::Planned,
-            queue::PlanState::Running => PlanState::Running,
-            queue::PlanState::Stopped => PlanState::Stopped,
-            queue::PlanState::Done => PlanState::Done,
-        };
         Self {
             state,
             deliveries: planned,
@@ -208,17 +193,17 @@ async fn add(
             planning.of_matches(&mut connection, &criteria).await?
         }
     };
-    let part = |part: &queue::PlanPart| {
-        let status = serde_json::from_value(part.status.as_str().into()).map_err(sqlx::Error::decode)?;
-        Ok(PlanPart { channel: part.channel.clone(), status, deliveries: part.count })
+    let part = |part: &queue::PlanPart| PlanPart {
+        channel: part.channel.clone(),
+        status: part.status.as_str(),
+        deliveries: part.count,
     };
-    let parts = plan.parts.iter().map(part).collect::<Result<_, sqlx::Error>>()?;
     let shown = Plan {
         id: plan.store(&mut connection).await?,
         action: new.action,
         deliveries: plan.ids.len(),
         more: plan.more,
-        parts,
+        parts: plan.parts.iter().map(part).collect(),
         warnings: plan.warnings.iter().map(PlanRemark::from).collect(),
         left_out: plan.left_out.iter().map(PlanRemark::from).collect(),
     };
@@ -241,7 +226,7 @@ async fn run(call: Call, Path(id): Path<String>) -> Result<Json<PlanResult>, Ref
         let mut transaction = call.begin().await?;
         let plan = StoredPlan::advance(&mut transaction, id, &by).await?.ok_or_else(missing)?;
         transaction.commit().await?;
-        if plan.state != queue::PlanState::Running || began.elapsed() >= WORKING {
+        if plan.state != PlanState::Running || began.elapsed() >= WORKING {
             return Ok(Json(plan.into()));
         }
     }
