@@ -78,32 +78,29 @@ pub(super) async fn inherit(call: &Call, transaction: &mut PgConnection, id: &st
 }
 
 /// The operator's rate of an endpoint that a customer is about to remove.
-pub(super) struct Inheritance<'a>(Option<(&'a str, i32)>);
-
-impl<'a> Inheritance<'a> {
-    pub(super) async fn read(call: &'a Call, transaction: &mut PgConnection, id: &str) -> Result<Self, sqlx::Error> {
-        let Some(customer) = call.customer() else { return Ok(Self(None)) };
-        let read = concat!(
-            "select ",
-            ceiling!(),
-            " from postrider.owner_rates r where r.channel = 'webhook' and r.owner = $1"
-        );
-        let rate: Option<Option<i32>> = sqlx::query_scalar(read).bind(id).fetch_optional(transaction).await?;
-        Ok(Self(rate.flatten().map(|rate| (customer, rate))))
+pub(super) async fn of_operator(
+    call: &Call,
+    transaction: &mut PgConnection,
+    id: &str,
+) -> Result<Option<i32>, sqlx::Error> {
+    if call.customer().is_none() {
+        return Ok(None);
     }
+    let read =
+        concat!("select ", ceiling!(), " from postrider.owner_rates r where r.channel = 'webhook' and r.owner = $1");
+    Ok(sqlx::query_scalar(read).bind(id).fetch_optional(transaction).await?.flatten())
+}
 
-    /// Stores it for [`inherit`], after the removal has deleted the endpoint's rate.
-    pub(super) async fn leave(self, transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
-        let Some((customer, rate)) = self.0 else { return Ok(()) };
-        sqlx::query(
-            "insert into postrider.owner_rates (channel, owner, per_second, left_by) values ('webhook', $1, $2, $3)
-                 on conflict (channel, owner) do nothing",
-        )
-        .bind(id)
-        .bind(rate)
-        .bind(customer)
-        .execute(transaction)
-        .await
-        .map(drop)
-    }
+/// Stores that rate for [`inherit`], after the removal has deleted the endpoint's rate.
+pub(super) async fn leave(call: &Call, transaction: &mut PgConnection, id: &str, rate: i32) -> Result<(), sqlx::Error> {
+    sqlx::query(
+        "insert into postrider.owner_rates (channel, owner, per_second, left_by) values ('webhook', $1, $2, $3)
+         on conflict (channel, owner) do nothing",
+    )
+    .bind(id)
+    .bind(rate)
+    .bind(call.customer())
+    .execute(transaction)
+    .await
+    .map(drop)
 }

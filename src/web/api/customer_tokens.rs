@@ -142,11 +142,8 @@ async fn list(
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<CustomerToken>>, Refusal> {
     let (after, limit) = (paging.after()?, paging.limit()?);
-    let mut found = tokens::of_customers(&mut *call.connect().await?, customer.as_deref(), after, limit + 1).await?;
-    let has_more = found.len() > limit as usize;
-    found.truncate(limit as usize);
-    let end = found.last().filter(|_| has_more).map(|last| last.id);
-    Ok(Json(Page::new(found.into_iter().map(Into::into).collect(), end)))
+    let found = tokens::of_customers(&mut *call.connect().await?, customer.as_deref(), after, limit + 1).await?;
+    Ok(Json(Page::new(found, limit, |token| token.id, CustomerToken::from)))
 }
 
 async fn revoke(call: Call, Path(id): Path<String>) -> Result<StatusCode, Refusal> {

@@ -43,9 +43,17 @@ pub(super) struct Page<T> {
 }
 
 impl<T> Page<T> {
-    /// `end` is the place that the next page begins behind.
-    pub(super) fn new(items: Vec<T>, end: Option<impl Serialize>) -> Self {
-        Self { items, next: end.and_then(cursor) }
+    /// `found` has more than `limit` items if another page follows. That one begins behind the `place` of this one's last.
+    pub(super) fn new<F, P: Serialize>(
+        mut found: Vec<F>,
+        limit: u32,
+        place: fn(&F) -> P,
+        show: impl Fn(F) -> T,
+    ) -> Self {
+        let has_more = found.len() > limit as usize;
+        found.truncate(limit as usize);
+        let next = found.last().filter(|_| has_more).map(place).and_then(cursor);
+        Self { items: found.into_iter().map(show).collect(), next }
     }
 }
 

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::call::Call;
 use super::customer;
-use super::customer_rate::{self, Inheritance};
+use super::customer_rate::{self};
 use super::deliveries::{self, DeliveryPage, Filters};
 use super::holds::{HeldChannel, held_channels};
 use super::kinds::{Common, Resource, Wanted};
@@ -167,11 +167,8 @@ async fn list<K: Resource>(
     let wanted = Wanted { id: None, name: name.as_deref(), after: after.as_deref(), limit: limit + 1 };
     let mut connection = call.connect().await?;
     let held = held_channels(&call, &mut connection).await?;
-    let mut found = K::read(&mut connection, &wanted).await?;
-    let has_more = found.len() > limit as usize;
-    found.truncate(limit as usize);
-    let end = found.last().filter(|_| has_more).map(|last| last.receiver.id.clone());
-    Ok(Json(Page::new(found.into_iter().map(|one| show::<K>(&call, one, &held, None, None)).collect(), end)))
+    let found = K::read(&mut connection, &wanted).await?;
+    Ok(Json(Page::new(found, limit, |one| one.receiver.id.clone(), |one| show::<K>(&call, one, &held, None, None))))
 }
 
 async fn get<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {
@@ -253,9 +250,11 @@ async fn remove<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Statu
     // The removal holds ordering keys while it waits for the receiver's row, so it could deadlock with a host.
     let mut transaction = call.begin_giving_way().await?;
     let receiver = removable::<K>(&call, &mut transaction, &id).await?;
-    let inheritance = Inheritance::read(&call, &mut transaction, &receiver.id).await?;
+    let rate = customer_rate::of_operator(&call, &mut transaction, &receiver.id).await?;
     receivers::remove(&K::default(), &mut transaction, &receiver, &call.by()).await?;
-    inheritance.leave(&mut transaction, &receiver.id).await?;
+    if let Some(rate) = rate {
+        customer_rate::leave(&call, &mut transaction, &receiver.id, rate).await?;
+    }
     transaction.commit().await?;
     Ok(StatusCode::NO_CONTENT)
 }
