@@ -4,9 +4,10 @@ use std::num::NonZeroU32;
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
-use sqlx::PgConnection;
+use sqlx::postgres::PgRow;
+use sqlx::{FromRow, PgConnection, Row};
 
-use super::{EndpointId, Endpoints};
+use super::{EndpointDetails, EndpointId, Endpoints};
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::queue::Operator;
 use crate::receivers;
@@ -134,7 +135,7 @@ fn is_event_type(wanted: &str) -> bool {
 macro_rules! endpoints_with_state {
     () => {
         "select e.id, e.owner, e.url, e.event_types, e.description, e.is_ordered, r.per_second, e.generation, e.created_at,
-                e.failing_since, h.held_since, h.held_by
+                e.failing_since, e.header_names, h.held_since, h.held_by
            from postrider.webhook_endpoints e
            left join postrider.owner_rates r on r.channel = 'webhook' and r.owner = e.id::text
            left join postrider.delivery_holds h on h.channel = 'webhook' and h.owner = e.id::text"
@@ -151,14 +152,13 @@ pub async fn endpoints(connection: &mut PgConnection, owner: Option<&str>) -> Re
 }
 
 /// Up to `limit` endpoints in the order of their ids. Each condition that is set applies.
-#[cfg(feature = "http")]
 pub(crate) async fn endpoint_page(
     connection: &mut PgConnection,
     customer: Option<&str>,
     id: Option<&str>,
     after: Option<&str>,
     limit: u32,
-) -> Result<Vec<super::EndpointDetails>, sqlx::Error> {
+) -> Result<Vec<EndpointDetails>, sqlx::Error> {
     let page = concat!(
         endpoints_with_state!(),
         " where ($1::text is null or e.owner = $1) and ($2::uuid is null or e.id = $2::uuid)
@@ -166,17 +166,11 @@ pub(crate) async fn endpoint_page(
           order by e.id
           limit $4"
     );
-    let page = sqlx::query_as(page).bind(customer).bind(id).bind(after).bind(i64::from(limit));
-    let page: Vec<Endpoint> = page.fetch_all(&mut *connection).await?;
-    let names = sqlx::query_as("select e.id, e.header_names from postrider.webhook_endpoints e where e.id = any ($1)");
-    let names = names.bind(page.iter().map(|endpoint| endpoint.id.0).collect::<Vec<_>>());
-    let mut names: std::collections::HashMap<EndpointId, Vec<String>> =
-        names.fetch_all(connection).await?.into_iter().collect();
-    let details = |endpoint: Endpoint| super::EndpointDetails {
-        header_names: names.remove(&endpoint.id).unwrap_or_default(),
-        endpoint,
+    let details = |row: PgRow| {
+        Ok(EndpointDetails { endpoint: Endpoint::from_row(&row)?, header_names: row.try_get("header_names")? })
     };
-    Ok(page.into_iter().map(details).collect())
+    let page = sqlx::query(page).bind(customer).bind(id).bind(after).bind(i64::from(limit));
+    page.try_map(details).fetch_all(connection).await
 }
 
 /// The endpoint with this id, if there is one.

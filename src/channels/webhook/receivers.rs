@@ -1,6 +1,5 @@
 //! The endpoints as receivers.
 
-use std::collections::HashMap;
 use std::num::NonZeroU32;
 
 use async_trait::async_trait;
@@ -8,11 +7,11 @@ use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::endpoints::check;
+use super::endpoints::{check, endpoint_page};
 use super::sealing::{store_changes, store_first};
 use super::{
     Endpoint, EndpointId, EndpointRefused, EndpointSecret, HeaderChanges, NewEndpoint, Webhook, WebhookKey,
-    add_endpoint, endpoint, endpoints, send_test,
+    add_endpoint, endpoint, send_test,
 };
 use crate::model::names;
 use crate::outbound::AddressPolicy;
@@ -184,16 +183,8 @@ impl ReceiverKind for Endpoints {
         connection: &mut PgConnection,
         name: Option<&str>,
     ) -> Result<Vec<(String, EndpointDetails)>, sqlx::Error> {
-        let names = sqlx::query_as::<_, (EndpointId, Vec<String>)>(
-            "select e.id, e.header_names from postrider.webhook_endpoints e
-              where ($1::text is null or e.owner = $1) and e.header_names <> '{}'",
-        );
-        let mut names: HashMap<_, _> = names.bind(name).fetch_all(&mut *connection).await?.into_iter().collect();
-        let details = |endpoint: Endpoint| {
-            let header_names = names.remove(&endpoint.id).unwrap_or_default();
-            (endpoint.id.to_string(), EndpointDetails { endpoint, header_names })
-        };
-        Ok(endpoints(connection, name).await?.into_iter().map(details).collect())
+        let all = endpoint_page(connection, name, None, None, u32::MAX).await?;
+        Ok(all.into_iter().map(|details| (details.endpoint.id.to_string(), details)).collect())
     }
 
     async fn delete(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
