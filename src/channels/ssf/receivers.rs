@@ -13,6 +13,7 @@ use super::{EventType, RiscEvent, SsfPoll, SsfPush, SubjectClaim, SubjectFormat}
 use crate::host::channel::Channels;
 use crate::host::recorder::Recorder;
 use crate::identity::directory::StreamDelivery;
+use crate::identity::directory::signals::event_types;
 use crate::identity::{
     ListedStream, NewStream, ReferenceDirectory, StreamError, StreamId, StreamOptions, StreamVerificationRequested,
     add_stream_with, streams, subject_claims,
@@ -88,8 +89,7 @@ impl StreamSettings {
                 (Ok(event), _) => events.push(event),
                 (_, Ok(event)) => risc_events.push(event),
                 _ => {
-                    let all = EventType::ALL.iter().map(|event| event.as_str());
-                    let all: Vec<&str> = all.chain(RiscEvent::ALL.iter().map(|event| event.as_str())).collect();
+                    let all: Vec<&str> = event_types().map(|(word, _)| word).collect();
                     let next = format!("use one of: {}", all.join(", "));
                     return Err(ReceiverError::advised(format!("no such event: {word:?}"), &next));
                 }

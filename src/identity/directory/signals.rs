@@ -281,6 +281,12 @@ impl EventType {
     }
 }
 
+/// The word and the URI of each event that a stream can ask for.
+pub(crate) fn event_types() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let risc = RiscEvent::ALL.iter().map(|event| (event.as_str(), event.uri()));
+    EventType::ALL.iter().map(|event| (event.as_str(), event.uri())).chain(risc)
+}
+
 impl RiscEvent {
     /// Returns the URI of the event type, which is the event's key in the token's `events` claim.
     pub const fn uri(self) -> &'static str {

@@ -6,6 +6,7 @@ use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::channels::ssf;
+use crate::identity::directory::signals::event_types;
 use crate::keys::signing::SigningAlgorithm;
 
 macro_rules! enums {
@@ -28,7 +29,7 @@ enums! {
     /// The algorithm that signs tokens.
     Algorithm = SigningAlgorithm::ALL;
     /// The type of a security event.
-    SecurityEvent = ssf::EventType::ALL.iter().map(|one| one.as_str()).chain(ssf::RiscEvent::ALL.iter().map(|one| one.as_str()));
+    SecurityEvent = event_types().map(|(word, _)| word);
     /// How events name the account.
     SubjectFormat = ssf::SubjectFormat::ALL;
     /// Where tokens name the account.

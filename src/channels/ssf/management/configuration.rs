@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use super::Management;
 use super::refusal::Refusal;
 use super::rows::OwnStream;
-use crate::identity::directory::signals::{EventType, RiscEvent};
+use crate::identity::directory::signals::event_types;
 use crate::keys::secrets::SecretText;
 
 pub(super) const PUSH: &str = "urn:ietf:rfc:8935";
@@ -112,21 +112,15 @@ pub(super) enum Header {
     NotNamed,
 }
 
-/// The word and the URI of each event that a receiver can ask for.
-fn supported() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let risc = RiscEvent::ALL.iter().map(|event| (event.as_str(), event.uri()));
-    EventType::ALL.iter().map(|event| (event.as_str(), event.uri())).chain(risc)
-}
-
 /// The words of the requested events. Unknown URIs are ignored, as the specification requires.
 pub(super) fn words(requested: Option<&[String]>) -> Vec<String> {
     let is_requested = |uri: &str| requested.unwrap_or_default().iter().any(|requested| requested == uri);
-    supported().filter(|(_, uri)| is_requested(uri)).map(|(word, _)| word.to_owned()).collect()
+    event_types().filter(|(_, uri)| is_requested(uri)).map(|(word, _)| word.to_owned()).collect()
 }
 
 impl Management {
     pub(super) fn configuration(&self, stream: &OwnStream) -> Value {
-        let delivered = supported().filter(|(word, _)| stream.events.iter().any(|event| event == word));
+        let delivered = event_types().filter(|(word, _)| stream.events.iter().any(|event| event == word));
         let delivery = match &stream.endpoint {
             Some(url) => json!({ "method": PUSH, "endpoint_url": url }),
             None => json!({ "method": POLL, "endpoint_url": format!("{}/ssf/poll/{}", self.url, stream.id) }),
@@ -136,7 +130,7 @@ impl Management {
             "iss": self.issuer(),
             "aud": stream.audience,
             "delivery": delivery,
-            "events_supported": supported().map(|(_, uri)| uri).collect::<Vec<_>>(),
+            "events_supported": event_types().map(|(_, uri)| uri).collect::<Vec<_>>(),
             "events_requested": stream.events_requested,
             "events_delivered": delivered.map(|(_, uri)| uri).collect::<Vec<_>>(),
             "min_verification_interval": VERIFICATION_SECONDS,

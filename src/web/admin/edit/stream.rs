@@ -2,7 +2,8 @@
 
 use super::Editable;
 use super::form::{Input, Mistake, Typed};
-use crate::channels::ssf::{EventType, RiscEvent, StreamDetails, StreamSettings, Streams, SubjectClaim, SubjectFormat};
+use crate::channels::ssf::{StreamDetails, StreamSettings, Streams, SubjectClaim, SubjectFormat};
+use crate::identity::directory::signals::event_types;
 use crate::keys::signing::SigningAlgorithm;
 use crate::web::admin::Admin;
 
@@ -17,9 +18,7 @@ impl Editable for Streams {
             (Some(_), Some(_)) => vec![Input::line("url", "URL", url).required()],
             (Some(_), None) => Vec::new(),
         };
-        let events =
-            EventType::ALL.iter().map(ToString::to_string).chain(RiscEvent::ALL.iter().map(ToString::to_string));
-        let events: Vec<String> = events.collect();
+        let events: Vec<String> = event_types().map(|(word, _)| word.to_owned()).collect();
         let format = stream.map_or(SubjectFormat::Complex.as_str(), |stream| &stream.subject_format);
         let claim = details.map(|details| details.subject_claim).unwrap_or_default();
         let algorithm = stream.map_or(SigningAlgorithm::Rs256.as_str(), |stream| &stream.algorithm);
