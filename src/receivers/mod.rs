@@ -35,6 +35,8 @@ pub(crate) use self::life::cancel_unfinished;
 pub use self::life::{Change, Changed, add, at_old_url, change, hold, release, remove};
 #[cfg(feature = "http")]
 pub(crate) use self::life::{begin_adding, begin_changing};
+#[cfg(feature = "http")]
+pub(crate) use self::test_message::last_attempt;
 pub use self::test_message::{Tested, first_attempt, test};
 use crate::outbound::AddressPolicy;
 

@@ -71,7 +71,7 @@ pub async fn first_attempt(
     let until = Instant::now() + timeout;
     let (error, cause) = loop {
         let is_late = Instant::now() >= until;
-        match queue::attempt_log(connection, delivery).await?.into_iter().rfind(|one| one.ended_at.is_some()) {
+        match last_attempt(connection, delivery).await? {
             Some(Attempt { outcome: AttemptOutcome::Succeeded, .. }) => return Ok(Tested::Accepted),
             Some(Attempt { outcome, error, cause, .. }) if is_late || outcome != AttemptOutcome::Deferred => {
                 break (error.unwrap_or_default(), cause);
@@ -89,4 +89,12 @@ pub async fn first_attempt(
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
     let meaning = declared::error_meanings(connection, &channel).await?.remove(&error);
     Ok(Tested::NotAccepted { error, meaning: cause.map(|fault| fault.words().to_owned()).or(meaning) })
+}
+
+/// The latest attempt that has ended.
+pub(crate) async fn last_attempt(
+    connection: &mut PgConnection,
+    delivery: DeliveryId,
+) -> Result<Option<Attempt>, sqlx::Error> {
+    Ok(queue::attempt_log(connection, delivery).await?.into_iter().rfind(|attempt| attempt.ended_at.is_some()))
 }

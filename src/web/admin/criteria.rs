@@ -58,8 +58,7 @@ impl Fields {
         if self.get("q").is_some() {
             return Err(Problem::Unreadable("q"));
         }
-        let period = Period { since: self.time("since")?, until: self.time("until")? };
-        EmptyRange::check_order(period.since, period.until)?;
+        let period = self.period()?;
         Ok(Criteria::new(self.filter()?, period).with(TEXTS.map(|criterion| (criterion, self.get(criterion.name())))))
     }
 
@@ -73,6 +72,12 @@ impl Fields {
                 _ => fields,
             }
         })
+    }
+
+    pub(super) fn period(&self) -> Result<Period, Problem> {
+        let (since, until) = (self.time("since")?, self.time("until")?);
+        EmptyRange::check_order(since, until)?;
+        Ok(Period { since, until })
     }
 
     /// Reads a time. A duration must have gone through [`Self::with_fixed_times`].

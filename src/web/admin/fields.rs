@@ -59,8 +59,12 @@ impl Fields {
         self.0.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|(name, _)| name.as_str())
+    /// Refuses a field that the page does not take.
+    pub(super) fn refuse_unknown(&self, filters: &[&str], parameters: &[&str]) -> Result<(), Problem> {
+        match self.without(filters).without(parameters).0.first() {
+            Some((name, _)) => Err(Problem::UnknownFilter(name.chars().take(40).collect())),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn without(&self, names: &[&str]) -> Self {

@@ -10,7 +10,7 @@ use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
 use crate::model::time::EmptyRange;
-use crate::queue::{self, Period};
+use crate::queue;
 use crate::status::history::{self, ActFilter, ActTopic, Entry};
 
 /// The number of acts on a page.
@@ -28,14 +28,11 @@ pub(super) async fn show(visit: Visit) -> Response {
 
 async fn page(visit: &Visit) -> Result<Value, Problem> {
     // A filter that is ignored would show acts that the reader takes for matches.
-    if let Some(name) = visit.query.names().find(|name| !FILTERS.contains(name) && !PARAMETERS.contains(name)) {
-        return Err(Problem::UnknownFilter(name.chars().take(40).collect()));
-    }
+    visit.query.refuse_unknown(&FILTERS, &PARAMETERS)?;
     let mut connection = visit.connection().await?;
     let now = queue::now(&mut connection).await?;
     let fields = visit.query.with_fixed_times(now);
-    let period = Period { since: fields.time("since")?, until: fields.time("until")? };
-    EmptyRange::check_order(period.since, period.until)?;
+    let period = fields.period()?;
     EmptyRange::check_beginning(period.since, None, now)?;
     let text = |name| visit.query.get(name).map(str::to_owned);
     let topic = visit.query.read("topic")?;

@@ -55,9 +55,7 @@ pub(super) async fn show(mut visit: Visit) -> Response {
 }
 
 async fn answer(visit: &mut Visit) -> Result<Answer, Problem> {
-    if let Some(name) = visit.query.names().find(|name| !FILTER.contains(name) && !PARAMETERS.contains(name)) {
-        return Err(Problem::UnknownFilter(name.chars().take(40).collect()));
-    }
+    visit.query.refuse_unknown(&FILTER, &PARAMETERS)?;
     // In the links of earlier releases, `since` was a part of the cursor.
     if visit.query.get("before").is_some() {
         visit.query = visit.query.without(&["since"]);

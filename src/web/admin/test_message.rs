@@ -12,7 +12,7 @@ use super::receiver::kind_of;
 use super::visit::Acting;
 use crate::queue::messages::error_in_words;
 use crate::queue::{self, Attempt, AttemptOutcome};
-use crate::receivers::{self, Receiver, Receivers};
+use crate::receivers::{self, Receiver, Receivers, last_attempt};
 
 /// Longer than an attempt takes by default, and shorter than the time limit of a request.
 const TIMEOUT: Duration = Duration::from_secs(12);
@@ -45,10 +45,6 @@ pub(super) async fn send(acting: &Acting, kind: &dyn Receivers, receiver: &Recei
         }
     }
     Ok(delivery)
-}
-
-async fn last_attempt(connection: &mut PgConnection, delivery: DeliveryId) -> Result<Option<Attempt>, sqlx::Error> {
-    Ok(queue::attempt_log(connection, delivery).await?.into_iter().rfind(|attempt| attempt.ended_at.is_some()))
 }
 
 /// The result of a test message to `owner`. It is null if the delivery is another owner's, or was deleted.

@@ -8,6 +8,7 @@ use std::str::FromStr;
 
 use serde_json::{Value, json};
 
+use crate::model::diagnosis::sentence;
 use crate::web::admin::fields::Fields;
 
 /// The value of a checked box.
@@ -140,11 +141,7 @@ impl Mistake {
     }
 
     pub(super) fn new(why: impl Display) -> Self {
-        let mut words = format!("{}.", why.to_string().trim_end_matches('.'));
-        if let Some(first) = words.get_mut(..1) {
-            first.make_ascii_uppercase();
-        }
-        Self { input: None, words }
+        Self { input: None, words: sentence(why.to_string().trim_end_matches('.')) }
     }
 
     pub(super) fn missing(input: &'static str) -> Self {
