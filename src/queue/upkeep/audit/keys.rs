@@ -10,53 +10,41 @@ use crate::queue::upkeep::audit::{EXAMPLES, Group};
 const COUNTED: i64 = 100;
 
 /// Checks the first unfinished delivery of each key. It steps from key to key through an index.
-pub(super) async fn heads(
-    connection: &mut PgConnection,
-    policy: &AuditPolicy,
-    channels: &[String],
-) -> Result<Vec<Group>, sqlx::Error> {
-    sqlx::query_as(
-        "with recursive step (channel, ordering_key) as (
-             select c.name, (select d.ordering_key from postrider.deliveries d
-                              where d.channel = c.name and d.ordering_key is not null
-                                and d.status in ('pending', 'failed')
-                              order by d.ordering_key limit 1)
-               from pg_catalog.unnest($1::text[]) as c (name)
-             union all
-             select step.channel, (select d.ordering_key from postrider.deliveries d
-                                    where d.channel = step.channel and d.ordering_key > step.ordering_key
-                                      and d.ordering_key is not null and d.status in ('pending', 'failed')
-                                    order by d.ordering_key limit 1)
-               from step where step.ordering_key is not null),
-         judged as (
-             select k.channel, head.id,
-                    case when not exists (select from postrider.delivery_orderings o
-                                           where o.channel = k.channel and o.ordering_key = k.ordering_key)
-                         then 'key_missing'
-                         when head.claimable or head.parked or head.status = 'failed' then null
-                         when not exists (select from postrider.delivery_releases r
-                                           where r.channel = k.channel and r.ordering_key = k.ordering_key
-                                             and r.due_at = '-infinity')
-                         then 'key_without_head' end as kind
-               from (select step.channel, step.ordering_key from step
-                      where step.ordering_key is not null limit $2) k
-              cross join lateral (
-                    select d.id, d.status, d.claimable, d.parked
-                      from postrider.deliveries d
-                     where d.channel = k.channel and d.ordering_key = k.ordering_key
-                       and d.status in ('pending', 'failed')
-                     order by d.ordinal
-                     limit 1) head)
-         select judged.channel, judged.kind, pg_catalog.count(*) as found, (pg_catalog.array_agg(judged.id))[1:$3] as examples
-           from judged
-          group by judged.channel, judged.kind",
-    )
-    .bind(channels)
-    .bind(i64::from(policy.rows.get()))
-    .bind(EXAMPLES as i32)
-    .fetch_all(connection)
-    .await
-}
+pub(super) const HEADS: &str = "
+    with recursive step (channel, ordering_key) as (
+        select c.name, (select d.ordering_key from postrider.deliveries d
+                         where d.channel = c.name and d.ordering_key is not null
+                           and d.status in ('pending', 'failed')
+                         order by d.ordering_key limit 1)
+          from pg_catalog.unnest($1::text[]) as c (name)
+        union all
+        select step.channel, (select d.ordering_key from postrider.deliveries d
+                               where d.channel = step.channel and d.ordering_key > step.ordering_key
+                                 and d.ordering_key is not null and d.status in ('pending', 'failed')
+                               order by d.ordering_key limit 1)
+          from step where step.ordering_key is not null),
+    judged as (
+        select k.channel, head.id,
+               case when not exists (select from postrider.delivery_orderings o
+                                      where o.channel = k.channel and o.ordering_key = k.ordering_key)
+                    then 'key_missing'
+                    when head.claimable or head.parked or head.status = 'failed' then null
+                    when not exists (select from postrider.delivery_releases r
+                                      where r.channel = k.channel and r.ordering_key = k.ordering_key
+                                        and r.due_at = '-infinity')
+                    then 'key_without_head' end as kind
+          from (select step.channel, step.ordering_key from step
+                 where step.ordering_key is not null limit $2) k
+         cross join lateral (
+               select d.id, d.status, d.claimable, d.parked
+                 from postrider.deliveries d
+                where d.channel = k.channel and d.ordering_key = k.ordering_key
+                  and d.status in ('pending', 'failed')
+                order by d.ordinal
+                limit 1) head)
+    select judged.channel, judged.kind, pg_catalog.count(*) as found, (pg_catalog.array_agg(judged.id))[1:$3] as examples
+      from judged
+     group by judged.channel, judged.kind";
 
 /// Checks that each key's counter and last ordinal agree with its unfinished deliveries.
 pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy) -> Result<Vec<Group>, sqlx::Error> {

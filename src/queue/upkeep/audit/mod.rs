@@ -90,9 +90,13 @@ pub async fn audit(
     let mut seen = AuditProgress { rows: i64::from(policy.rows.get()), findings: Vec::new(), looked: Vec::new() };
     let late = checks::overdue(&mut transaction, policy, &channels).await?;
     seen.add("deliveries past their time", true, late);
-    seen.add("deliveries that can be claimed", true, checks::claimable(&mut transaction, policy, &channels).await?);
-    seen.add("deliveries that succeeded", true, checks::succeeded(&mut transaction, policy, &channels).await?);
-    seen.add("keys with unfinished deliveries", false, keys::heads(&mut transaction, policy, &channels).await?);
+    seen.add(
+        "deliveries that can be claimed",
+        true,
+        check(&mut transaction, checks::CLAIMABLE, policy, &channels).await?,
+    );
+    seen.add("deliveries that succeeded", true, check(&mut transaction, checks::SUCCEEDED, policy, &channels).await?);
+    seen.add("keys with unfinished deliveries", false, check(&mut transaction, keys::HEADS, policy, &channels).await?);
     seen.add("keys", false, keys::counters(&mut transaction, policy).await?);
     seen.add("postponed releases", false, keys::releases(&mut transaction, policy).await?);
     seen.findings.extend(rules::missing(&mut transaction).await?);
@@ -100,6 +104,17 @@ pub async fn audit(
     let AuditProgress { mut findings, looked, .. } = seen;
     findings.sort_by(|one, other| (one.kind, &one.channel).cmp(&(other.kind, &other.channel)));
     Ok(Audit { at, findings, looked })
+}
+
+/// Runs a statement that takes the channels, the most rows to read, and the number of examples.
+async fn check(
+    connection: &mut PgConnection,
+    statement: &'static str,
+    policy: &AuditPolicy,
+    channels: &[String],
+) -> Result<Vec<Group>, sqlx::Error> {
+    let groups = sqlx::query_as(statement).bind(channels).bind(i64::from(policy.rows.get())).bind(EXAMPLES as i32);
+    groups.fetch_all(connection).await
 }
 
 /// Allows only nested loops by index, whose cost depends on how much is looked at, whatever the planner believes about
