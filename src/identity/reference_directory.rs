@@ -159,7 +159,7 @@ impl Directory for ReferenceDirectory {
         announcement: AnnouncementId,
         account: AccountId,
     ) -> Result<Option<AnnouncementMail>, sqlx::Error> {
-        let found: Option<AnnouncementRow> = statement::query_as(
+        let found = statement::query_as(
             "select e.address, a.handle, an.subject, an.text, an.essential, n.id as notification
                from postrider_identity.notifications n
                join postrider_identity.announcements an on an.id = n.announcement_id
@@ -173,7 +173,14 @@ impl Directory for ReferenceDirectory {
         .bind(account)
         .fetch_optional(connection)
         .await?;
-        Ok(found.map(AnnouncementRow::mail))
+        Ok(found.map(|(address, handle, subject, text, essential, notification)| AnnouncementMail {
+            address,
+            handle,
+            subject,
+            text,
+            essential,
+            notification,
+        }))
     }
 
     async fn language(&self, connection: &mut PgConnection, account: AccountId) -> Result<Option<String>, sqlx::Error> {
@@ -222,21 +229,4 @@ struct NotificationRow {
     kind: String,
     facts: serde_json::Value,
     undoable: Option<RecoveryId>,
-}
-
-#[derive(sqlx::FromRow)]
-struct AnnouncementRow {
-    address: String,
-    handle: String,
-    subject: String,
-    text: String,
-    essential: bool,
-    notification: NotificationId,
-}
-
-impl AnnouncementRow {
-    fn mail(self) -> AnnouncementMail {
-        let Self { address, handle, subject, text, essential, notification } = self;
-        AnnouncementMail { address, handle, subject, text, essential, notification }
-    }
 }

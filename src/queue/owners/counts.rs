@@ -54,15 +54,6 @@ pub struct OwnerCount {
     pub capped: bool,
 }
 
-#[derive(sqlx::FromRow)]
-struct CountRow {
-    owner: String,
-    status: String,
-    deliveries: i64,
-    subjects: i64,
-    capped: bool,
-}
-
 /// Counts the deliveries of a channel for each of `owners` by status, up to `most` of each. No index finds succeeded
 /// deliveries by owner. Of these, only the latest `most` of the channel are looked at, for all `owners` together.
 /// Owners and statuses without deliveries are left out.
@@ -75,7 +66,7 @@ pub async fn count_by_owner(
     owners: &[String],
     most: u32,
 ) -> Result<Vec<OwnerCount>, sqlx::Error> {
-    let rows: Vec<CountRow> = sqlx::query_as(
+    let rows: Vec<(String, String, i64, i64, bool)> = sqlx::query_as(
         "select o.owner, s.status, least(counted.deliveries, $3) as deliveries, counted.subjects,
                 counted.deliveries > $3 as capped
            from pg_catalog.unnest($2::text[]) as o (owner)
@@ -106,9 +97,8 @@ pub async fn count_by_owner(
     .fetch_all(connection)
     .await?;
     rows.into_iter()
-        .map(|row| {
-            let status = row.status.parse().map_err(sqlx::Error::decode)?;
-            let CountRow { owner, deliveries, subjects, capped, .. } = row;
+        .map(|(owner, status, deliveries, subjects, capped)| {
+            let status = status.parse().map_err(sqlx::Error::decode)?;
             let (deliveries, subjects) = (deliveries.unsigned_abs(), subjects.unsigned_abs());
             Ok(OwnerCount { owner, status, deliveries, subjects, capped })
         })
