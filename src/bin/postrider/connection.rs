@@ -17,6 +17,9 @@ use super::tell::tell;
 /// How often a transaction is repeated after the server has ended its session.
 const REPEATS: u32 = 4;
 
+/// The time limit of a command that changes many rows, or waits for a confirmation.
+pub(super) const BULK_TIMEOUT: Duration = Duration::from_secs(3600);
+
 /// A command's connection, which it can replace.
 pub(super) struct Session<'a> {
     connection: PgConnection,

@@ -1,15 +1,11 @@
 //! `postrider announce`: announces something to every account, in one transaction.
 
-use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use clap::Args;
 use postrider::channels::Announcement;
 use postrider::channels::mail::send_test_announcement;
-use postrider::host::channel::{Channel, Channels};
-use postrider::host::recorder::Recorder;
 use postrider::identity::{
     ActError, AnnouncementDraft, Reach, ReferenceDirectory, draft_announcement, preview_announcement, send_announcement,
 };
@@ -18,16 +14,15 @@ use postrider::queue;
 use sqlx::{Connection, PgConnection};
 
 use crate::arguments::Global;
-use crate::commands::deliveries::bulk::confirm;
+use crate::commands::deliveries::bulk::{confirm, is_terminal};
 use crate::commands::test::{first_attempt, refused as refused_by_database};
-use crate::connection::{ANSWER_TIMEOUT, ask_for, change_for, failed};
+use crate::commands::{read_text, recorder_of};
+use crate::connection::{ANSWER_TIMEOUT, BULK_TIMEOUT, ask_for, change_for, failed};
 use crate::failure::{Exit, Failure, exit_of};
 use crate::operator::By;
 use crate::progress::Progress;
 use crate::tell::tell;
 
-/// The longest that an announcement may take. A million accounts take less.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The most bytes that are read: more than an announcement may have.
 const LARGEST_FILE: u64 = 1024 * 1024;
 
@@ -77,7 +72,7 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
         })
         .await;
     }
-    ask_for(COMMAND_TIMEOUT, global, "nothing was announced; run the command again", async |connection| {
+    ask_for(BULK_TIMEOUT, global, "nothing was announced; run the command again", async |connection| {
         // The draft is rolled back, so that no transaction is open while the operator reads the question.
         let mut preview = connection.begin().await.map_err(failed("announcing"))?;
         let announcement = draft_announcement(&mut preview, &draft).await.map_err(refused)?;
@@ -89,7 +84,7 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
         if *dry_run {
             return Ok(format!("would reach {}\n", words(&reach)));
         }
-        if io::stdin().is_terminal() && io::stderr().is_terminal() {
+        if is_terminal() {
             confirm(&format!("Announce to {}?", words(&reach)), arguments.yes).await?;
         }
         let mut transaction = connection.begin().await.map_err(failed("announcing"))?;
@@ -115,9 +110,7 @@ async fn send(
     announcement: postrider::identity::AnnouncementId,
     progress: &mut Progress,
 ) -> Result<Reach, Failure> {
-    let channel: Arc<dyn Channel> = Arc::new(Announcement::recording(Arc::new(ReferenceDirectory)));
-    let channels = Channels::new(vec![channel]).map_err(|error| Failure::of(Exit::Failed, &error))?;
-    let recorder = Recorder::new(channels);
+    let recorder = recorder_of(Announcement::recording(Arc::new(ReferenceDirectory)))?;
     let mut drawn = |written| progress.draw(written);
     let sent = send_announcement(transaction, &recorder, announcement, &mut drawn).await.map_err(refused)?;
     Ok(sent.value)
@@ -150,13 +143,7 @@ fn refused(error: ActError) -> Failure {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    let is_stdin = path == Path::new("-");
-    let text = if is_stdin {
-        text_file::read_from(io::stdin().lock(), LARGEST_FILE).and_then(text_file::decode)
-    } else {
-        text_file::read(path, LARGEST_FILE).map_err(|error| error.problem)
-    };
-    let text = text.map_err(|problem| unusable(path, problem))?;
+    let text = read_text(path, LARGEST_FILE).map_err(|problem| unusable(path, problem))?;
     // Editors leave invisible white space.
     let lines: Vec<&str> = text.lines().map(str::trim_end).collect();
     Ok(lines.join("\n").trim_matches('\n').to_owned())

@@ -12,9 +12,8 @@ use postrider_actors::AuditPolicy;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::receivers::BULK_TIMEOUT;
 use crate::arguments::Global;
-use crate::connection::{ask, ask_for, failed};
+use crate::connection::{BULK_TIMEOUT, ask, ask_for, failed};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
 use crate::operator::By;

@@ -18,3 +18,26 @@ pub(crate) mod streams;
 pub(crate) mod test;
 pub(crate) mod tokens;
 pub(crate) mod webhooks;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use postrider::keys::text_file::{self, TextProblem};
+use postrider::{Channel, Channels, Recorder};
+
+use crate::failure::{Exit, Failure};
+
+/// The name of a file that stands for standard input.
+const STANDARD_INPUT: &str = "-";
+
+/// Reads a file or standard input, of at most `most` bytes.
+fn read_text(file: &Path, most: u64) -> Result<String, TextProblem> {
+    match file.as_os_str() == STANDARD_INPUT {
+        true => text_file::read_from(std::io::stdin(), most).and_then(text_file::decode),
+        false => text_file::read(file, most).map_err(|error| error.problem),
+    }
+}
+
+fn recorder_of(channel: impl Channel) -> Result<Recorder, Failure> {
+    Channels::new(vec![Arc::new(channel)]).map(Recorder::new).map_err(|error| Failure::of(Exit::Failed, &error))
+}

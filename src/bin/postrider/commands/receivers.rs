@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::time::Duration;
 
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
@@ -19,7 +18,7 @@ use super::test::first_attempt;
 use crate::arguments::Global;
 use crate::arguments::networks::Networks;
 use crate::commands::deliveries::hold::tell_of_held_channels;
-use crate::connection::{ANSWER_TIMEOUT, Session, change_for, failed};
+use crate::connection::{ANSWER_TIMEOUT, BULK_TIMEOUT, Session, change_for, failed};
 use crate::dev_mark;
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
@@ -28,8 +27,6 @@ use crate::shell::{quoted, visible};
 use crate::tell::tell;
 
 pub(super) const HINT: &str = "a long transaction may lock a row that this needs; `postrider doctor` names it";
-/// The time limit of verbs that change every unfinished delivery of a receiver.
-pub(super) const BULK_TIMEOUT: Duration = Duration::from_secs(3600);
 
 const COLUMNS: [Column; 5] = [
     Column { heading: "ID", least: 36 },

@@ -1,7 +1,6 @@
 //! `postrider deliveries retry` and `cancel` of many deliveries: shows a plan, and carries it out in batches.
 
 use std::io::{self, IsTerminal, Write};
-use std::time::Duration;
 
 use clap::Args;
 use postrider::internal::search::{Criteria, Doubtful, Planning};
@@ -12,16 +11,13 @@ use sqlx::PgConnection;
 use super::which::{FilterArguments, Purpose};
 use super::{failed, known, operate};
 use crate::arguments::Global;
-use crate::connection::{Session, change_for};
+use crate::connection::{BULK_TIMEOUT, Session, change_for};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
 use crate::progress::Progress;
 use crate::signals::Signals;
 use crate::tell::tell;
 use crate::unless_interrupted;
-
-/// The limit for the whole command, including the time for the confirmation.
-pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Args)]
 pub(crate) struct BulkArguments {
@@ -108,8 +104,8 @@ pub(super) async fn run(
     }
     let is_asked = arguments.is_asked();
     let include = doubtful.included(is_asked);
-    let planning = Planning { action: act, include: &include, within: COMMAND_TIMEOUT };
-    change_for(COMMAND_TIMEOUT, global, "run the command again to continue", async |connection| {
+    let planning = Planning { action: act, include: &include, within: BULK_TIMEOUT };
+    change_for(BULK_TIMEOUT, global, "run the command again to continue", async |connection| {
         let plan = unless_interrupted(signals, plan(connection, planning, arguments)).await?;
         describe(&plan, is_asked || arguments.dry_run);
         if act == BulkAction::Retry {

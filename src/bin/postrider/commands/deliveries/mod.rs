@@ -26,7 +26,7 @@ use self::hold::Whose;
 use self::relocate::MoveArguments;
 use self::which::FilterArguments;
 use crate::arguments::Global;
-use crate::connection::{ANSWER_TIMEOUT, Session, ask, change_for, failed};
+use crate::connection::{ANSWER_TIMEOUT, BULK_TIMEOUT, Session, ask, change_for, failed};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
 use crate::signals::Signals;
@@ -181,7 +181,7 @@ pub(crate) async fn run(
                 hold::tell_of_held_channels(connection, Some(channel.as_str())).await?;
                 owners::make_due(connection, channel, owner, *error, &by).await
             };
-            change_briefly(global, signals, work).await
+            unless_interrupted(signals, change_for(ANSWER_TIMEOUT, global, HINT, work)).await
         }
         DeliveriesCommand::Owners { channel, after, limit, json } => {
             let page = (after.as_deref(), *limit);
@@ -232,15 +232,6 @@ async fn ask_briefly(
     unless_interrupted(signals, ask(global, HINT, work)).await
 }
 
-/// Like [`ask_briefly`], for work that locks deliveries.
-async fn change_briefly(
-    global: &Global,
-    signals: &mut Signals,
-    work: impl AsyncFnOnce(&mut Session<'_>) -> Result<String, Failure>,
-) -> Result<String, Failure> {
-    unless_interrupted(signals, change_for(ANSWER_TIMEOUT, global, HINT, work)).await
-}
-
 async fn one_or_many(
     global: &Global,
     act: BulkAction,
@@ -259,7 +250,6 @@ async fn one_or_many(
         }
         BulkAction::Cancel => operate::cancel(connection, id, &by).await,
     };
-    let patience =
-        if act == BulkAction::Retry && arguments.is_asked() { bulk::COMMAND_TIMEOUT } else { ANSWER_TIMEOUT };
+    let patience = if act == BulkAction::Retry && arguments.is_asked() { BULK_TIMEOUT } else { ANSWER_TIMEOUT };
     unless_interrupted(signals, change_for(patience, global, HINT, work)).await
 }

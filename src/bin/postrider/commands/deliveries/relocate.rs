@@ -1,7 +1,5 @@
 //! `postrider deliveries move`: moves pending and failed deliveries to another channel.
 
-use std::time::Duration;
-
 use clap::Args;
 use postrider::queue::{self, Filter, Operator, Relocation};
 use postrider_actors::{ChannelName, Status};
@@ -9,15 +7,13 @@ use postrider_actors::{ChannelName, Status};
 use super::bulk::{confirm, counted};
 use super::{failed, hold, known};
 use crate::arguments::Global;
-use crate::connection::{Session, change_for};
+use crate::connection::{BULK_TIMEOUT, Session, change_for};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
 use crate::signals::Signals;
 use crate::tell::tell;
 use crate::unless_interrupted;
 
-/// The limit for the whole command, including the time for the confirmation.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The most deliveries that are counted before the confirmation.
 const COUNTED: u32 = 1_000_000;
 const UNFINISHED: [Status; 2] = [Status::Pending, Status::Failed];
@@ -44,7 +40,7 @@ pub(super) async fn run(global: &Global, arguments: &MoveArguments, signals: &mu
     if from == to {
         return Err(Failure::new(Exit::Usage, format!("FROM and TO are the same channel, {from}: use two channels")));
     }
-    change_for(COMMAND_TIMEOUT, global, "run the command again to continue", async |connection| {
+    change_for(BULK_TIMEOUT, global, "run the command again to continue", async |connection| {
         let counting = async {
             known::refuse_unknown(connection, "FROM", from).await?;
             if !known::is_known(connection, to).await? {

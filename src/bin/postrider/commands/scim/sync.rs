@@ -10,7 +10,6 @@ use postrider::channels::scim::{
     Action, ComparisonProgress, Repaired, ScimDestination, SynchroniseError, Synchronised, destinations, resend,
     synchronise,
 };
-use postrider::host::channel::{Channel, Channels};
 use postrider::host::recorder::Recorder;
 use postrider::identity::ReferenceDirectory;
 use sqlx::PgConnection;
@@ -23,15 +22,14 @@ use crate::arguments::Global;
 use crate::commands::deliveries::bulk::confirm;
 use crate::commands::deliveries::hold::tell_of_held_channels;
 use crate::commands::receivers::known;
-use crate::connection::{ask_for, failed};
+use crate::commands::recorder_of;
+use crate::connection::{BULK_TIMEOUT, ask_for, failed};
 use crate::failure::{Exit, Failure, exit_of};
 use crate::json::to_json;
 use crate::operator::By;
 use crate::shell::visible;
 use crate::tell::tell;
 
-/// The longest that the command may take. A million accounts take less.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The limit if the command reads a destination, which may allow few requests.
 const READING_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// The time between two lines of progress.
@@ -69,11 +67,9 @@ pub(crate) struct SyncArguments {
 }
 
 pub(super) async fn run(global: &Global, arguments: &SyncArguments) -> Result<Output, Failure> {
-    let channel: Arc<dyn Channel> = Arc::new(Scim::recording(Arc::new(ReferenceDirectory)));
-    let channels = Channels::new(vec![channel]).map_err(|error| Failure::of(Exit::Failed, &error))?;
-    let recorder = Recorder::new(channels);
+    let recorder = recorder_of(Scim::recording(Arc::new(ReferenceDirectory)))?;
     let reads = arguments.read || arguments.dry_run || arguments.take_over;
-    let patience = if reads { READING_TIMEOUT } else { COMMAND_TIMEOUT };
+    let patience = if reads { READING_TIMEOUT } else { BULK_TIMEOUT };
     ask_for(patience, global, "the changes recorded so far are sent; run the command again", async |connection| {
         let found = chosen(connection, arguments.id.as_deref()).await?;
         if !arguments.dry_run {

@@ -17,9 +17,9 @@ use sqlx::PgConnection;
 
 use self::replay::ReplayArguments;
 use self::sealed::SealedFlags;
-use super::receivers::{self, BULK_TIMEOUT, Flags, HINT, Nothing, Verb, unknown};
+use super::receivers::{self, Flags, HINT, Nothing, Verb, unknown};
 use crate::arguments::Global;
-use crate::connection::{ask, ask_for, failed};
+use crate::connection::{BULK_TIMEOUT, ask, ask_for, failed};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
 use crate::shell::quoted;

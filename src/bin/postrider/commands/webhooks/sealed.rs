@@ -6,9 +6,8 @@ use clap::Args;
 use postrider::channels::webhook::{EndpointSecret, HeaderChanges};
 use postrider::keys::text_file::{self, SMALL, TextProblem};
 
+use crate::commands::{STANDARD_INPUT, read_text};
 use crate::failure::{Exit, Failure};
-
-const STANDARD_INPUT: &str = "-";
 
 #[derive(Debug, Args)]
 pub(super) struct SealedFlags {
@@ -47,7 +46,7 @@ impl SealedFlags {
             changes.set_bearer(&token)?;
         }
         if let Some(file) = &self.headers_file {
-            add_headers(&mut changes, &text(file).map_err(unusable("--headers-file"))?)?;
+            add_headers(&mut changes, &read_text(file, SMALL).map_err(unusable("--headers-file"))?)?;
         }
         for name in &self.remove_header {
             changes.name_once(name, None)?;
@@ -69,15 +68,8 @@ fn add_headers(changes: &mut HeaderChanges, text: &str) -> Result<(), Failure> {
 }
 
 fn line(flag: &'static str, file: Option<&Path>) -> Result<Option<String>, Failure> {
-    let read = |file: &Path| text(file).and_then(|text| text_file::only_line(&text).map(str::to_owned));
+    let read = |file: &Path| read_text(file, SMALL).and_then(|text| text_file::only_line(&text).map(str::to_owned));
     file.map(read).transpose().map_err(unusable(flag))
-}
-
-fn text(file: &Path) -> Result<String, TextProblem> {
-    match file.as_os_str() == STANDARD_INPUT {
-        true => text_file::read_from(std::io::stdin(), SMALL).and_then(text_file::decode),
-        false => text_file::read(file, SMALL).map_err(|error| error.problem),
-    }
 }
 
 /// The failure does not show the path, which may be a secret that was typed in its place.
