@@ -1,8 +1,5 @@
 -- Returns the waiting delivery with a dedup key, and keeps it from being claimed until the transaction ends. If there is
 -- none, returns the dedup_after for a new one. The orders choose the index, as in last_unfinished_ordinal.
---
--- Hosts whose transactions overlap would never leave that delivery to a claim. So if it has been due for two seconds and another
--- session has locked it, one host records a second one. The others join that one once they see it, and never wait for it.
 create or replace function postrider.find_duplicate(of_channel text, of_key text, out waiting uuid, out free_token uuid)
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
@@ -11,10 +8,6 @@ declare
     tokens uuid[];
     taken  uuid[];
     seen   uuid;
-    -- Those that wait, the newest first.
-    ids    uuid[];
-    is_late    boolean;
-    is_crowded boolean;
     locks  integer := coalesce(nullif(current_setting('postrider.replaced_keys', true), ''), '0');
 begin
     if pg_collation_for(of_channel) <> '"default"' then
@@ -23,38 +16,22 @@ begin
         return;
     end if;
     loop
-        select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after),
-               pg_catalog.array_agg(p.id order by p.created_at desc) filter (where p.claim_token is null),
-               bool_or(p.due_at < statement_timestamp() - interval '2 seconds') filter (where p.claim_token is null)
-          into tokens, taken, ids, is_late
+        select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
           -- A delivery whose cancel is postponed no longer waits. The delivery's id then serves as the token.
           from (select coalesce(d.claim_token, (select c.delivery from postrider.postponed_cancels c
-                                                 where c.delivery = d.id limit 1)) as claim_token,
-                       d.dedup_after, d.id, d.created_at, d.due_at
+                                                 where c.delivery = d.id limit 1)) as claim_token, d.dedup_after
                   from postrider.deliveries d
                  where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
                  order by d.dedup_after) p;
-        exit when ids is null;
-        if is_late and cardinality(ids) = 1 and locks < 32 then
-            begin
-                is_crowded := not exists (select from postrider.deliveries d where d.id = ids[1] for no key update skip locked);
-                -- This gives the lock back, which other hosts would have to wait for.
-                raise serialization_failure;
-            exception when serialization_failure then
-                null;
-            end;
-            if is_crowded then
-                is_crowded := pg_try_advisory_xact_lock(hashtextextended('postrider ' || of_channel || ' ' || of_key, 0));
-            end if;
-            if is_crowded then
-                perform set_config('postrider.replaced_keys', (locks + 1)::text, true);
-                tokens := tokens || ids[1];
-                ids := '{}';
-            end if;
-        end if;
+        exit when pg_catalog.array_position(tokens, null) is null;
         if current_setting('transaction_isolation') = 'repeatable read' then
             -- The lock is an error if a claim has changed the delivery since the snapshot. That one no longer waits.
-            foreach seen in array ids loop
+            for seen in
+                select d.id from postrider.deliveries d
+                 where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
+                   and array_position(tokens, d.id) is null
+                 order by d.dedup_after
+            loop
                 begin
                     select d.id into waiting from postrider.deliveries d where d.id = seen for share;
                     return;
@@ -66,10 +43,12 @@ begin
             free_token := gen_random_uuid();
             return;
         end if;
-        exit when is_crowded;
         select d.id into waiting
           from postrider.deliveries d
-         where d.id = ids[1] and (d.status = 'pending' and d.claim_token is null) is true
+         where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
+           and array_position(tokens, d.id) is null
+         order by d.dedup_after
+         limit 1
            for share;
         if found then
             return;

@@ -159,8 +159,8 @@ impl NewDelivery {
     /// Records the delivery only if no delivery with this key is pending in its channel.
     ///
     /// Otherwise nothing is written, and `record` returns the id of the pending delivery. That one is not sent before
-    /// the caller's transaction ends, so at its send it reads the caller's changes. If it has been due for 2 s and another
-    /// transaction keeps it too, one more is recorded, because transactions that overlap would keep it for ever.
+    /// the caller's transaction ends, so at its send it reads the caller's changes. Transactions that overlap without a
+    /// pause keep it waiting.
     ///
     /// A delivery that is being attempted does not count as pending here, because it may already have read the data
     /// that it sends. If that attempt is retried, two deliveries with this key can be pending. A delivery that an

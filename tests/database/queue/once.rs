@@ -191,7 +191,7 @@ fn a_delivery_has_a_place_in_an_order_or_stands_for_others_not_both() {
 }
 
 #[tokio::test]
-async fn hosts_that_overlap_leave_a_late_delivery_to_the_claims_and_add_only_one() {
+async fn hosts_that_overlap_on_a_late_delivery_add_no_second_one() {
     let postgres = postgres().await;
     let host = async || {
         let mut host = postgres.database.pool().begin().await.unwrap();
@@ -200,16 +200,9 @@ async fn hosts_that_overlap_leave_a_late_delivery_to_the_claims_and_add_only_one
     };
     let first = postgres.ask("laws", vec![sync("alice")]).await;
     postgres.let_pass(SOON).await;
-    let (earlier, found) = host().await;
-    assert_eq!(found, first, "nobody has locked it");
-    let (recording, second) = host().await;
-    assert_ne!(second, first);
-    assert_eq!(host().await.1, first, "a third host neither waits nor records");
-    recording.commit().await.unwrap();
-    earlier.commit().await.unwrap();
-
-    postgres.let_pass(SOON).await;
-    let (one, other) = (host().await, host().await);
-    assert_eq!((&one.1, &other.1), (&second, &second));
+    for (host, found) in [host().await, host().await] {
+        assert_eq!(found, first);
+        host.commit().await.unwrap();
+    }
     eventually(SOON, "the first one is free", async || postgres.claimed("laws").await == first).await;
 }
