@@ -37,6 +37,8 @@ begin
         if (wanted[1]).subject <> told.subject then
             perform postrider.record_deliveries(event, wanted);
             wanted := null;
+            -- As in remove_member, a membership is locked just before its group's keys. Any sooner could deadlock with remove_group.
+            perform from postrider_identity.group_members m where m.group_id = told.subject::uuid and m.account_id = account for update;
         end if;
         key := told.owner || '/' || told.subject;
         if told.has_shared_key then

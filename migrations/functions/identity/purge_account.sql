@@ -7,6 +7,7 @@ as $$
 declare
     hosts_id text;
     session  uuid;
+    groups   uuid[];
 begin
     select a.external_id into hosts_id from postrider_identity.accounts a where a.id = account for update;
     if not found then
@@ -29,14 +30,16 @@ begin
            and d.ordering_key is null and not d.payload ? 'message'
          order by d.id
            for update));
-    -- Memberships are locked before the groups' keys, as in remove_member. The order is the one that the manual asks of hosts.
-    perform postrider_identity.provision(account, array(
+    -- The order is the one that the manual asks of hosts.
+    groups := array(
         select m.group_id
           from postrider_identity.group_members m
           join postrider_identity.groups g on g.id = m.group_id
          where m.account_id = account
-         order by coalesce(g.external_id, g.id::text) collate "C"
-           for update of m), hosts_id);
+         order by coalesce(g.external_id, g.id::text) collate "C");
+    perform postrider_identity.provision(account, groups, hosts_id);
+    -- Without a destination, provision has locked no membership. The deletion would lock them in any order.
+    perform from postrider_identity.group_members m where m.account_id = account order by array_position(groups, m.group_id) for update;
     if hosts_id is null then
         perform postrider.tell_streams('account-purged', account::text);
     end if;

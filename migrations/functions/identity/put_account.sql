@@ -1,5 +1,5 @@
--- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records and locks
--- nothing. docs/scim.md describes the arguments.
+-- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
+-- docs/scim.md describes the arguments.
 create or replace function postrider.put_account(
     id          text,
     user_name   text,
@@ -51,41 +51,27 @@ begin
         raise exception 'postrider: the language of the account % is not a language tag', put_account.id
             using errcode = 'invalid_parameter_value', hint = 'Pass one such as de or de-CH.';
     end if;
-    if exists (select from postrider_identity.accounts a where a.handle = put_account.user_name and a.id <> account) then
-        raise exception 'postrider: another account has the user name of the account %', put_account.id
-            using errcode = 'unique_violation', hint = 'Rename or remove the other account first.';
-    end if;
     loop
-        -- This waits for a transaction that changes the account, and locks nothing. `do update` would take the strongest lock.
+        if exists (select from postrider_identity.accounts a where a.handle = put_account.user_name and a.id <> account) then
+            raise exception 'postrider: another account has the user name of the account %', put_account.id
+                using errcode = 'unique_violation', hint = 'Rename or remove the other account first.';
+        end if;
+        -- No constraint is named, because two first calls can also meet in the index of user names.
         insert into postrider_identity.accounts (id, external_id, handle, state, given_name, family_name, language)
         values (account, put_account.id, put_account.user_name, status, given, family, tag)
-            on conflict on constraint accounts_pkey do nothing;
+            on conflict do nothing;
         changed := found;
-        exit when changed;
-        select (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language)
-                   is distinct from (put_account.id, put_account.user_name, status, given, family, tag),
-               a.wanted_address, e.address
-          into changed, wanted, present
-          from postrider_identity.accounts a
-          left join postrider_identity.email_addresses e on e.account_id = account and e.is_primary
-         where a.id = account;
-        if not changed and coalesce(wanted, present) is not distinct from mailbox and (wanted is null or exists (
-               select from postrider_identity.email_addresses e
-                where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null and present is null)) then
-            if wanted is not null then
-                raise warning 'postrider: the account % gets no address while another account has the same one', put_account.id;
-            end if;
-            perform set_config('postrider.unlocked_account', account::text, true); -- see put_group
-            return false;
-        end if;
-        -- The row is written even if only the address changes, so that the insert of another call waits.
-        update postrider_identity.accounts a
-           set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
-               language = tag
-         where a.id = account;
-        exit when found; -- otherwise it has just been removed
+        -- Transactions about one person take turns, even if nothing changes. The lock of `do update` would wait for an announcement.
+        perform from postrider_identity.accounts a where a.id = account for no key update;
+        exit when found; -- otherwise the account has just been removed, or its user name taken
     end loop;
-    wanted := null;
+    update postrider_identity.accounts a
+       set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
+           language = tag
+     where a.id = account
+       and (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language)
+           is distinct from (put_account.id, put_account.user_name, status, given, family, tag);
+    changed := changed or found;
     select e.address into present from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
     if mailbox is distinct from present then
         -- The former address stays, so that erase finds the mail that went there.

@@ -1,5 +1,4 @@
--- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded
--- or locked.
+-- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded.
 create or replace function postrider.put_member(group_id text, account_id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -12,19 +11,16 @@ begin
     if pg_collation_for(group_id) <> '"default"' then
         return postrider.put_member(group_id collate "default", account_id);
     end if;
-    if not exists (select from postrider_identity.group_members m where m.group_id = joined and m.account_id = member) then
-        perform from postrider_identity.accounts a where a.id = member for no key update;
-        if not found then
-            raise exception 'postrider: there is no account %', put_member.account_id
-                using errcode = 'foreign_key_violation', hint = 'Call put_account first. If you did, it has just been removed.';
-        end if;
-        perform from postrider_identity.groups g where g.id = joined for key share;
-        if not found then
-            raise exception 'postrider: there is no group %', put_member.group_id
-                using errcode = 'foreign_key_violation', hint = 'Call put_group first. If you did, it has just been removed.';
-        end if;
+    perform from postrider_identity.accounts a where a.id = member for no key update;
+    if not found then
+        raise exception 'postrider: there is no account %', put_member.account_id
+            using errcode = 'foreign_key_violation', hint = 'Call put_account first.';
     end if;
-    -- For a member, this waits for a transaction that removes her, and locks nothing.
+    perform from postrider_identity.groups g where g.id = joined for key share;
+    if not found then
+        raise exception 'postrider: there is no group %', put_member.group_id
+            using errcode = 'foreign_key_violation', hint = 'Call put_group first.';
+    end if;
     insert into postrider_identity.group_members (group_id, account_id) values (joined, member) on conflict do nothing;
     if not found then
         return false;

@@ -9,11 +9,6 @@ begin
     if pg_collation_for(id) <> '"default"' then
         return postrider.remove_group(id collate "default");
     end if;
-    -- An account is locked before its groups, also if put_account has found it unchanged.
-    perform from postrider_identity.accounts a
-     where a.id = nullif(current_setting('postrider.unlocked_account', true), '')::uuid
-       and exists (select from postrider_identity.groups g where g.id = own_id)
-       for no key update;
     delete from postrider_identity.groups g where g.id = own_id;
     if not found then
         return false;

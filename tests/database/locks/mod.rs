@@ -1,5 +1,7 @@
-//! A call waits only for a transaction that changes the same thing (guarantee 8). The section "Locks" of docs/sql.md has the
-//! same list for hosts.
+//! A call waits only for a transaction that names the same person or changes the same thing (guarantee 8). The section "Locks" of
+//! docs/sql.md has the same list for hosts.
+
+mod overlap;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,19 +36,23 @@ const CALLS: [(&str, &[&str]); 20] = [
     ("put_account('bob', 'robert', 'bob@rcpt.example')", &["bob", "bob's name"]),
     ("put_group('cooks', 'chefs')", &["cooks"]),
     ("put_member('cooks', 'bob')", &["bob", "cooks"]),
-    ("remove_member('bakers', 'ada')", &["bakers"]),
+    ("remove_member('bakers', 'ada')", &["bakers", "ada as a baker"]),
     ("remove_group('bakers')", &["bakers", "bakers' name"]),
-    ("remove_account('cy')", &["cy's name", "bakers"]),
-    ("erase('ada')", &["ada's name", "bakers", "waiting mail"]),
+    ("remove_account('cy')", &["cy", "cy's name", "bakers"]),
+    ("erase('ada')", &["ada", "ada's name", "bakers", "waiting mail"]),
 ];
 
-/// Calls that change nothing lock nothing. They wait for a transaction that changes the same thing, and may then have to undo that.
-const UNCHANGED: [(&str, &[&str]); 4] = [
-    ("put_account('ada', 'ada', 'ada@rcpt.example')", &["ada's name"]),
-    ("put_group('bakers', 'bakers')", &["bakers' name"]),
-    ("put_member('bakers', 'ada')", &["bakers"]),
+/// Calls that change nothing, in the same way.
+const UNCHANGED: [(&str, &[&str]); 5] = [
+    ("put_account('ada', 'ada', 'ada@rcpt.example')", &["ada"]),
+    ("put_group('bakers', 'bakers')", &[SHARED]),
+    ("put_member('bakers', 'ada')", &["ada", "ada as a baker", SHARED]),
+    ("put_member('bakers', 'cy')", &["cy", SHARED]),
     ("remove_member('cooks', 'ada')", &[]),
 ];
+
+/// Calls that change nothing do not wait for each other because of this lock.
+const SHARED: &str = "bakers' name";
 
 /// An operator's acts, in the same way. An announcement keeps its accounts from being renamed or removed.
 const ACTS: [(&str, &[&str]); 8] = [
@@ -104,7 +110,7 @@ async fn a_call_waits_only_for_a_transaction_that_has_locked_the_same_thing() {
     run(first, SITE).await.unwrap();
     run(second, "set lock_timeout = '50ms'").await.unwrap();
     let (mut unexpected, mut met) = (Vec::new(), BTreeSet::new());
-    for (open, locked) in CALLS.into_iter().chain(ACTS).chain(UNCHANGED.map(|(call, _)| (call, &[][..]))) {
+    for (open, locked) in CALLS.into_iter().chain(ACTS).chain(UNCHANGED) {
         let mut transaction = first.begin().await.unwrap();
         act(&world, &mut transaction, open).await;
         for (call, needed) in CALLS.into_iter().chain(UNCHANGED) {
@@ -112,7 +118,10 @@ async fn a_call_waits_only_for_a_transaction_that_has_locked_the_same_thing() {
             run(second, "rollback").await.unwrap();
             let Err(error) = answer else { continue };
             assert_eq!(error.as_database_error().unwrap().code().unwrap(), "55P03", "{call}: {error}");
-            let shared: Vec<_> = needed.iter().filter(|thing| locked.contains(thing)).collect();
+            let mut shared: Vec<_> = needed.iter().filter(|thing| locked.contains(thing)).collect();
+            if UNCHANGED.contains(&(open, locked)) && UNCHANGED.contains(&(call, needed)) {
+                shared.retain(|thing| **thing != SHARED);
+            }
             unexpected.extend(shared.is_empty().then(|| format!("{call} waits for {open}")));
             met.extend(shared);
         }
@@ -133,11 +142,14 @@ async fn a_login_that_changes_its_groups_in_sorted_order_does_not_deadlock_with_
     let unchanged = "put_account('cy', 'cy', 'cy@rcpt.example'), postrider.";
     let others = ["remove_member('bakers', 'cy')", "put_group('bakers', 'Bakers')", "remove_group('bakers')"];
     let others = others.map(|call| [format!("{unchanged}{call}"), "put_member('cooks', 'cy')".to_owned()]);
+    let ends_a_group = ["put_member('bakers', 'bob')", "remove_group('cooks')"].map(str::to_owned);
     let world = World::new().await;
     let (login, removal) = (&mut world.connect().await, &mut world.connect().await);
     run(login, SITE).await.unwrap();
     run(login, "select postrider.put_member(external_id, 'ada') from postrider_identity.groups").await.unwrap();
-    for (calls, removed) in others.iter().map(|calls| (&calls[..], "cy")).chain([(&joins[..], "ada")]) {
+    for (calls, removed) in
+        others.iter().map(|calls| (&calls[..], "cy")).chain([(&joins[..], "ada"), (&ends_a_group[..], "ada")])
+    {
         for before in 1..calls.len() {
             let select =
                 |calls: &[String]| calls.iter().map(|call| format!("select postrider.{call};")).collect::<String>();
