@@ -18,9 +18,11 @@ declare
     mailboxes text[];
     -- Former addresses, each with the time from which its mail is another account's.
     former    jsonb := '{}';
+    accounts  uuid[];
     ids       uuid[];
     -- Other people's sealed mail that names the person.
     shared    uuid[];
+    announcements bigint := 0;
     has_account boolean := false;
 begin
     if pg_collation_for(account) <> '"default"' then
@@ -48,18 +50,23 @@ begin
     names := array_remove(array[named, postrider.account_id(named)::text, mailbox, lower(mailbox)], null);
     mailboxes := array_remove(array[lower(mailbox)], null);
     if to_regnamespace('postrider_identity') is not null then
+        accounts := postrider.account_id(named) || array(
+            select e.account_id from postrider_identity.email_addresses e
+             where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null);
+        ids := postrider.deliveries_of('{announcement}', accounts::text[]);
         -- Of an address that the account has had twice, the later time counts.
         select coalesce(jsonb_object_agg(lower(e.address), coalesce(taken.since, 'infinity') order by e.verified_at), '{}') into former
           from postrider_identity.email_addresses e
          cross join lateral (select min(n.verified_at) from postrider_identity.email_addresses n
                               where lower(n.address) = lower(e.address) and n.account_id <> e.account_id
                                 and n.verified_at > e.verified_at) as taken (since)
-         where e.verified_at is not null and e.removed_at is not null
-           and e.account_id = any (postrider.account_id(named) || array(
-                   select o.account_id from postrider_identity.email_addresses o
-                    where lower(o.address) = lower(mailbox) and o.verified_at is not null and o.removed_at is null));
+         where e.verified_at is not null and e.removed_at is not null and e.account_id = any (accounts);
         select names || p.ids, mailboxes || p.addresses, cardinality(p.ids) > 0 into names, mailboxes, has_account
           from postrider_identity.erase_accounts(postrider.account_id(named), mailbox) as p (ids, addresses);
+        -- Announcements have gone with their account.
+        select count(distinct a.id) into announcements
+          from unnest(ids) as a (id)
+         where not exists (select from postrider.deliveries d where d.id = a.id);
     end if;
     if nullif(btrim(address), '') is null and cardinality(mailboxes) = 0 then
         raise warning 'postrider: no address of this account is known, so mail that was recorded without an account stays'
@@ -145,9 +152,9 @@ begin
          order by d.id
            for update);
     perform postrider.erase_deliveries(ids);
-    erased := cardinality(ids);
+    erased := cardinality(ids) + announcements;
     -- This comes last, so that the call waits for nothing while it holds the rows of tokens and holds.
-    remaining := remaining - erased + postrider.erase_from_history(
+    remaining := remaining - cardinality(ids) + postrider.erase_from_history(
         former || coalesce((select jsonb_object_agg(a.one, 'infinity'::text) from unnest(mailboxes) as a (one)), '{}'));
 end
 $$;

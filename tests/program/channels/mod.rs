@@ -1,7 +1,7 @@
 //! `src/channels`, as `serve` runs them.
 
 pub mod any_mail;
-mod email;
+pub mod email;
 mod endpoints;
 mod large_mail;
 pub mod mail_templates;

@@ -1,4 +1,6 @@
-//! `postrider erase`: finds a person, says who she is, and erases her as the SQL function does.
+//! `postrider erase`: finds a person, and erases her as the SQL function does.
+//!
+//! Only a prompt and a dry run say who she is, because the log of a job would keep the names that were erased.
 
 use clap::{ArgGroup, Args};
 use postrider::channels::erase::{Account, Erasure, Key, Person};
@@ -59,23 +61,29 @@ pub(crate) async fn run(global: &Global, arguments: &EraseArguments) -> Result<S
     let EraseArguments { dry_run, yes, json, .. } = *arguments;
     let by = arguments.by.or_user()?;
     let is_asked = !dry_run && !yes;
+    let may_name = dry_run || is_asked;
+    let passed = [&arguments.name, &arguments.account, &arguments.address];
+    let may_print = |name: &String| may_name || passed.into_iter().flatten().any(|one| one == name);
     if is_asked && !is_terminal() {
         confirm(QUESTION, false).await?;
     }
     let patience = if is_asked { BULK_TIMEOUT } else { ANSWER_TIMEOUT };
     let outcome = change_for(patience, global, "run the command again", async |session| {
         let person = person(session, arguments).await?;
-        let account = readable(person.her_account(session).await)?;
+        let mut account = readable(person.her_account(session).await)?;
         let confusable = match (&arguments.account, &account) {
             (Some(id), None) => readable(Account::find(session, Key::Handle(id)).await)?,
             _ => None,
         };
+        if account.is_none() && !is_stored(session, &person).await? {
+            tell_of_nobody(&person, confusable.as_ref())?;
+            return Ok(Outcome::default());
+        }
+        if may_name {
+            tell(format!("found {}", described(&person, account.as_ref())));
+        }
+        confusable.iter().for_each(|other| tell(of_handle(other, &person)));
         if is_asked {
-            if account.is_none() && !is_stored(session, &person).await? {
-                tell_of_nobody(&person, confusable.as_ref())?;
-                return Ok(Outcome::default());
-            }
-            tell_found(&person, account.as_ref(), confusable.as_ref());
             confirm(QUESTION, false).await?;
             if readable(person.her_account(session).await)? != account {
                 return Err(Failure::new(
@@ -90,20 +98,26 @@ pub(crate) async fn run(global: &Global, arguments: &EraseArguments) -> Result<S
             false => person.erase(connection, &by).await,
         });
         let erasure = erasing.await.map_err(refused)?;
-        if !erasure.found {
-            tell_of_nobody(&person, confusable.as_ref())?;
-        } else if !is_asked {
-            tell_found(&person, account.as_ref(), confusable.as_ref());
-        }
         if erasure.remaining > 0 && !dry_run {
             // Her account is gone now, so neither its handle nor its address finds the rest.
             let id = person.account.clone().or(account.as_ref().map(|account| account.id.clone()));
             let mut again = person;
             again.account = id;
-            let again = command(&again);
+            let withheld = again.address.take_if(|address| !may_print(address));
+            let (again, addition) = (command(&again), withheld.map_or("", |_| " with the person's --address"));
             tell(format!(
-                "some messages must still be sent, or some rows are in use; run {again} until nothing remains"
+                "some messages must still be sent, or some rows are in use; run {again}{addition} until nothing remains"
             ));
+        }
+        if let Some(account) = &mut account {
+            account.address.take_if(|address| !may_print(address));
+            if !may_print(&account.handle) {
+                account.handle.clear();
+            }
+            // A script needs the id to erase the rest.
+            if !may_print(&account.id) && erasure.remaining == 0 {
+                account.id.clear();
+            }
         }
         Ok(Outcome { erasure, account })
     });
@@ -151,13 +165,8 @@ fn readable(account: Result<Option<Account>, sqlx::Error>) -> Result<Option<Acco
     }
 }
 
-/// `confusable` has the given id as its handle.
-fn tell_found(person: &Person, account: Option<&Account>, confusable: Option<&Account>) {
-    tell(format!("found {}", described(person, account)));
-    confusable.iter().for_each(|other| tell(of_handle(other, person)));
-}
-
 /// A second erasure finds no person, and must succeed. But a handle together with its own address is a mistake.
+/// `confusable` has the given id as its handle.
 fn tell_of_nobody(person: &Person, confusable: Option<&Account>) -> Result<(), Failure> {
     let nobody = format!("found nobody by {}, so nothing was erased or recorded", names(person));
     let mailbox = |address: &Option<String>| address.as_ref().map(|address| address.trim().to_lowercase());
@@ -167,12 +176,17 @@ fn tell_of_nobody(person: &Person, confusable: Option<&Account>) -> Result<(), F
         return Err(Failure::new(Exit::Usage, nobody).advise(of_handle(other, person)));
     }
     tell(nobody);
+    if person.account.is_some() {
+        tell("mail that was recorded without an account, or under another one, is found by --address alone");
+    }
     confusable.iter().for_each(|other| tell(of_handle(other, person)));
     Ok(())
 }
 
 fn of_handle(other: &Account, person: &Person) -> String {
-    let (handle, id, command) = (visible(&other.handle), visible(&other.id), command(&other.person(&person.channels)));
+    let mut meant = other.person(&person.channels);
+    meant.address = None;
+    let (handle, id, command) = (visible(&other.handle), visible(&other.id), command(&meant));
     format!(
         "--account takes an id, so the account {id} with the handle {handle} stays; if you mean that one, run {command}"
     )

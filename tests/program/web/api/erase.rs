@@ -29,7 +29,7 @@ async fn every_name_that_a_list_shows_finds_her_and_a_second_call_records_nothin
         let dry = site.run(&["erase", name, "--dry-run"]).await;
         assert!(dry.stderr.contains(FOUND) && site.handles().await == "ada", "{name}: {dry:?}");
         let first = site.run(&["erase", name, "--yes"]).await;
-        assert!(first.stderr.contains(FOUND), "{name}: {first:?}");
+        assert_eq!(first.stderr, "", "{name}");
         assert_eq!((first.ok().as_str(), site.handles().await.as_str()), ("erased 1 delivery; 0 remaining\n", ""));
         let second = site.run(&["erase", name, "--yes", "--json"]).await;
         assert!(second.stderr.contains("found nobody"), "{name}: {second:?}");
@@ -49,7 +49,7 @@ async fn a_person_without_an_account_is_found_by_her_deliveries_or_by_the_histor
     // Her logout has only the host's id.
     let owner = site.sql("select owner from postrider.deliveries where channel = 'email'").await;
     let done = site.run(&["erase", &owner, "--yes"]).await;
-    assert!(done.stderr.contains("known as 7") && done.stderr.contains("`postrider erase --account 7 "), "{done:?}");
+    assert!(done.stderr.contains("`postrider erase --account 7 "), "{done:?}");
     assert_eq!(done.ok(), "erased 1 delivery; 1 remaining\n");
 
     site.run(&["deliveries", "hold", "--channel", "email", "--owner", "bob@rcpt.example", "--by", "kim@rcpt.example"])
@@ -96,4 +96,18 @@ async fn the_question_names_her_and_the_answer_counts_for_no_other_account() {
 
     let (has_succeeded, shown) = answer(site.prompt("erase ada").await.1, "y").await;
     assert!(has_succeeded && site.handles().await == "bob", "{shown}");
+}
+
+#[tokio::test]
+async fn a_script_gets_no_name_that_it_has_not_passed_and_an_announcement_counts() {
+    let site = Site::new().await;
+    for name in ["--account=42", "42"] {
+        site.sql(&format!("{ADA}, postrider.log_out_client('shop', 'https://shop.example/logout', '42')")).await;
+        crate::channels::email::announce(&site.database).await;
+        let done = site.run(&["erase", name, "--yes", "--json"]).await;
+        assert!(done.stderr.contains("erase --account 42") && !done.stderr.contains("ada@"), "{done:?}");
+        let printed = done.json();
+        assert_eq!(printed["account"], json!({ "id": "42", "handle": "", "address": null }));
+        assert_eq!(printed["erased"], 2);
+    }
 }

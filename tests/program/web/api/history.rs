@@ -314,7 +314,7 @@ async fn after_the_command_erase_no_dump_has_the_address_and_before_it_no_page_s
     assert!(before > 10 && count(site.dump()) == before, "{before}");
     assert_eq!(
         site.run(&[&erase[..], &["--yes", "--json"]].concat()).await.json(),
-        json!({ "erased": 1, "remaining": 0, "found": true, "account": { "id": "u1", "handle": "zq", "address": ZOE } })
+        json!({ "erased": 1, "remaining": 0, "found": true, "account": { "id": "u1", "handle": "", "address": ZOE } })
     );
     zoe.ask(&format!("POST /endpoints/{held}/release")).await.is(200);
     let dump = site.dump();
@@ -323,5 +323,5 @@ async fn after_the_command_erase_no_dump_has_the_address_and_before_it_no_page_s
     assert_eq!(site.words(&["--author", "kim", "--topic", "erasures"]).await, ["erased a person with 1 delivery"]);
 
     let unknown = site.run(&["erase", "--account", "nobody", "--yes"]).await;
-    assert!(unknown.stderr.contains("no address of this account is known"), "{unknown:?}");
+    assert!(unknown.stderr.contains("found by --address") && !unknown.stderr.contains("WARN"), "{unknown:?}");
 }
