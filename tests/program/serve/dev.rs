@@ -55,7 +55,9 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
     let (scratch, relay) = (Scratch::new(), Mailbox::start(None).await.unwrap());
     let mut first = dev(&scratch, &[]);
     first.env("POSTRIDER_SMTP_URLS", format!("smtp+plain://{}", relay.address()));
+    first.env("POSTRIDER_MAX_AGE", "sms=2h,email=2h");
     let running = Serve::of(&scratch, first).await;
+    assert!(running.stderr().contains("sms=2h is ignored") && !running.stderr().contains("email=2h is ignored"));
     let address = running.address().to_owned();
     let programs = Path::new(env!("CARGO_BIN_EXE_postrider")).parent().unwrap();
     let said = running.stderr();

@@ -20,10 +20,8 @@ use clap::Args;
 use clap::builder::BoolishValueParser;
 use postrider::internal::bind;
 use postrider::internal::database::migrate;
-use postrider::internal::settings::max_age;
 use postrider::local::mailbox::Mailbox;
 use postrider::queue;
-use postrider_actors::ChannelName;
 use tokio::task::JoinSet;
 
 use self::failures::Failures;
@@ -88,8 +86,8 @@ pub(crate) struct DevArguments {
     mail_templates: Option<PathBuf>,
 
     /// The maximum age of a channel's deliveries, such as email=8d, as for `serve`.
-    #[arg(long, env = "POSTRIDER_MAX_AGE", value_name = "CHANNEL=TIME", value_delimiter = ',', value_parser = max_age)]
-    max_age: Vec<(ChannelName, Duration)>,
+    #[arg(long, env = "POSTRIDER_MAX_AGE", value_name = "CHANNEL=TIME", value_delimiter = ',')]
+    max_age: Vec<String>,
 
     /// Use the database although a real service has delivered from it, as in a copy of production.
     #[arg(long)]

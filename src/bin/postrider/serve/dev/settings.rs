@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use postrider::internal::settings::max_age;
 use postrider::{Key, Settings};
 
 use super::DevArguments;
@@ -25,7 +26,13 @@ pub(super) fn of_serve(dev: &DevArguments, folder: &Folder, listen: SocketAddr, 
     settings.service_name = Some(dev.service_name.clone());
     settings.pages = dev.pages.clone();
     settings.mail_templates = dev.mail_templates.clone();
-    settings.max_age = dev.max_age.clone();
+    // The shell may have the variable of a service with channels of its own.
+    for given in &dev.max_age {
+        match max_age(given) {
+            Ok(age) => settings.max_age.push(age),
+            Err(why) => tracing::warn!("--max-age (POSTRIDER_MAX_AGE) {given} is ignored: {why}"),
+        }
+    }
     settings.allows_any_domain = true;
     settings.seal_keys = [own(SEAL_KEY)].into_iter().chain(dev.seal_keys.iter().map(given)).collect();
     settings.link_keys = vec![own(LINK_KEY)];
