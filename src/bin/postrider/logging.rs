@@ -45,6 +45,8 @@ pub(super) fn start(filter: &str, format: LogFormat) -> Result<(), Failure> {
     let dumb = env::var_os("TERM").is_some_and(|term| term == "dumb");
     let colour = io::stderr().is_terminal() && !set("NO_COLOR") && !dumb;
     let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| secrecy::Stderr);
+    // The subscriber would report a failed write with `eprintln!`, which panics if stderr is full or closed.
+    let subscriber = subscriber.log_internal_errors(false);
     // A second call, for example in a test, keeps the first subscriber.
     let _ = match format {
         LogFormat::Text => subscriber.with_ansi(colour).try_init(),

@@ -13,5 +13,6 @@ mod relay_faults;
 mod reload;
 mod replicas;
 pub mod running;
+mod surroundings;
 mod tls_faults;
 mod verdicts;
