@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// Whether `name` has labels of letters, digits and inner hyphens, at most 63 octets each and 253 in all (RFC 1035
 /// 2.3.1, 2.3.4).
-pub(super) fn is_host_name(name: &str) -> bool {
+fn is_host_name(name: &str) -> bool {
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
             && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')

@@ -8,7 +8,6 @@ use rustls::pki_types::ServerName;
 use url::{Host, Url};
 
 use super::login::Login;
-use super::names::is_host_name;
 
 /// The most bytes of user name and password together. AUTH PLAIN then fits in one command line of 512 octets (RFC 5321
 /// 4.5.3.1.4, RFC 4954 4).
@@ -143,7 +142,7 @@ impl Relay {
         match &self.host {
             Host::Ipv4(v4) if v4.is_loopback() => Some(vec![(*v4).into()]),
             Host::Ipv6(v6) if v6.is_loopback() => Some(vec![(*v6).into()]),
-            Host::Domain(name) if name.eq_ignore_ascii_case("localhost") => {
+            Host::Domain(name) if name.trim_end_matches('.') == "localhost" => {
                 Some(vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()])
             }
             _ => None,
@@ -153,7 +152,7 @@ impl Relay {
     /// The name that the relay's certificate must have.
     pub(super) fn server_name(&self) -> Option<ServerName<'static>> {
         match &self.host {
-            Host::Domain(name) => ServerName::try_from(name.clone()).ok(),
+            Host::Domain(name) => ServerName::try_from(name.trim_end_matches('.').to_owned()).ok(),
             Host::Ipv4(v4) => Some(ServerName::IpAddress(IpAddr::V4(*v4).into())),
             Host::Ipv6(v6) => Some(ServerName::IpAddress(IpAddr::V6(*v6).into())),
         }
@@ -174,16 +173,12 @@ fn host(url: &Url) -> Result<Host<String>, RelayError> {
         // The URL parser recognises IPv4 addresses only under the web's schemes.
         Some(Host::Domain(name)) => match name.parse::<Ipv4Addr>() {
             Ok(v4) => Ok(Host::Ipv4(v4)),
-            Err(_) if is_host_name(name) && !ends_in_number(name) => Ok(Host::Domain(name.to_ascii_lowercase())),
+            // This allows underscores and a final dot, but no name that some resolvers take for an address (`127.1`).
+            Err(_) if ServerName::try_from(name).is_ok() => Ok(Host::Domain(name.to_ascii_lowercase())),
             Err(_) => Err(RelayError::Host),
         },
         None => Err(RelayError::Host),
     }
-}
-
-/// Whether the name may be an address in a spelling that some resolvers accept (`127.1`).
-fn ends_in_number(name: &str) -> bool {
-    name.rsplit('.').next().is_some_and(|last| last.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 impl FromStr for Relay {
@@ -227,6 +222,8 @@ mod tests {
     fn a_relay_is_read_and_shown_without_its_login() {
         for (text, shown) in [
             ("smtps://relay.example", "smtps://relay.example:465"),
+            ("smtp://mail_relay", "smtp://mail_relay:587"),
+            ("smtp://relay.example.", "smtp://relay.example.:587"),
             ("smtp://Relay.Example/", "smtp://relay.example:587"),
             ("smtp+plain://127.0.0.1", "smtp+plain://127.0.0.1:25"),
             ("smtp+plain://[::1]:2525", "smtp+plain://[::1]:2525"),
@@ -270,7 +267,8 @@ mod tests {
             ("smtps://", Host),
             ("smtps:relay.example", Trailing),
             ("smtps://b\u{fc}cher.example", Host),
-            ("smtps://a_b.example", Host),
+            ("smtps://a..example", Host),
+            ("smtps://127.1.", Host),
             ("smtps://127.1", Host),
             ("smtps://256.0.0.1", Host),
             ("smtps://relay.example:0", Port),
