@@ -177,6 +177,10 @@ begin
         traceparent := postrider.read_traceparent(traceparent);
     end if;
     delay := postrider.schedule(channel, least(coalesce(delay, interval '0'), interval '3599 days'), max_age) - statement_timestamp();
+    if delay > interval '0' then
+        -- For the mail's Date. Replicas of 0.5.0 would refuse a new member of the payload.
+        metadata := coalesce(metadata, '{}') || jsonb_build_object('delay_seconds', date_part('epoch', delay)::bigint);
+    end if;
     foreach recipient in array recipients loop
         mailbox := postrider.mail_address(recipient);
         if mailbox is null then

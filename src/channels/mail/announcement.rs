@@ -177,5 +177,7 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
         unsubscribe,
     };
     let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
-    Ok(Prepared::Message(transport.mailer.message_in(lease.delivery.id, &letter, &language).map_err(NoMessage::from)))
+    Ok(Prepared::Message(
+        transport.mailer.message_in(lease.delivery.id, Duration::ZERO, &letter, &language).map_err(NoMessage::from),
+    ))
 }

@@ -225,17 +225,23 @@ impl Mailer {
     /// contains no time; [`Reason::SigningKey`] if the DKIM key cannot sign.
     pub fn message(&self, delivery: DeliveryId, letter: &Letter) -> Result<Message, Reason> {
         let released = |reason| if matches!(reason, Reason::Code(_)) { Reason::InvalidMessage } else { reason };
-        self.message_in(delivery, letter, "").map_err(released)
+        self.message_in(delivery, Duration::ZERO, letter, "").map_err(released)
     }
 
     /// Builds the message from the templates of `language`, or of the closest one that has it. An error names the cause.
-    pub(super) fn message_in(&self, delivery: DeliveryId, letter: &Letter, language: &str) -> Result<Message, Reason> {
+    pub(super) fn message_in(
+        &self,
+        delivery: DeliveryId,
+        delay: Duration,
+        letter: &Letter,
+        language: &str,
+    ) -> Result<Message, Reason> {
         let (_, to) = EmailAddress::parse_with_name(&letter.to).map_err(|_| Reason::InvalidAddress)?;
         let rendered =
             self.renderer.render_in(&letter.content, language).map_err(|_| Reason::declared(&TEMPLATE_FIELDS))?;
         let draft = Draft {
             delivery,
-            date: created_at(delivery).ok_or(Reason::UnreadablePayload)?,
+            date: created_at(delivery).ok_or(Reason::UnreadablePayload)? + delay,
             from: &self.from,
             reply_to: None,
             to: &to,
@@ -260,7 +266,7 @@ pub(super) fn unmade(reason: Reason) -> Outcome {
     }
 }
 
-/// The time in a delivery's id (UUIDv7, RFC 9562 5.7). It is the `Date` of every attempt.
+/// The time in a delivery's id (UUIDv7, RFC 9562 5.7). With the mail's delay, it gives the `Date` of every attempt.
 pub(super) fn created_at(delivery: DeliveryId) -> Option<DateTime<Utc>> {
     let (seconds, nanoseconds) = delivery.as_uuid().get_timestamp()?.to_unix();
     DateTime::from_timestamp(i64::try_from(seconds).ok()?, nanoseconds)

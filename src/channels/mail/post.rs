@@ -139,6 +139,12 @@ impl AttemptContext for Attempt<'_> {
     }
 }
 
+/// A mail's `Date` includes its delay, so that a reminder is not sorted among old mail.
+pub(super) fn delay_of(reads: &Reads, lease: &Lease) -> Duration {
+    let (_, row) = reads.prospects(lease, None);
+    Duration::from_secs(row.delay_seconds.into())
+}
+
 /// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent.
 async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Result<Prepared, QueueError>>) -> Attempted<Effect> {
     let Attempt { lease, mailer, .. } = attempt;
@@ -162,7 +168,8 @@ async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Result<Prepare
             let link_ends =
                 if let Content::RecoveryLink(link) = &letter.content { Some(link.expires_at) } else { None };
             let attempt = Attempt { link_ends, ..attempt };
-            send(&attempt, mailer.message_in(lease.delivery.id, &letter, "").map_err(NoMessage::from)).await
+            let message = mailer.message_in(lease.delivery.id, delay_of(attempt.reads, lease), &letter, "");
+            send(&attempt, message.map_err(NoMessage::from)).await
         }
         Ok(Prepared::Message(message)) => send(&attempt, message).await,
         Ok(Prepared::Moot(why)) => {

@@ -122,7 +122,7 @@ claimed as (
            -- An earlier attempt may have reached the receiver.
            {for_people} and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
                as was_unanswered,
-           d.last_error is not null as has_error, d.event_id)
+           d.last_error is not null as has_error, d.event_id, d.metadata ->> 'delay_seconds' as delay_seconds)
 
 select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.server, claimed.*, beside.searched_at,
        -- Evaluated once, before the commit.

@@ -82,6 +82,8 @@ impl Claiming<'_> {
                 one.facts.was_unanswered = row.try_get("was_unanswered")?;
                 one.facts.has_error = row.try_get("has_error")?;
                 one.facts.event = row.try_get("event_id")?;
+                let delay: Option<&str> = row.try_get("delay_seconds")?;
+                one.facts.delay_seconds = delay.and_then(|delay| delay.parse().ok()).unwrap_or(0);
             }
             claimed.push(one);
         }

@@ -148,6 +148,8 @@ pub(crate) struct RowFacts {
     /// An earlier attempt has failed or was deferred.
     pub(crate) has_error: bool,
     pub(crate) event: Option<Uuid>,
+    /// The delay that a mail was recorded with.
+    pub(crate) delay_seconds: u32,
 }
 
 impl RowFacts {

@@ -7,6 +7,7 @@ mod parts;
 mod record;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -23,7 +24,7 @@ use super::content::{NotRendered, Rendered};
 use super::mailer::created_at;
 use super::message::finished::Finished;
 use super::message::{compose_attaching, extra_headers};
-use super::post::Prepared;
+use super::post::{Prepared, delay_of};
 use super::unsent::{
     BROKEN_SEAL, ERASED, INVALID_CONTENT, INVALID_HEADER, MISSING_SEAL_KEY, MISSING_TEMPLATE, NoMessage,
     TEMPLATE_FIELDS,
@@ -66,22 +67,23 @@ struct Stored {
 struct Envelope<'a> {
     mailer: &'a Mailer,
     delivery: DeliveryId,
-    date: DateTime<Utc>,
+    recorded_at: DateTime<Utc>,
+    delay: Duration,
     sender: Option<Mailbox>,
     to: EmailAddress,
 }
 
 /// Reads the body of a delivery's mail if it has one, and makes the message.
 pub(super) async fn prepare(mailer: &Arc<Mailer>, reads: &Reads, lease: &Lease) -> Result<Prepared, QueueError> {
-    let delivery = lease.delivery.id;
+    let (delivery, delay) = (lease.delivery.id, delay_of(reads, lease));
     let Some(stored) = Stored::read(&lease.delivery.payload) else {
         return Ok(Prepared::Message(Err(NoMessage::Unreadable)));
     };
-    let Some(id) = stored.body else { return Ok(Prepared::Message(message(mailer, delivery, stored, None))) };
+    let Some(id) = stored.body else { return Ok(Prepared::Message(message(mailer, delivery, delay, stored, None))) };
     let Some(body) = reads.body(id).await? else { return Ok(Prepared::Message(Err((&ERASED).into()))) };
     // Megabytes take long enough to delay the other tasks of a thread.
     let mailer = Arc::clone(mailer);
-    match spawn_blocking(move || message(&mailer, delivery, stored, Some(body))).await {
+    match spawn_blocking(move || message(&mailer, delivery, delay, stored, Some(body))).await {
         Ok(message) => Ok(Prepared::Message(message)),
         Err(ended) => match ended.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
@@ -98,11 +100,18 @@ impl Stored {
 }
 
 /// Builds and signs the message of a payload. Every attempt builds the same bytes, unless a template has changed.
-fn message(mailer: &Mailer, delivery: DeliveryId, stored: Stored, body: Option<Vec<u8>>) -> Result<Message, NoMessage> {
+fn message(
+    mailer: &Mailer,
+    delivery: DeliveryId,
+    delay: Duration,
+    stored: Stored,
+    body: Option<Vec<u8>>,
+) -> Result<Message, NoMessage> {
     let envelope = Envelope {
         mailer,
         delivery,
-        date: created_at(delivery).ok_or(NoMessage::Unreadable)?,
+        recorded_at: created_at(delivery).ok_or(NoMessage::Unreadable)?,
+        delay,
         sender: stored.sender.as_deref().map(mailbox).transpose()?,
         to: mailbox(&stored.address)?.address,
     };
@@ -163,7 +172,7 @@ impl Envelope<'_> {
         let Rendered { subject, text, html } = match template {
             Some(name) => {
                 let (fields, language) = (fields.unwrap_or_default(), language.unwrap_or_default());
-                self.mailer.renderer().render_fields(&name, &fields, &language, self.date).map_err(unrendered)?
+                self.mailer.renderer().render_fields(&name, &fields, &language, self.recorded_at).map_err(unrendered)?
             }
             None => Rendered {
                 subject: subject.unwrap_or_default(),
@@ -173,7 +182,7 @@ impl Envelope<'_> {
         };
         let draft = Draft {
             delivery: self.delivery,
-            date: self.date,
+            date: self.recorded_at + self.delay,
             from,
             reply_to: reply_to.as_ref(),
             to: &self.to,
@@ -199,7 +208,7 @@ impl Envelope<'_> {
         for address in [author, &sender.address].into_iter().chain(&agent) {
             self.mailer.allow(address)?;
         }
-        let message = finished.message(self.delivery, self.date, sender, &self.to)?;
+        let message = finished.message(self.delivery, self.recorded_at + self.delay, sender, &self.to)?;
         // Signing may encode the message, which would be a third copy.
         drop(content);
         Ok(self.mailer.sign(message, author)?)
@@ -219,5 +228,5 @@ fn unrendered(why: NotRendered) -> NoMessage {
 /// The entry point of `fuzz/`, compiled only for it: the message of a payload, if one can be made.
 #[cfg(fuzzing)]
 pub fn fuzzed_message(mailer: &Mailer, delivery: DeliveryId, payload: &str) -> Option<Message> {
-    message(mailer, delivery, Stored::read(payload)?, None).ok()
+    message(mailer, delivery, Duration::ZERO, Stored::read(payload)?, None).ok()
 }

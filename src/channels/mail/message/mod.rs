@@ -43,7 +43,7 @@ pub struct Mailbox {
 pub struct Draft<'a> {
     /// Gives the Message-ID: `<delivery id@sender's domain>`.
     pub delivery: DeliveryId,
-    /// The `Date` header: the time when the delivery was created, not when it is sent.
+    /// The `Date` header: the time when the delivery was first due, not when it is sent.
     pub date: DateTime<Utc>,
     /// The sender, in `From` and in the envelope.
     pub from: &'a Mailbox,
