@@ -41,7 +41,7 @@ pub(crate) fn credentials_directory() -> Option<PathBuf> {
 }
 
 /// Makes each credential that is there the default of its setting. Flags and the environment come first.
-pub(crate) fn with_credentials(command: Command, settings: Option<&Path>) -> Command {
+pub(crate) fn with_credentials(command: Command, settings: Option<&Path>, warnings: &mut Vec<String>) -> Command {
     let beside = || Some(settings?.parent()?.join("credentials"));
     let (folder, prefix) = match (credentials_directory(), beside()) {
         (Some(folder), _) => (folder, PREFIX),
@@ -49,31 +49,35 @@ pub(crate) fn with_credentials(command: Command, settings: Option<&Path>) -> Com
         (None, None) => return command,
     };
     let command = CREDENTIALS.into_iter().fold(command, |command, (file, setting, holds)| {
-        match values(&folder.join(format!("{prefix}{file}")), holds) {
+        match values(&folder.join(format!("{prefix}{file}")), holds, warnings) {
             Some(values) => with_setting(command, setting, &values),
             None => command,
         }
     });
     // systemd copies the files of this folder one by one.
-    match values(&folder.join("secrets"), Holds::File) {
+    match values(&folder.join("secrets"), Holds::File, warnings) {
         Some(secrets) => with_setting(command, "secrets", &secrets),
         None => command,
     }
 }
 
-/// `None` if the credential was not passed. One that cannot be read counts as its path, so that the error names it.
-fn values(file: &Path, holds: Holds) -> Option<Vec<OsString>> {
+/// `None` if the credential was not passed. One that is empty or cannot be read counts as its path, which a command refuses if it
+/// needs the setting. Without any value, `serve` would start a private database or drop mail.
+fn values(file: &Path, holds: Holds, warnings: &mut Vec<String>) -> Option<Vec<OsString>> {
     if !file.exists() {
         return None;
     }
-    let most = if holds == Holds::Line { 1 } else { usize::MAX };
-    let lines =
-        |text: String| -> Vec<OsString> { text_file::lines(&text).map(|(_, line)| line.into()).take(most).collect() };
-    let path = || vec![file.as_os_str().to_owned()];
-    Some(match holds {
-        Holds::File => path(),
-        Holds::Line | Holds::Lines => text_file::read(file, SMALL).map_or_else(|_| path(), lines),
-    })
+    if holds != Holds::File
+        && let Ok(text) = text_file::read(file, SMALL)
+    {
+        let most = if holds == Holds::Line { 1 } else { usize::MAX };
+        let lines: Vec<OsString> = text_file::lines(&text).map(|(_, line)| line.into()).take(most).collect();
+        if !lines.is_empty() {
+            return Some(lines);
+        }
+        warnings.push(format!("the credential {} is empty; write its URL there, or remove the file", file.display()));
+    }
+    Some(vec![file.into()])
 }
 
 /// Sets the default in the command and its subcommands, wherever they have the setting.

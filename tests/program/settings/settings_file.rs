@@ -25,3 +25,17 @@ async fn a_required_key_is_found_in_the_settings_file_and_among_the_credentials(
     std::fs::rename(&key, scratch.path("credentials/webhook.key")).unwrap();
     assert_eq!(secret().await.ok(), expected);
 }
+
+#[tokio::test]
+async fn an_empty_credential_is_refused_by_its_name() {
+    for name in ["database-url", "smtp-urls", "seal.key", "webhook.key", "admin-credentials"] {
+        let scratch = Scratch::new();
+        std::fs::create_dir(scratch.path("credentials")).unwrap();
+        std::fs::write(scratch.path("credentials/smtp-urls"), "smtp+plain://127.0.0.1:9").unwrap();
+        std::fs::write(scratch.path("credentials").join(name), "\r\n").unwrap();
+        let (settings, data) = (scratch.arg("settings"), scratch.arg("data"));
+        std::fs::write(&settings, "POSTRIDER_MAIL_FROM=post@mill.example\nPOSTRIDER_NAME_SERVER=127.0.0.1:9").unwrap();
+        let done = run(&["serve", "--listen", "127.0.0.1:0", "--settings", &settings, "--data", &data]).await;
+        done.failed(2, &[&format!("credentials/{name}")]);
+    }
+}

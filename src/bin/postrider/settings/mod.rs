@@ -59,11 +59,13 @@ fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Er
         Some(file) => (Some(file), Secrets::Refused),
         None => (installed(), Secrets::Ignored),
     };
-    let command = systemd::with_credentials(command, file.as_deref());
-    let (command, file::Applied { lines, mut warnings }) = match file {
+    let mut warnings = Vec::new();
+    let command = systemd::with_credentials(command, file.as_deref(), &mut warnings);
+    let (command, file::Applied { lines, warnings: of_file }) = match file {
         Some(path) => file::with_settings(command, &path, secrets)?,
         None => (command, file::Applied::default()),
     };
+    warnings.extend(of_file);
     let command = key_variables::with_keys(command, &lines);
     let read = with_clean_variables(command).try_get_matches_from(&given);
     match read {
