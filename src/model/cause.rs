@@ -9,6 +9,7 @@ pub(crate) enum Cause {
     Untrusted,
     WrongName,
     NoCommonCipher,
+    NoTls,
     NoStartTls,
     SlowGreeting,
     SlowAnswer,
@@ -23,7 +24,7 @@ pub(crate) enum Cause {
 }
 
 /// Each cause in the order of its declaration, with the word that is stored, and with the next step.
-const ALL: [(Cause, &str, &str); 16] = [
+const ALL: [(Cause, &str, &str); 17] = [
     (Cause::Expired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
         Cause::NotYetValid,
@@ -46,6 +47,12 @@ const ALL: [(Cause, &str, &str); 16] = [
         "tls_no_common_cipher",
         "the receiver broke off the TLS handshake, most likely for lack of a common cipher; its owner must enable TLS 1.3, \
          or TLS 1.2 with ECDHE and AES-GCM or ChaCha20",
+    ),
+    (
+        Cause::NoTls,
+        "tls_plain_port",
+        "the receiver does not speak TLS on this port; correct the port in the URL, or write smtp:// for a relay that \
+         offers STARTTLS there",
     ),
     (
         Cause::NoStartTls,

@@ -66,6 +66,7 @@ fn fault_of(error: &rustls::Error) -> Option<Cause> {
         rustls::Error::InvalidCertificate(fault) => fault,
         rustls::Error::AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion)
         | rustls::Error::PeerIncompatible(_) => return Some(Cause::NoCommonCipher),
+        rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => return Some(Cause::NoTls),
         _ => return None,
     };
     match fault {

@@ -179,7 +179,9 @@ async fn tried(smtp: &Smtp, has_extra_roots: bool) -> Vec<Check> {
 
 /// The next step for an operator whose relay failed its test.
 fn mend(reason: Reason, cause: Option<Cause>, has_extra_roots: bool) -> &'static str {
-    if let Some(cause) = cause.filter(|cause| !cause.is_of_tls() || *cause == Cause::NoCommonCipher) {
+    if let Some(cause) =
+        cause.filter(|cause| !cause.is_of_tls() || matches!(cause, Cause::NoCommonCipher | Cause::NoTls))
+    {
         return cause.words();
     }
     match reason {

@@ -13,6 +13,11 @@ use crate::service::failure::{Exit, Failure, exit_of};
 
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(200);
 
+const CHECK_THE_SERVER: &str =
+    "check --database-url (DATABASE_URL), and that the server runs and accepts connections from this machine";
+pub(super) const WAIT_LONGER: &str =
+    "if the server needs time to wake up, raise --database-timeout (POSTRIDER_DATABASE_TIMEOUT)";
+
 /// The longest pause in a transaction that reads, or locks ordering keys. The actors have the same by default.
 pub const ORDINARY_SILENCE: Duration = Duration::from_secs(5);
 
@@ -55,15 +60,31 @@ pub async fn open(database: &Database, patience: Patience, limits: Limits) -> Re
             return pooler_failure(database, error);
         }
         let failure = Failure::new(Exit::Unreachable, format!("cannot connect to the {}", database.shown()));
-        let failure = match &error {
-            Some(SessionError::Unreachable(source)) => failure.because(source),
-            Some(error) => failure.because(error),
-            None => failure.because(&NoAnswer(database.timeout)),
-        };
-        failure.advise(
-            "check --database-url (DATABASE_URL), and that the server runs and accepts connections from this machine",
-        )
+        match &error {
+            Some(SessionError::Unreachable(source)) => failure.because(source).advise(advice(source)),
+            Some(error) => failure.because(error).advise(CHECK_THE_SERVER),
+            None => failure.because(&NoAnswer(database.timeout)).advise(CHECK_THE_SERVER).advise(WAIT_LONGER),
+        }
     })
+}
+
+fn advice(error: &sqlx::Error) -> &'static str {
+    // rustls has no variants for the first two faults. It passes on the names that its verifier gives them.
+    match error.to_string() {
+        text if text.contains("UnsupportedCertVersion") => {
+            "the server's certificate is of X.509 version 1, which Postrider cannot read: issue it again with a \
+             subjectAltName, or, on a network that you trust, write sslmode=disable"
+        }
+        text if text.contains("CaUsedAsEndEntity") => {
+            "the server's certificate is marked as an authority's, as self-signed ones often are: issue it again with \
+             basicConstraints=CA:FALSE and a subjectAltName, and name it in sslrootcert"
+        }
+        text if text.contains("invalid peer certificate") => {
+            "check that the server's certificate has not expired, has the URL's host as a subjectAltName, and comes \
+             from the authority in sslrootcert (PGSSLROOTCERT)"
+        }
+        _ => CHECK_THE_SERVER,
+    }
 }
 
 /// Connects, and tries again until `deadline` if `again` is true and the server is unreachable. Returns the last error,

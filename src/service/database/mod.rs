@@ -45,6 +45,7 @@ impl Database {
             Failure::new(Exit::Unreachable, what)
                 .because(&error)
                 .advise("check that the primary runs and is in the list")
+                .advise(connection::WAIT_LONGER)
         })?;
         Ok(Self::new(primary, timeout))
     }
