@@ -14,6 +14,7 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use uuid::Uuid;
 
 use super::call::Call;
+use super::inputs::whole_number;
 use super::openapi::Route;
 use super::paging::{Page, Paging};
 use super::problem::Refusal;
@@ -54,6 +55,7 @@ struct NewToken {
     customer: String,
     /// Default: an hour. It expires no later than the token that adds it.
     #[schema(minimum = 1, maximum = 31622400)]
+    #[serde(default, deserialize_with = "whole_number")]
     expires_in_seconds: Option<u32>,
     /// It changes nothing and sees no secret.
     is_read_only: Option<bool>,

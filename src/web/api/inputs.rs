@@ -9,6 +9,8 @@ use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::MethodRouter;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use sqlx::PgConnection;
 use utoipa::openapi::RefOr;
@@ -100,6 +102,13 @@ pub(super) async fn why_empty(connection: &mut PgConnection, period: Period) -> 
         return Ok(None);
     }
     Ok(period.why_empty(None, queue::now(connection).await?).map(|empty| empty.to_string()))
+}
+
+/// Also reads `300.0`, which is an integer in JSON Schema. Python's `total_seconds()` gives such numbers.
+pub(super) fn whole_number<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u32>, D::Error> {
+    let Some(number) = Option::<f64>::deserialize(from)? else { return Ok(None) };
+    let whole = number.to_string().parse();
+    whole.map(Some).map_err(|_| D::Error::custom("expected a whole number from 0 to 4294967295"))
 }
 
 /// Many clients send `{}` or `null` with a POST that has no body.

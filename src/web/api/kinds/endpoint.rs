@@ -15,6 +15,7 @@ use crate::channels::webhook::{
 };
 use crate::receivers::{Listed, Receiver, ReceiverError, with_holds};
 use crate::web::api::customer_settings;
+use crate::web::api::inputs::whole_number;
 
 /// The settings of a webhook endpoint.
 #[derive(Deserialize, ToSchema)]
@@ -39,6 +40,7 @@ pub(in crate::web::api) struct Given {
     is_ordered: Option<bool>,
     /// The most messages that it gets in a second. 0 removes the limit. A customer's token can only lower an operator's
     /// limit, and returns to it with 0.
+    #[serde(default, deserialize_with = "whole_number")]
     per_second: Option<u32>,
     /// Headers for each message, by name. Null removes one, and others stay. A login is the header `authorization`.
     #[schema(write_only)]

@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use super::{Accepted, Call, Recording, seconds, traceparent};
 use crate::queue::interval;
+use crate::web::api::inputs::whole_number;
 
 pub(super) const PATH: &str = "/events";
 /// Twice the largest message, for white space and escapes. The function checks the exact size.
@@ -30,6 +31,7 @@ pub(super) struct NewEvent {
     /// A text to find the deliveries by, such as `invoice 7`: one line of up to 200 bytes.
     reference: Option<String>,
     /// Sends it no sooner than this.
+    #[serde(default, deserialize_with = "whole_number")]
     delay_seconds: Option<u32>,
 }
 

@@ -14,6 +14,7 @@ use super::bounded::AtMost;
 use super::{Accepted, Call, Recording, Refusal, seconds, traceparent};
 use crate::channels::mail::content::Fields;
 use crate::channels::mail::{self, Mail};
+use crate::web::api::inputs::whole_number;
 
 pub(super) const PATH: &str = "/mail";
 /// The largest content as a MIME message in base64, and room for the other fields. The function checks the exact size.
@@ -62,8 +63,10 @@ pub(super) struct NewMail {
     /// The account that the mail is about.
     account: Option<String>,
     /// It fails unsent after this time.
+    #[serde(default, deserialize_with = "whole_number")]
     max_age_seconds: Option<u32>,
     /// Sends it no sooner than this.
+    #[serde(default, deserialize_with = "whole_number")]
     delay_seconds: Option<u32>,
 }
 

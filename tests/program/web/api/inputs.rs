@@ -36,4 +36,8 @@ async fn no_route_ignores_an_unknown_parameter_or_field_and_customer_narrows_bot
         assert_eq!(api.ids(&format!("/endpoints?{filter}=acme")).await, [own.as_str()]);
     }
     assert_eq!(api.ids("/deliveries?customer=acme").await, [delivery]);
+
+    let mail = |age: f64| json!({ "recipients": ["ada@rcpt.example"], "subject": "Hi", "text": "Hello", "max_age_seconds": age });
+    api.send("POST /mail", mail(300.0)).await.is(202);
+    api.send("POST /mail", mail(0.5)).await.refused(422, "whole number");
 }
