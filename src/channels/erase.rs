@@ -80,8 +80,9 @@ impl Account {
                         postrider.account_id(id => $1),
                         (select h.id from postrider_identity.accounts h where h.handle = $2),
                         (select e.account_id from postrider_identity.email_addresses e
-                          where pg_catalog.lower(e.address) = pg_catalog.lower($3)
-                            and e.verified_at is not null and e.removed_at is null))",
+                          where pg_catalog.lower(e.address) = any (postrider.lower_forms(words => $3))
+                            and e.verified_at is not null and e.removed_at is null
+                          limit 1))",
         );
         find.bind(id).bind(handle).bind(address).persistent(false).fetch_optional(connection).await
     }

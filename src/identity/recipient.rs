@@ -19,7 +19,7 @@ pub async fn owner_of_mail(
             "select coalesce(
                  (select a.id::text from postrider_identity.accounts a where a.handle = $1),
                  (select e.account_id::text from postrider_identity.email_addresses e
-                   where pg_catalog.lower(e.address) = pg_catalog.lower($1)
+                   where pg_catalog.lower(e.address) = any (postrider.lower_forms(words => $1))
                    order by e.verified_at is null
                    limit 1))",
         )
@@ -90,11 +90,11 @@ impl Recipient {
 /// Each part has the condition of one index.
 const OF_ADDRESS: &str = "select e.id::text, case when e.is_primary then e.account_id::text end
        from postrider_identity.email_addresses e
-      where pg_catalog.lower(e.address) = pg_catalog.lower($1) and e.verified_at is not null and e.removed_at is null
+      where pg_catalog.lower(e.address) = any (postrider.lower_forms(words => $1)) and e.verified_at is not null and e.removed_at is null
       union all
      select e.id::text, null
        from postrider_identity.email_addresses e
-      where pg_catalog.lower(e.address) = pg_catalog.lower($1) and (e.verified_at is null or e.removed_at is not null)";
+      where pg_catalog.lower(e.address) = any (postrider.lower_forms(words => $1)) and (e.verified_at is null or e.removed_at is not null)";
 
 /// Anyone can add another person's address to an account, so only verified ones count.
 const OF_ACCOUNT: &str = "select e.address, a.id::text

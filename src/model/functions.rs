@@ -35,6 +35,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "is_next",
         "last_delivery_ids",
         "last_unfinished_ordinal",
+        "lower_forms",
         "read_traceparent",
         "record_deliveries",
         "record_delivery",

@@ -40,25 +40,26 @@ begin
     if named is not null and to_regnamespace('postrider_identity') is not null then
         -- Anyone can sign up with another person's address, and then ask to be erased.
         if exists (select from postrider_identity.email_addresses e
-                    where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null
+                    where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null and e.removed_at is null
                       and e.account_id <> postrider.account_id(named)) then
             raise warning 'postrider: another account has verified this address, so only the account is erased'
                 using hint = 'To erase that other account too, pass the address alone.';
             mailbox := null;
         end if;
     end if;
-    names := array_remove(array[named, postrider.account_id(named)::text, mailbox, lower(mailbox)], null);
-    mailboxes := array_remove(array[lower(mailbox)], null);
+    mailboxes := coalesce(postrider.lower_forms(mailbox), '{}');
+    names := array_remove(array[named, postrider.account_id(named)::text, mailbox], null) || mailboxes;
     if to_regnamespace('postrider_identity') is not null then
         accounts := postrider.account_id(named) || array(
             select e.account_id from postrider_identity.email_addresses e
-             where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null);
+             where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null and e.removed_at is null);
         ids := postrider.deliveries_of('{announcement}', accounts::text[]);
         -- Of an address that the account has had twice, the later time counts.
-        select coalesce(jsonb_object_agg(lower(e.address), coalesce(taken.since, 'infinity') order by e.verified_at), '{}') into former
+        select coalesce(jsonb_object_agg(f.form, coalesce(taken.since, 'infinity') order by e.verified_at), '{}') into former
           from postrider_identity.email_addresses e
+         cross join unnest(postrider.lower_forms(e.address)) as f (form)
          cross join lateral (select min(n.verified_at) from postrider_identity.email_addresses n
-                              where lower(n.address) = lower(e.address) and n.account_id <> e.account_id
+                              where lower(n.address) = any (postrider.lower_forms(e.address)) and n.account_id <> e.account_id
                                 and n.verified_at > e.verified_at) as taken (since)
          where e.verified_at is not null and e.removed_at is not null and e.account_id = any (accounts);
         select names || p.ids, mailboxes || p.addresses, cardinality(p.ids) > 0 into names, mailboxes, has_account

@@ -16,18 +16,18 @@ begin
         select a.id
           from postrider_identity.accounts a
          where a.id = any (account || array(select e.account_id from postrider_identity.email_addresses e
-                                             where lower(e.address) = lower(mailbox) and e.verified_at is not null
+                                             where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null
                                                and e.removed_at is null))
          order by a.id
            for update);
     names := accounts::text[] || array(select a.external_id from postrider_identity.accounts a
                                         where a.id = any (accounts) and a.external_id is not null);
-    mailboxes := array(select lower(e.address) from postrider_identity.email_addresses e
+    mailboxes := array(select unnest(postrider.lower_forms(e.address)) from postrider_identity.email_addresses e
                         where e.account_id = any (accounts) and e.verified_at is not null and e.removed_at is null);
     perform postrider_identity.purge_account(a.id) from unnest(accounts) as a (id);
     -- Other accounts may have had these addresses, or have asked for them.
-    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || lower(mailbox));
+    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || postrider.lower_forms(mailbox));
     update postrider_identity.accounts a set wanted_address = null
-     where lower(a.wanted_address) = any (mailboxes || lower(mailbox)) and a.wanted_address is not null;
+     where lower(a.wanted_address) = any (mailboxes || postrider.lower_forms(mailbox)) and a.wanted_address is not null;
 end
 $$;

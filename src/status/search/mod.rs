@@ -270,7 +270,9 @@ async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<Term, s
     // The page masks an address as `…@example.com`.
     if let Some(domain) = to.trim_start_matches('…').strip_prefix('@') {
         let key = indexes::ADDRESS.key;
-        let condition = format!("{IS_MAIL} and pg_catalog.split_part({key}, '@', -1) = pg_catalog.lower($0[1])");
+        let condition = format!(
+            "{IS_MAIL} and pg_catalog.split_part({key}, '@', -1) = any ((select postrider.lower_forms(words => $0[1]))::text[])"
+        );
         return Ok(Term::without_index(&condition, vec![domain.to_owned()]));
     }
     let Recipient { addresses, accounts } = Recipient::named(connection, to).await?;

@@ -65,3 +65,28 @@ async fn a_sleeping_database_and_a_port_without_tls_get_their_own_advice() {
         assert!(done.stdout.contains(advice), "{done:?}");
     }
 }
+
+#[tokio::test]
+async fn an_address_is_found_and_erased_in_any_letter_case_under_a_turkish_locale() {
+    let (database, other) = (support::empty_database().await, support::empty_database().await);
+    // Before PostgreSQL 15, the machine would need that locale.
+    if text(&other, "show server_version_num").await.as_str() < "15" {
+        return;
+    }
+    let (name, url) = (database.name(), database.url());
+    let create = format!("create database {name} template template0 encoding utf8 locale_provider icu icu_locale 'tr'");
+    for statement in [format!("drop database {name}"), create] {
+        sqlx::query(sqlx::AssertSqlSafe(statement)).execute(other.pool()).await.unwrap();
+    }
+    let program = async |words: &[&str]| run(&[words, &["--database-url", &url]].concat()).await;
+    program(&["migrate"]).await.ok();
+    let record = "select postrider.put_account('1', 'one', 'Ida@mill.example')::text,
+                         postrider.send_mail('{Ida@mill.example,ida@mIll.example,ida@mill.example,ada@mill.example}', 'Hi', 'Hi')";
+    for person in ["--address=ida@mill.example", "--address=IDA@MILL.EXAMPLE", "--account=1"] {
+        text(&database, record).await;
+        let listed = program(&["deliveries", "list", "--to", "ida@mill.example", "--json"]).await.json();
+        assert_eq!(listed.as_array().unwrap().len(), 3);
+        assert_eq!(program(&["erase", person, "--yes", "--json"]).await.json()["erased"], 3, "{person}");
+        assert_eq!(text(&database, "select count(*)::text from postrider_identity.accounts").await, "0");
+    }
+}

@@ -33,7 +33,7 @@ impl Term {
     pub(crate) fn keys(index: &'static Index, keys: Vec<String>) -> Self {
         let Index { key, scope } = index;
         let condition = format!(
-            "{scope} and {key} = any (array(select pg_catalog.lower(k.key) from pg_catalog.unnest($0) as k (key)))"
+            "{scope} and {key} = any (array(select pg_catalog.unnest(postrider.lower_forms(words => k.key)) from pg_catalog.unnest($0) as k (key)))"
         );
         Self { index: Some(index), ..Self::without_index(&condition, keys) }
     }

@@ -18,7 +18,7 @@ const SUCCEEDED_BY_OWNER: Index = Index { key: "d.owner", scope: "(d.status = 's
 /// All keys share this list, which is made only as far as one of them reads it.
 const WITH_PERIODS: &str =
     "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))";
-const EACH_KEY: &str = "(select distinct pg_catalog.lower(k.key) from pg_catalog.unnest($12) as k (key)) as k (key)";
+const EACH_KEY: &str = "(select distinct pg_catalog.unnest(postrider.lower_forms(words => k.key)) from pg_catalog.unnest($12) as k (key)) as k (key)";
 const EACH_OWNER: &str = "pg_catalog.unnest($13) as k (key)";
 
 /// The pending and failed deliveries with the search's ordering key or error. Each of the two has an index.
