@@ -61,5 +61,6 @@ pub(crate) use self::synchronise::SynchronisationRequested;
 const TABLES: &[&str] = &["accounts", "email_addresses", "group_members", "groups", "scim_destinations", "scim_links"];
 
 async fn require_visible(connection: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
-    crate::queue::row_security::hidden(connection, TABLES).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
+    use crate::queue::row_security::{Access, hidden};
+    hidden(connection, TABLES, Access::Read).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
 }

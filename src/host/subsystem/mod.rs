@@ -371,6 +371,13 @@ async fn pool(
     // Check first that the session lasts. Prepared statements would fail behind a pooler that switches sessions.
     let mut connection = queue::connect(&primary.options(), timeout).await?;
     let checked = tokio::time::timeout(CHECK_TIMEOUT, check(&mut connection, deletes_events)).await;
+    if matches!(checked, Ok(Ok(()))) {
+        // Neither a hidden row nor a slow scan refuses the start, because the channels that need none of these rows work.
+        let scan = queue::row_security::hidden(&mut connection, &[], queue::row_security::Access::Change);
+        if let Ok(Ok(Some(hidden))) = tokio::time::timeout(timeout, scan).await {
+            queue::row_security::warn(&hidden);
+        }
+    }
     // The session ends with the connection, even if closing it fails or takes too long.
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, connection.close()).await;
     checked.map_err(|_| SetupError::Unreachable(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))??;
@@ -381,7 +388,5 @@ async fn pool(
 /// no rights on that.
 async fn check(connection: &mut PgConnection, deletes_events: bool) -> Result<(), SchemaError> {
     queue::check_privileges(connection, &["postrider"], deletes_events).await?;
-    // No refusal, because the channels that need none of these rows work.
-    queue::row_security::can_hide(&mut *connection).await?.iter().for_each(queue::row_security::warn);
     check_schema(connection).await
 }

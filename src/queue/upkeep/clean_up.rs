@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::ordering::abandon::abandon;
 use crate::queue::ordering::postponed::{complete_contended, release};
-use crate::queue::row_security;
+use crate::queue::row_security::{self, Access};
 use crate::queue::rows::interval;
 use crate::queue::upkeep::progress::{Place, Progress, Search};
 use crate::queue::upkeep::unpark::unpark;
@@ -49,7 +49,8 @@ pub(in crate::queue) async fn clean_up(
         false => CleanedUp { more: true, ..CleanedUp::default() },
     };
     // The body of a delivery that row security hides would seem to be unneeded.
-    let sees_all = row_security::hidden(&mut *connection, &["deliveries"]).await?.inspect(row_security::warn).is_none();
+    let hidden = row_security::hidden(&mut *connection, &["deliveries"], Access::Change).await?;
+    let sees_all = hidden.inspect(row_security::warn).is_none();
     if !sees_all {
         progress.events.clear();
     }

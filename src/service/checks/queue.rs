@@ -66,7 +66,7 @@ pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::
         }
     };
     let mut checks = vec![rights, functions(connection).await?, owners, audited];
-    let hidden = row_security::can_hide(&mut *connection).await?;
+    let hidden = row_security::hidden(&mut *connection, &[], row_security::Access::Change).await?;
     checks.extend(hidden.map(|hidden| Check::warn("row security", hidden.problem, hidden.fix)));
     checks.extend(judge_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {

@@ -59,3 +59,25 @@ async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
     PgQueue::new(PgPool::connect(&url).await.unwrap()).clean_up(&at_once).await.unwrap();
     assert_eq!(text(&database, "select count(*)::text from postrider.bodies").await, "1");
 }
+
+#[tokio::test]
+async fn doctor_names_a_policy_only_if_it_hides_a_row_from_reading_or_changing() {
+    let database = support::granted_database().await;
+    Mail::new("Hi", "Hello").to("ada@rcpt.example").send(&mut database.connect().await).await.unwrap();
+    for (policy, is_named) in [
+        ("for insert with check (true)", true),
+        ("for update using (true)", true),
+        ("using (channel <> 'email')", true),
+        ("using (channel <> 'sms')", false),
+    ] {
+        let create = format!(
+            "alter table postrider.deliveries enable row level security;
+             drop policy if exists reads on postrider.deliveries; drop policy if exists other on postrider.deliveries;
+             create policy reads on postrider.deliveries for select using (true);
+             create policy other on postrider.deliveries {policy}"
+        );
+        sqlx::raw_sql(AssertSqlSafe(create)).execute(database.pool()).await.unwrap();
+        let doctor = run(&["doctor", "--database-url", &database.url(), "--name-server", "127.0.0.1:9"]).await;
+        assert_eq!(doctor.stdout.contains("changing rows of postrider.deliveries"), is_named, "{policy}: {doctor:?}");
+    }
+}
