@@ -181,6 +181,10 @@ impl Prepared {
             parts.primary = Some(database.primary.clone());
         }
         super::checks::start::check(database, &settings, &plan.channels, parts.needs_identity(&settings)).await?;
+        // A reload does not repeat this warning.
+        if let Some(check) = super::checks::settings::unsealed_mail(&settings) {
+            check.log(settings.naming);
+        }
         if parts.installs_metrics {
             metrics::install()?;
         }

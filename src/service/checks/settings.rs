@@ -23,6 +23,7 @@ pub async fn examine(settings: &Settings, jwks_uri: Option<&str>) -> Vec<Check> 
     checks.extend(is_login.then(|| signing_keys(settings)));
     checks.extend(link_keys(settings));
     checks.extend(custom_mail(settings));
+    checks.extend(unsealed_mail(settings));
     checks.extend(webhook_key(settings));
     checks.extend(proxy());
     checks.extend(way_out(settings).await);
@@ -72,6 +73,19 @@ fn custom_mail(settings: &Settings) -> Option<Check> {
     Some(match settings.has_custom_mail().then(plan)? {
         Ok(_) => Check::pass(NAME, "seal keys, domains and templates can be used"),
         Err(failure) => Check::failed(NAME, &failure),
+    })
+}
+
+/// `None` if there is a seal key, or no mail is sent.
+pub(crate) fn unsealed_mail(settings: &Settings) -> Option<Check> {
+    (settings.has_relay() && settings.seal_keys.is_empty()).then(|| {
+        Check::warn(
+            "seal keys",
+            "there is no seal key, so whoever reads the database or a backup can read the links and codes in your own \
+             mail, also for days after it was sent",
+            "create a key with `postrider keys generate-secret FILE`, set --seal-key (POSTRIDER_SEAL_KEYS), and seal \
+             mail with the same key in each other program that records it",
+        )
     })
 }
 

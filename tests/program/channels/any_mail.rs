@@ -104,6 +104,7 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
         &format!("POSTRIDER_MAIL_DOMAINS=Shop.example:s1:{dkim}, bücher.example\n"),
     )
     .await;
+    assert_eq!(post.serve.stderr().matches("there is no seal key").count(), 1);
 
     let mut connection = post.database.connect().await;
     let mut transaction = connection.begin().await.unwrap();

@@ -40,7 +40,10 @@ async fn a_sound_set_up_passes_every_check() {
     let arguments =
         ["doctor", "--json", "--data", &data, "--signing-key", &key, "--link-key", &link, "--smtp-url", &relay];
     let of_issuer = issuer.arguments();
-    let done = run(&arguments.into_iter().chain(of_issuer.iter().map(String::as_str)).collect::<Vec<_>>()).await;
+    let arguments: Vec<_> = arguments.into_iter().chain(of_issuer.iter().map(String::as_str)).collect();
+    let unsealed = run(&arguments).await;
+    assert_eq!((results(&unsealed)["seal keys"].as_str(), unsealed.code), ("warn", Some(0)));
+    let done = run(&[&arguments[..], &["--seal-key", &support::program::secret(&scratch, "seal.key")]].concat()).await;
     let results = results(&done);
     assert!(results.values().all(|result| result == "pass"), "{done:#?}");
     assert_eq!(done.code, Some(0));
