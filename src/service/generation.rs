@@ -63,7 +63,7 @@ impl Generation {
             let _at_the_end = release;
             pending().await
         });
-        beside(&subsystem, watch_relays(relays, settings.extra_roots.is_some(), settings.naming));
+        beside(&subsystem, watch_relays(relays, settings.naming));
         if parts.installs_metrics {
             beside(&subsystem, metrics::keep_up());
         }

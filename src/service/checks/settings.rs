@@ -153,9 +153,9 @@ async fn way_out(settings: &Settings) -> Vec<Check> {
 }
 
 /// Logs a relay that does not work. `serve` starts without it, because it may come back, and other channels need none.
-pub(crate) async fn watch_relays(smtp: Option<Smtp>, has_extra_roots: bool, naming: Naming) {
+pub(crate) async fn watch_relays(smtp: Option<Smtp>, naming: Naming) {
     if let Some(smtp) = smtp {
-        tried(&smtp, has_extra_roots).await.iter().for_each(|check| check.log(naming));
+        tried(&smtp).await.iter().for_each(|check| check.log(naming));
     }
 }
 
@@ -173,10 +173,10 @@ async fn relays(settings: &Settings) -> Vec<Check> {
         }
         Err(failure) => return vec![Check::failed(NAME, &failure)],
     };
-    tried(&smtp, settings.extra_roots.is_some()).await
+    tried(&smtp).await
 }
 
-async fn tried(smtp: &Smtp, has_extra_roots: bool) -> Vec<Check> {
+async fn tried(smtp: &Smtp) -> Vec<Check> {
     const NAME: &str = "mail relay";
     let judged = |(relay, tried): (String, Result<(), (Reason, Option<Cause>)>)| match tried {
         Ok(()) => Check::pass(
@@ -184,50 +184,26 @@ async fn tried(smtp: &Smtp, has_extra_roots: bool) -> Vec<Check> {
             format!("{relay} is reachable and accepts the login; `postrider test email` shows whether it relays"),
         ),
         Err((reason, cause)) => {
-            let advice = mend(reason, cause, has_extra_roots);
+            let advice = cause.map_or(mend(reason), Cause::words);
             Check::fail(NAME, format!("{relay} does not work: {reason}"), advice)
         }
     };
     smtp.examine().await.into_iter().map(judged).collect()
 }
 
-/// The next step for an operator whose relay failed its test.
-fn mend(reason: Reason, cause: Option<Cause>, has_extra_roots: bool) -> &'static str {
-    if let Some(cause) =
-        cause.filter(|cause| !cause.is_of_tls() || matches!(cause, Cause::NoCommonCipher | Cause::NoTls))
-    {
-        return cause.words();
-    }
+/// The next step for an operator whose relay failed its test without a known cause.
+fn mend(reason: Reason) -> &'static str {
     match reason {
-        _ if cause == Some(Cause::NoStartTls) => {
-            "the relay does not offer STARTTLS, which smtp:// demands: in --smtp-url (POSTRIDER_SMTP_URLS), write \
-             smtp+plain:// for a relay without TLS on this machine, or smtps:// with the relay's TLS port"
-        }
         Reason::Code(code) => code.kind().map_or(Cause::SessionRefused.words(), |kind| kind.meaning()),
         Reason::Secret => {
             "create the file that --smtp-url (POSTRIDER_SMTP_URLS) names, with the password or token as its only line"
         }
         Reason::Dns => "the host name has no address: check --smtp-url and the name servers",
-        Reason::Tls if has_extra_roots => {
-            "the relay has no TLS, or its certificate has expired, does not have the host of --smtp-url as a subject \
-             alternative name, or is neither in the file of --extra-roots nor issued by a certificate there"
-        }
         Reason::Tls => {
             "the relay has no TLS, or its certificate is not trusted: check scheme and port in --smtp-url, or trust the \
              certificate or its root with --extra-roots"
         }
         Reason::Protocol => "the server does not speak SMTP: check scheme and port in --smtp-url",
         _ => "no answer: check host and port in --smtp-url, and the firewall",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_option_that_is_in_use_is_not_advised_again() {
-        assert!(mend(Reason::Tls, None, false).contains("trust the certificate or its root with --extra-roots"));
-        assert!(!mend(Reason::Tls, None, true).contains("with --extra-roots"));
     }
 }
