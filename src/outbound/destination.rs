@@ -256,13 +256,8 @@ fn judge_literal(ip: IpAddr, policy: &AddressPolicy) -> Result<(), DestinationEr
 /// one trailing dot.
 fn dns_name<'a>(parsed: &'a str, policy: &AddressPolicy) -> Result<&'a str, DestinationError> {
     let name = parsed.strip_suffix('.').unwrap_or(parsed);
-    if name.len() > 253 || !name.split('.').all(is_label) {
+    if name.ends_with('.') || DnsName::try_from(name).is_err() {
         return Err(DestinationError::BadHost);
     }
     if is_localhost(name) && !policy.admits_loopback() { Err(DestinationError::RefusedAddress) } else { Ok(name) }
-}
-
-fn is_label(label: &str) -> bool {
-    let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'_');
-    (1..=63).contains(&label.len()) && label.bytes().all(allowed) && !label.starts_with('-') && !label.ends_with('-')
 }
