@@ -60,7 +60,7 @@ pub use self::preferences::{set_announcements, wants_announcements};
 pub use self::provisioning::account_changed;
 pub use self::purge::delete_account;
 pub use self::recipient::owner_of_mail;
-pub(crate) use self::recipient::{Recipient, may_read_accounts};
+pub(crate) use self::recipient::{MAIL_TO_ADDRESS, Recipient, may_read_accounts};
 pub use self::recovery::{Recovered, cancel_recovery, request_recovery, undo_recovery, use_recovery};
 pub use self::reference_directory::ReferenceDirectory;
 pub use self::secure::secure_account;

@@ -1,6 +1,6 @@
 //! Finds the e-mails of a person by address or handle.
 
-use sqlx::PgConnection;
+use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::receivers::table_access;
 
@@ -30,26 +30,25 @@ pub async fn owner_of_mail(
             return Ok(account);
         }
     }
-    // Services that record from SQL have their own accounts. This is written for the index `deliveries_period_address`.
-    sqlx::query_scalar(
-        "select d.owner
-           from postrider.periods() as p (id)
-          cross join lateral (
-                select d.owner
-                  from postrider.deliveries d
-                 where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true
-                   and postrider.index_key(id => d.id, key => pg_catalog.lower(coalesce(
-                           d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
-                       = postrider.index_key(id => p.id, key => pg_catalog.lower($1))
-                   and (d.channel = 'email' and pg_catalog.lower(d.payload #>> '{message,address}') = pg_catalog.lower($1)) is true
-                offset 0) d
-          where $1 like '%@%'
-          limit 1",
-    )
-    .bind(name)
-    .fetch_optional(connection)
-    .await
+    // Services that record from SQL have their own accounts.
+    let of_mail = format!(
+        "select d.owner from pg_catalog.unnest(postrider.lower_forms(words => $1)) as n (address), {MAIL_TO_ADDRESS}
+          where d.channel = 'email' and $1 like '%@%' limit 1"
+    );
+    sqlx::query_scalar(AssertSqlSafe(of_mail)).bind(name).fetch_optional(connection).await
 }
+
+/// Joins the stored mail `d` whose address in lower case is `n.address`. It is written for the index `deliveries_period_address`.
+pub(crate) const MAIL_TO_ADDRESS: &str = "postrider.periods() as p (id)
+      cross join lateral (
+            select d.channel, d.owner, d.subject
+              from postrider.deliveries d
+             where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true
+               and postrider.index_key(id => d.id, key => pg_catalog.lower(coalesce(
+                       d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
+                   = postrider.index_key(id => p.id, key => n.address)
+               and (d.channel in ('email', 'announcement') and pg_catalog.lower(d.payload #>> '{message,address}') = n.address) is true
+            offset 0) d";
 
 /// False without the identity schema, and for a role that may only use the queue.
 pub(crate) async fn may_read_accounts(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {

@@ -5,10 +5,10 @@
 //! module looks the owners up.
 
 use postrider_actors::ChannelName;
-use sqlx::PgConnection;
+use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
-use crate::identity::may_read_accounts;
+use crate::identity::{MAIL_TO_ADDRESS, may_read_accounts};
 
 /// The owners that `name` stands for in a mail channel. It is an owner, an address, a handle or the host's id of an account.
 /// `accounts` are those that have it as their handle.
@@ -21,31 +21,20 @@ pub(crate) async fn owners_of_person(
     if accounts.is_empty() && Uuid::try_parse(name).is_ok() {
         return Ok(vec![name.to_ascii_lowercase()]);
     }
-    // The last select is written for the index `deliveries_period_address`.
-    let mut owners: Vec<String> = sqlx::query_scalar(
+    let mut owners: Vec<String> = sqlx::query_scalar(AssertSqlSafe(format!(
         "with named (address) as (select postrider.mail_address($1))
          select pg_catalog.unnest($2::text[])
           union
          select postrider.mail_owner(account => case when n.address is null then $1 end, address => n.address)::text
            from named n
-          where n.address is not null or $2 = '{}'
+          where n.address is not null or $2 = '{{}}'
           union
          select $1 where exists (select from postrider.deliveries d where d.channel = $3 and d.owner = $1 and d.status <> 'succeeded')
           union
          select d.owner
-           from named n, postrider.periods() as p (id)
-          cross join lateral (
-                select d.owner
-                  from postrider.deliveries d
-                 where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true
-                   and postrider.index_key(id => d.id, key => pg_catalog.lower(coalesce(
-                           d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
-                       = postrider.index_key(id => p.id, key => pg_catalog.lower(n.address))
-                   and (d.channel in ('email', 'announcement') and d.subject is distinct from $4
-                        and pg_catalog.lower(d.payload #>> '{message,address}') = pg_catalog.lower(n.address)) is true
-                offset 0) d
-          where n.address is not null",
-    )
+           from named, pg_catalog.unnest(postrider.lower_forms(words => named.address)) as n (address), {MAIL_TO_ADDRESS}
+          where d.subject is distinct from $4"
+    )))
     .bind(name)
     .bind(&accounts)
     .bind(channel.as_str())
@@ -57,7 +46,7 @@ pub(crate) async fn owners_of_person(
             "select pg_catalog.unnest(array[e.account_id, postrider.mail_owner(account => null, address => e.address)])::text
                from postrider_identity.email_addresses e
               where e.verified_at is not null and e.removed_at is null
-                and (pg_catalog.lower(e.address) = pg_catalog.lower(postrider.mail_address($1))
+                and (pg_catalog.lower(e.address) = any (postrider.lower_forms(words => postrider.mail_address($1)))
                      or e.account_id = any (case when $2 = '{}'::text[] then array[postrider.account_id($1)] else $2::uuid[] end))",
         )
         .bind(name)
