@@ -139,10 +139,13 @@ impl AttemptContext for Attempt<'_> {
     }
 }
 
-/// A mail's `Date` includes its delay, so that a reminder is not sorted among old mail.
+/// A mail's `Date` includes its delay, so that a reminder is not sorted among old mail. But an operator can send it early, and
+/// spam filters distrust a date in the future.
 pub(super) fn delay_of(reads: &Reads, lease: &Lease) -> Duration {
     let (_, row) = reads.prospects(lease, None);
-    Duration::from_secs(row.delay_seconds.into())
+    let delay = Duration::from_secs(row.delay_seconds.into());
+    let soon = chrono::Utc::now() + Duration::from_secs(15 * 60);
+    if super::mailer::created_at(lease.delivery.id) > Some(soon - delay) { Duration::ZERO } else { delay }
 }
 
 /// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent.

@@ -387,15 +387,17 @@ async fn a_relay_without_starttls_is_named_at_the_start_and_no_certificate_is_bl
 async fn a_delayed_mail_is_dated_when_it_is_due() {
     let post = Post::on(support::granted_database().await, &[], Scratch::new(), "").await;
     let record = r#"
-        select postrider.send_mail('{ada@rcpt.example}', 'Hi', 'Hello', delay => '5 hours'),
-               postrider.send_mail('{bob@rcpt.example}', mime => E'Subject: Hi\r\n\r\nHello', bulk => true, delay => '5 hours'),
+        select postrider.send_mail('{ada@rcpt.example}', 'Hi', 'Hello', delay => '10 minutes'),
+               postrider.send_mail('{early@rcpt.example}', 'Hi', 'Hello', delay => '5 hours'),
+               postrider.send_mail('{bob@rcpt.example}', mime => E'Subject: Hi\r\n\r\nHello', bulk => true, delay => '10 minutes'),
                postrider.send_email('cy@rcpt.example', 'address_added', '{"handle": "cy", "page": "https://id.example"}',
-                                    delay => '5 hours');
+                                    delay => '10 minutes');
         update postrider.deliveries set due_at = now(), ready_at = now()"#;
     let before = chrono::Utc::now() - Duration::from_secs(1);
     sqlx::raw_sql(record).execute(post.database.pool()).await.unwrap();
-    for address in ["ada@rcpt.example", "bob@rcpt.example", "cy@rcpt.example"] {
+    for (name, minutes) in [("ada", 10), ("bob", 10), ("cy", 10), ("early", 0)] {
+        let address = &format!("{name}@rcpt.example");
         let date = chrono::DateTime::parse_from_rfc2822(&post.arrived(address).await.field("Date").unwrap()).unwrap();
-        assert_eq!((date.to_utc() - before).num_hours(), 5, "{address}");
+        assert_eq!((date.to_utc() - before).num_minutes(), minutes, "{address}");
     }
 }

@@ -310,17 +310,17 @@ async fn after_the_command_erase_no_dump_has_the_address_and_before_it_no_page_s
     other.rollback().await.unwrap();
     let count = |dump: String| dump.matches("zoe.quill").count();
     let before = count(site.dump());
-    assert!(site.run(&[&erase[..], &["--dry-run"]].concat()).await.ok().starts_with("would erase 1 delivery"));
+    assert!(site.run(&[&erase[..], &["--dry-run"]].concat()).await.ok().starts_with("would erase 2 deliveries"));
     assert!(before > 10 && count(site.dump()) == before, "{before}");
     assert_eq!(
         site.run(&[&erase[..], &["--yes", "--json"]].concat()).await.json(),
-        json!({ "erased": 1, "remaining": 0, "found": true, "account": { "id": "u1", "handle": "", "address": ZOE } })
+        json!({ "erased": 2, "remaining": 0, "found": true, "account": { "id": "u1", "handle": "", "address": ZOE } })
     );
     zoe.ask(&format!("POST /endpoints/{held}/release")).await.is(200);
     let dump = site.dump();
     assert_eq!(Vec::from_iter(dump.lines().filter(|line| line.contains("zoe.quill"))), [""; 0]);
     assert_eq!(dump.matches("bob@rcpt.example").count(), 2, "another person's token and its act stay");
-    assert_eq!(site.words(&["--author", "kim", "--topic", "erasures"]).await, ["erased a person with 1 delivery"]);
+    assert_eq!(site.words(&["--author", "kim", "--topic", "erasures"]).await, ["erased a person with 2 deliveries"]);
 
     let unknown = site.run(&["erase", "--account", "nobody", "--yes"]).await;
     assert!(unknown.stderr.contains("found by --address") && !unknown.stderr.contains("WARN"), "{unknown:?}");
