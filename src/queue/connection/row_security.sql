@@ -20,6 +20,7 @@ select t.name, pg_catalog.quote_ident(current_user), policies.rule, pg_catalog.b
                              and d.refobjid in (pg_catalog.to_regnamespace('postrider'), pg_catalog.to_regnamespace('postrider_identity'))))
    and c.relrowsecurity and pg_catalog.row_security_active(c.oid)
    and (c.relname = any ($1::text[]) or pg_catalog.cardinality($1::text[]) = 0 and c.relname <> 'events')
+   and (command = 'r' or c.relname not similar to 'compatibility|%migrations')
    and policies.rule <> '(true) AND true'
  group by t.name, policies.rule
  order by t.name, is_for_reading desc

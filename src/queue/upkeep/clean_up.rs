@@ -50,7 +50,8 @@ pub(in crate::queue) async fn clean_up(
     };
     // The body of a delivery that row security hides would seem to be unneeded.
     let hidden = row_security::hidden(&mut *connection, &["deliveries"], Access::Change).await?;
-    let sees_all = hidden.inspect(row_security::warn).is_none();
+    let sees_all = hidden.inspect(row_security::warn).is_none()
+        || row_security::hidden(&mut *connection, &["deliveries"], Access::Read).await?.is_none();
     if !sees_all {
         progress.events.clear();
     }
