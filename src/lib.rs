@@ -3,18 +3,19 @@
 //!
 //! ```no_run
 //! # #[cfg(feature = "embed")]
-//! # async fn host(app: axum::Router, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn host(pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
 //! use postrider::{Logout, Mail, Postrider, WebhookEvent};
 //!
 //! // First in `main`. Otherwise rustls can panic if another dependency turns on its feature `ring`.
 //! let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 //!
+//! // Set POSTRIDER_SEAL_KEY, or codes and links are stored in clear.
 //! let post = Postrider::from_env()?.start().await?;
-//! let app = app.merge(post.health_routes());
 //!
 //! // In a request, beside your own changes:
 //! let mut transaction = pool.begin().await?;
-//! post.send(&mut transaction, Mail::new("Your code", "It is 493 817.").to("ada@example.com")).await?;
+//! let code = Mail::new("Your code", "It is 493 817.").with_max_age(std::time::Duration::from_secs(600));
+//! post.send(&mut transaction, code.to("ada@example.com")).await?;
 //! post.send(&mut transaction, WebhookEvent::new("acme", "user.locked", &serde_json::json!({ "user": 7 }))).await?;
 //! post.send(&mut transaction, Logout::client("shop", "https://shop.example/logout").subject(7)).await?;
 //! transaction.commit().await?;
@@ -35,7 +36,7 @@
 //! | only record, and let another process send | [`Outbox`](send::Outbox) |
 //! | handle errors | [`Failure`] at the start; [`SendError`] and [`Refusal`] in a request |
 //!
-//! The guide is `docs/embedding.md`, and `cargo run --example axum_service` runs a whole host.
+//! The guide is `docs/embedding.md`, which begins with `examples/reset_mail.rs`.
 //!
 //! # Features
 //!

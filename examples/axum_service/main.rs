@@ -1,4 +1,4 @@
-//! Postrider inside an axum service, which is in `host.rs`. docs/embedding.md explains it.
+//! Postrider inside an axum service, which is in `host.rs`. docs/embedding.md shows its output.
 //!
 //! ```sh
 //! cargo run --example axum_service                   # on a private PostgreSQL, with receivers on this machine

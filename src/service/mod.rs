@@ -1,9 +1,10 @@
 //! All of Postrider inside your process: [`Settings`], start, routes and shutdown.
 //!
 //! ```no_run
-//! # async fn host(app: axum::Router) -> Result<(), postrider::Failure> {
+//! # async fn host() -> Result<(), postrider::Failure> {
 //! let post = postrider::Postrider::from_env()?.start().await?;
-//! let app = app.merge(post.health_routes());
+//! // Health has no login, so serve these on a private port.
+//! let health: axum::Router = post.health_routes();
 //! // Serve the application, and at its end:
 //! post.shut_down().await;
 //! # Ok(()) }

@@ -2,7 +2,7 @@
 //! destination, client or user.
 //!
 //! Postrider installs no metrics recorder. The metrics go to the one that the host installed, or nowhere if there is
-//! none. docs/monitoring.md describes each metric.
+//! none. docs/metrics.md describes each metric.
 
 mod activity;
 mod errors;
