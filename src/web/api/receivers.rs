@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::call::Call;
 use super::customer;
-use super::customer_rate::{self};
+use super::customer_rate;
 use super::deliveries::{self, DeliveryPage, Filters};
 use super::holds::{HeldChannel, held_channels};
 use super::kinds::{Common, Resource, Wanted};

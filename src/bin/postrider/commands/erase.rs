@@ -146,12 +146,12 @@ async fn person(session: &mut Session<'_>, arguments: &EraseArguments) -> Result
     };
     let mut failure =
         Failure::new(Exit::Usage, format!("nothing was erased, because {} names several people", visible(name)));
-    if arguments.yes && !arguments.dry_run {
-        return Err(failure.advise("pass --account or --address; --dry-run lists the people"));
-    }
     for person in &people {
         let account = readable(person.her_account(session).await)?;
-        failure = failure.advise(format!("run {} for {}", command(person), described(person, account.as_ref())));
+        failure = failure.advise(match (arguments.yes && !arguments.dry_run, &account) {
+            (true, Some(account)) => format!("pass --account {}; --dry-run says who that is", quoted(&account.id)),
+            _ => format!("run {} for {}", command(person), described(person, account.as_ref())),
+        });
     }
     Err(failure)
 }

@@ -63,7 +63,9 @@ async fn a_person_without_an_account_is_found_by_her_deliveries_or_by_the_histor
 async fn an_id_that_is_another_persons_handle_never_erases_that_person() {
     let site = Site::new().await;
     site.sql(&format!("{ADA}, postrider.put_account('43', '42', 'bob@rcpt.example')")).await;
-    site.run(&["erase", "42", "--yes"]).await.failed(2, &["several people", "--account 42", "--account 43"]);
+    let several =
+        site.run(&["erase", "42", "--yes"]).await.failed(2, &["several people", "--account 42", "--account 43"]);
+    assert!(!several.stderr.contains("@rcpt.example"), "{several:?}");
     site.run(&["erase", "--account", "ada", "--address", "ada@rcpt.example", "--yes"])
         .await
         .failed(2, &["found nobody", "--account 42"]);
