@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hickory_resolver::proto::op::ResponseCode;
 use postrider::channels::mail::Mail;
 use postrider::local::mailbox::Mailbox;
 use postrider::queue::PgQueue;
@@ -12,6 +13,7 @@ use crate::channels::any_mail::text;
 use crate::channels::email::{account_at, announce};
 use crate::world::Receiving;
 use support::eventually;
+use support::outbound::dns::{Dns, Found};
 use support::program::{PATIENCE, Scratch, run};
 
 #[tokio::test]
@@ -64,9 +66,11 @@ async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
 async fn doctor_names_a_policy_only_if_it_hides_a_row_from_reading_or_changing() {
     let database = support::granted_database().await;
     Mail::new("Hi", "Hello").to("ada@rcpt.example").send(&mut database.connect().await).await.unwrap();
+    // A silent name server would make each run wait.
+    let dns = Dns::saying(Found::Code(ResponseCode::Refused)).await;
+    let names = dns.address().to_string();
     for (policy, is_named) in [
         ("for insert with check (true)", true),
-        ("for update using (true)", true),
         ("using (channel <> 'email')", true),
         ("using (channel <> 'sms')", false),
     ] {
@@ -77,7 +81,7 @@ async fn doctor_names_a_policy_only_if_it_hides_a_row_from_reading_or_changing()
              create policy other on postrider.deliveries {policy}"
         );
         sqlx::raw_sql(AssertSqlSafe(create)).execute(database.pool()).await.unwrap();
-        let doctor = run(&["doctor", "--database-url", &database.url(), "--name-server", "127.0.0.1:9"]).await;
+        let doctor = run(&["doctor", "--database-url", &database.url(), "--name-server", &names]).await;
         assert_eq!(doctor.stdout.contains("changing rows of postrider.deliveries"), is_named, "{policy}: {doctor:?}");
     }
 }

@@ -2203,7 +2203,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2237,7 +2237,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2330,7 +2330,7 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
@@ -2346,7 +2346,7 @@ begin
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
 if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 14 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -2900,9 +2900,6 @@ $text$;
 
 execute $text$-- Returns the waiting delivery with a dedup key, and keeps it from being claimed until the transaction ends. If there is
 -- none, returns the dedup_after for a new one. The orders choose the index, as in last_unfinished_ordinal.
---
--- Hosts whose transactions overlap would never leave that delivery to a claim. So if it has been due for two seconds and another
--- session has locked it, one host records a second one. The others join that one once they see it, and never wait for it.
 create or replace function postrider.find_duplicate(of_channel text, of_key text, out waiting uuid, out free_token uuid)
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
@@ -2911,10 +2908,6 @@ declare
     tokens uuid[];
     taken  uuid[];
     seen   uuid;
-    -- Those that wait, the newest first.
-    ids    uuid[];
-    is_late    boolean;
-    is_crowded boolean;
     locks  integer := coalesce(nullif(current_setting('postrider.replaced_keys', true), ''), '0');
 begin
     if pg_collation_for(of_channel) <> '"default"' then
@@ -2923,38 +2916,22 @@ begin
         return;
     end if;
     loop
-        select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after),
-               pg_catalog.array_agg(p.id order by p.created_at desc) filter (where p.claim_token is null),
-               bool_or(p.due_at < statement_timestamp() - interval '2 seconds') filter (where p.claim_token is null)
-          into tokens, taken, ids, is_late
+        select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
           -- A delivery whose cancel is postponed no longer waits. The delivery's id then serves as the token.
           from (select coalesce(d.claim_token, (select c.delivery from postrider.postponed_cancels c
-                                                 where c.delivery = d.id limit 1)) as claim_token,
-                       d.dedup_after, d.id, d.created_at, d.due_at
+                                                 where c.delivery = d.id limit 1)) as claim_token, d.dedup_after
                   from postrider.deliveries d
                  where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
                  order by d.dedup_after) p;
-        exit when ids is null;
-        if is_late and cardinality(ids) = 1 and locks < 32 then
-            begin
-                is_crowded := not exists (select from postrider.deliveries d where d.id = ids[1] for no key update skip locked);
-                -- This gives the lock back, which other hosts would have to wait for.
-                raise serialization_failure;
-            exception when serialization_failure then
-                null;
-            end;
-            if is_crowded then
-                is_crowded := pg_try_advisory_xact_lock(hashtextextended('postrider ' || of_channel || ' ' || of_key, 0));
-            end if;
-            if is_crowded then
-                perform set_config('postrider.replaced_keys', (locks + 1)::text, true);
-                tokens := tokens || ids[1];
-                ids := '{}';
-            end if;
-        end if;
+        exit when pg_catalog.array_position(tokens, null) is null;
         if current_setting('transaction_isolation') = 'repeatable read' then
             -- The lock is an error if a claim has changed the delivery since the snapshot. That one no longer waits.
-            foreach seen in array ids loop
+            for seen in
+                select d.id from postrider.deliveries d
+                 where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
+                   and array_position(tokens, d.id) is null
+                 order by d.dedup_after
+            loop
                 begin
                     select d.id into waiting from postrider.deliveries d where d.id = seen for share;
                     return;
@@ -2966,10 +2943,12 @@ begin
             free_token := gen_random_uuid();
             return;
         end if;
-        exit when is_crowded;
         select d.id into waiting
           from postrider.deliveries d
-         where d.id = ids[1] and (d.status = 'pending' and d.claim_token is null) is true
+         where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending' and d.claim_token is null
+           and array_position(tokens, d.id) is null
+         order by d.dedup_after
+         limit 1
            for share;
         if found then
             return;
@@ -3054,6 +3033,34 @@ begin
              where d.channel = of_channel and d.ordering_key = of_key and d.status in ('pending', 'failed')
              order by d.ordinal desc
              limit 1);
+end
+$$;
+$text$;
+
+execute $text$-- The values that lower() gives for a text in any letter case, such as an address. The indexes hold these values.
+--
+-- Most locales have one. Turkish and Azerbaijani lower I to a dotless i, so each i doubles their number. To keep the list short,
+-- the letters after the eighth i count only as they were passed, all small, or all capital.
+create or replace function postrider.lower_forms(words text) returns text[]
+    language plpgsql immutable strict parallel safe set search_path = pg_catalog, pg_temp
+as $$
+declare
+    dotted text;
+    forms  text[];
+    place  integer;
+begin
+    if pg_collation_for(words) <> '"default"' then
+        return postrider.lower_forms(words collate "default");
+    end if;
+    if lower('I') = 'i' then
+        return array[lower(words)];
+    end if;
+    dotted := lower(replace(words, 'I', 'i'));
+    forms := array[dotted];
+    foreach place in array (array_positions(string_to_array(dotted, null), 'i'))[:8] loop
+        forms := forms || array(select overlay(f.form placing lower('I') from place) from unnest(forms) as f (form));
+    end loop;
+    return forms || lower(words) || replace(dotted, 'i', lower('I'));
 end
 $$;
 $text$;
@@ -3877,9 +3884,11 @@ declare
     mailboxes text[];
     -- Former addresses, each with the time from which its mail is another account's.
     former    jsonb := '{}';
+    accounts  uuid[];
     ids       uuid[];
     -- Other people's sealed mail that names the person.
     shared    uuid[];
+    announcements bigint := 0;
     has_account boolean := false;
 begin
     if pg_collation_for(account) <> '"default"' then
@@ -3897,28 +3906,34 @@ begin
     if named is not null and to_regnamespace('postrider_identity') is not null then
         -- Anyone can sign up with another person's address, and then ask to be erased.
         if exists (select from postrider_identity.email_addresses e
-                    where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null
+                    where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null and e.removed_at is null
                       and e.account_id <> postrider.account_id(named)) then
             raise warning 'postrider: another account has verified this address, so only the account is erased'
                 using hint = 'To erase that other account too, pass the address alone.';
             mailbox := null;
         end if;
     end if;
-    names := array_remove(array[named, postrider.account_id(named)::text, mailbox, lower(mailbox)], null);
-    mailboxes := array_remove(array[lower(mailbox)], null);
+    mailboxes := coalesce(postrider.lower_forms(mailbox), '{}');
+    names := array_remove(array[named, postrider.account_id(named)::text, mailbox], null) || mailboxes;
     if to_regnamespace('postrider_identity') is not null then
+        accounts := postrider.account_id(named) || array(
+            select e.account_id from postrider_identity.email_addresses e
+             where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null and e.removed_at is null);
+        ids := postrider.deliveries_of('{announcement}', accounts::text[]);
         -- Of an address that the account has had twice, the later time counts.
-        select coalesce(jsonb_object_agg(lower(e.address), coalesce(taken.since, 'infinity') order by e.verified_at), '{}') into former
+        select coalesce(jsonb_object_agg(f.form, coalesce(taken.since, 'infinity') order by e.verified_at), '{}') into former
           from postrider_identity.email_addresses e
+         cross join unnest(postrider.lower_forms(e.address)) as f (form)
          cross join lateral (select min(n.verified_at) from postrider_identity.email_addresses n
-                              where lower(n.address) = lower(e.address) and n.account_id <> e.account_id
+                              where lower(n.address) = any (postrider.lower_forms(e.address)) and n.account_id <> e.account_id
                                 and n.verified_at > e.verified_at) as taken (since)
-         where e.verified_at is not null and e.removed_at is not null
-           and e.account_id = any (postrider.account_id(named) || array(
-                   select o.account_id from postrider_identity.email_addresses o
-                    where lower(o.address) = lower(mailbox) and o.verified_at is not null and o.removed_at is null));
+         where e.verified_at is not null and e.removed_at is not null and e.account_id = any (accounts);
         select names || p.ids, mailboxes || p.addresses, cardinality(p.ids) > 0 into names, mailboxes, has_account
           from postrider_identity.erase_accounts(postrider.account_id(named), mailbox) as p (ids, addresses);
+        -- Announcements have gone with their account.
+        select count(distinct a.id) into announcements
+          from unnest(ids) as a (id)
+         where not exists (select from postrider.deliveries d where d.id = a.id);
     end if;
     if nullif(btrim(address), '') is null and cardinality(mailboxes) = 0 then
         raise warning 'postrider: no address of this account is known, so mail that was recorded without an account stays'
@@ -4004,9 +4019,9 @@ begin
          order by d.id
            for update);
     perform postrider.erase_deliveries(ids);
-    erased := cardinality(ids);
+    erased := cardinality(ids) + announcements;
     -- This comes last, so that the call waits for nothing while it holds the rows of tokens and holds.
-    remaining := remaining - erased + postrider.erase_from_history(
+    remaining := remaining - cardinality(ids) + postrider.erase_from_history(
         former || coalesce((select jsonb_object_agg(a.one, 'infinity'::text) from unnest(mailboxes) as a (one)), '{}'));
 end
 $$;
@@ -4595,6 +4610,10 @@ begin
         traceparent := postrider.read_traceparent(traceparent);
     end if;
     delay := postrider.schedule(channel, least(coalesce(delay, interval '0'), interval '3599 days'), max_age) - statement_timestamp();
+    if delay > interval '0' then
+        -- For the mail's Date. Replicas of 0.5.0 would refuse a new member of the payload.
+        metadata := coalesce(metadata, '{}') || jsonb_build_object('delay_seconds', date_part('epoch', delay)::bigint);
+    end if;
     foreach recipient in array recipients loop
         mailbox := postrider.mail_address(recipient);
         if mailbox is null then
@@ -4994,19 +5013,19 @@ begin
         select a.id
           from postrider_identity.accounts a
          where a.id = any (account || array(select e.account_id from postrider_identity.email_addresses e
-                                             where lower(e.address) = lower(mailbox) and e.verified_at is not null
+                                             where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null
                                                and e.removed_at is null))
          order by a.id
            for update);
     names := accounts::text[] || array(select a.external_id from postrider_identity.accounts a
                                         where a.id = any (accounts) and a.external_id is not null);
-    mailboxes := array(select lower(e.address) from postrider_identity.email_addresses e
+    mailboxes := array(select unnest(postrider.lower_forms(e.address)) from postrider_identity.email_addresses e
                         where e.account_id = any (accounts) and e.verified_at is not null and e.removed_at is null);
     perform postrider_identity.purge_account(a.id) from unnest(accounts) as a (id);
     -- Other accounts may have had these addresses, or have asked for them.
-    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || lower(mailbox));
+    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || postrider.lower_forms(mailbox));
     update postrider_identity.accounts a set wanted_address = null
-     where lower(a.wanted_address) = any (mailboxes || lower(mailbox)) and a.wanted_address is not null;
+     where lower(a.wanted_address) = any (mailboxes || postrider.lower_forms(mailbox)) and a.wanted_address is not null;
 end
 $$;
 $text$;
@@ -5204,6 +5223,8 @@ begin
         if (wanted[1]).subject <> told.subject then
             perform postrider.record_deliveries(event, wanted);
             wanted := null;
+            -- As in remove_member, a membership is locked just before its group's keys. Any sooner could deadlock with remove_group.
+            perform from postrider_identity.group_members m where m.group_id = told.subject::uuid and m.account_id = account for update;
         end if;
         key := told.owner || '/' || told.subject;
         if told.has_shared_key then
@@ -5233,6 +5254,7 @@ as $$
 declare
     hosts_id text;
     session  uuid;
+    groups   uuid[];
 begin
     select a.external_id into hosts_id from postrider_identity.accounts a where a.id = account for update;
     if not found then
@@ -5255,14 +5277,16 @@ begin
            and d.ordering_key is null and not d.payload ? 'message'
          order by d.id
            for update));
-    -- Memberships are locked before the groups' keys, as in remove_member. The order is the one that the manual asks of hosts.
-    perform postrider_identity.provision(account, array(
+    -- The order is the one that the manual asks of hosts.
+    groups := array(
         select m.group_id
           from postrider_identity.group_members m
           join postrider_identity.groups g on g.id = m.group_id
          where m.account_id = account
-         order by coalesce(g.external_id, g.id::text) collate "C"
-           for update of m), hosts_id);
+         order by coalesce(g.external_id, g.id::text) collate "C");
+    perform postrider_identity.provision(account, groups, hosts_id);
+    -- Without a destination, provision has locked no membership. The deletion would lock them in any order.
+    perform from postrider_identity.group_members m where m.account_id = account order by array_position(groups, m.group_id) for update;
     if hosts_id is null then
         perform postrider.tell_streams('account-purged', account::text);
     end if;
@@ -5272,8 +5296,8 @@ end
 $$;
 $text$;
 
-execute $text$-- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records and locks
--- nothing. docs/scim.md describes the arguments.
+execute $text$-- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
+-- docs/scim.md describes the arguments.
 create or replace function postrider.put_account(
     id          text,
     user_name   text,
@@ -5325,41 +5349,27 @@ begin
         raise exception 'postrider: the language of the account % is not a language tag', put_account.id
             using errcode = 'invalid_parameter_value', hint = 'Pass one such as de or de-CH.';
     end if;
-    if exists (select from postrider_identity.accounts a where a.handle = put_account.user_name and a.id <> account) then
-        raise exception 'postrider: another account has the user name of the account %', put_account.id
-            using errcode = 'unique_violation', hint = 'Rename or remove the other account first.';
-    end if;
     loop
-        -- This waits for a transaction that changes the account, and locks nothing. `do update` would take the strongest lock.
+        if exists (select from postrider_identity.accounts a where a.handle = put_account.user_name and a.id <> account) then
+            raise exception 'postrider: another account has the user name of the account %', put_account.id
+                using errcode = 'unique_violation', hint = 'Rename or remove the other account first.';
+        end if;
+        -- No constraint is named, because two first calls can also meet in the index of user names.
         insert into postrider_identity.accounts (id, external_id, handle, state, given_name, family_name, language)
         values (account, put_account.id, put_account.user_name, status, given, family, tag)
-            on conflict on constraint accounts_pkey do nothing;
+            on conflict do nothing;
         changed := found;
-        exit when changed;
-        select (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language)
-                   is distinct from (put_account.id, put_account.user_name, status, given, family, tag),
-               a.wanted_address, e.address
-          into changed, wanted, present
-          from postrider_identity.accounts a
-          left join postrider_identity.email_addresses e on e.account_id = account and e.is_primary
-         where a.id = account;
-        if not changed and coalesce(wanted, present) is not distinct from mailbox and (wanted is null or exists (
-               select from postrider_identity.email_addresses e
-                where lower(e.address) = lower(mailbox) and e.verified_at is not null and e.removed_at is null and present is null)) then
-            if wanted is not null then
-                raise warning 'postrider: the account % gets no address while another account has the same one', put_account.id;
-            end if;
-            perform set_config('postrider.unlocked_account', account::text, true); -- see put_group
-            return false;
-        end if;
-        -- The row is written even if only the address changes, so that the insert of another call waits.
-        update postrider_identity.accounts a
-           set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
-               language = tag
-         where a.id = account;
-        exit when found; -- otherwise it has just been removed
+        -- Transactions about one person take turns, even if nothing changes. The lock of `do update` would wait for an announcement.
+        perform from postrider_identity.accounts a where a.id = account for no key update;
+        exit when found; -- otherwise the account has just been removed, or its user name taken
     end loop;
-    wanted := null;
+    update postrider_identity.accounts a
+       set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
+           language = tag
+     where a.id = account
+       and (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language)
+           is distinct from (put_account.id, put_account.user_name, status, given, family, tag);
+    changed := changed or found;
     select e.address into present from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
     if mailbox is distinct from present then
         -- The former address stays, so that erase finds the mail that went there.
@@ -5392,7 +5402,7 @@ end
 $$;
 $text$;
 
-execute $text$-- Creates or renames the copy of one of the host's groups. Returns whether anything changed; if not, it records and locks nothing.
+execute $text$-- Creates or renames the copy of one of the host's groups. Returns whether anything changed; if not, it records nothing.
 create or replace function postrider.put_group(id text, name text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -5407,36 +5417,31 @@ begin
     if (length(put_group.id) between 1 and 500 and length(put_group.name) between 1 and 500) is not true then
         raise exception 'postrider: put_group needs an id and a name of 1 to 500 characters' using errcode = 'invalid_parameter_value';
     end if;
-    if exists (select from postrider_identity.groups g where g.name = put_group.name and g.id <> own_id) then
-        raise exception 'postrider: another group has the name of the group %', put_group.id
-            using errcode = 'unique_violation', hint = 'Rename or remove the other group first.';
-    end if;
-    -- An account is locked before its groups, also if put_account has found it unchanged.
-    perform from postrider_identity.accounts a
-     where a.id = nullif(current_setting('postrider.unlocked_account', true), '')::uuid
-       and not exists (select from postrider_identity.groups g where g.id = own_id and g.name = put_group.name)
-       for no key update;
-    -- This waits for a transaction that changes the group, and locks nothing.
-    insert into postrider_identity.groups (id, external_id, name) values (own_id, put_group.id, put_group.name)
-        on conflict on constraint groups_pkey do nothing;
-    if not found then
-        if exists (select from postrider_identity.groups g where g.id = own_id and g.name = put_group.name) then
+    loop
+        if exists (select from postrider_identity.groups g where g.name = put_group.name and g.id <> own_id) then
+            raise exception 'postrider: another group has the name of the group %', put_group.id
+                using errcode = 'unique_violation', hint = 'Rename or remove the other group first.';
+        end if;
+        -- This waits for a transaction that changes the group. No constraint is named, because two first calls can also meet in
+        -- the index of names.
+        insert into postrider_identity.groups (id, external_id, name) values (own_id, put_group.id, put_group.name)
+            on conflict do nothing;
+        exit when found;
+        update postrider_identity.groups g set name = put_group.name where g.id = own_id and g.name <> put_group.name;
+        exit when found;
+        -- The group must stay for put_member. Logins share this lock, so two that took it before a rename would deadlock.
+        perform from postrider_identity.groups g where g.id = own_id for key share;
+        if found then
             return false;
         end if;
-        insert into postrider_identity.groups as g (id, external_id, name) values (own_id, put_group.id, put_group.name)
-            on conflict on constraint groups_pkey do update set name = excluded.name where g.name <> excluded.name;
-        if not found then
-            return false;
-        end if;
-    end if;
+    end loop;
     perform postrider_identity.provision(null, array[own_id]);
     return true;
 end
 $$;
 $text$;
 
-execute $text$-- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded
--- or locked.
+execute $text$-- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded.
 create or replace function postrider.put_member(group_id text, account_id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -5449,19 +5454,16 @@ begin
     if pg_collation_for(group_id) <> '"default"' then
         return postrider.put_member(group_id collate "default", account_id);
     end if;
-    if not exists (select from postrider_identity.group_members m where m.group_id = joined and m.account_id = member) then
-        perform from postrider_identity.accounts a where a.id = member for no key update;
-        if not found then
-            raise exception 'postrider: there is no account %', put_member.account_id
-                using errcode = 'foreign_key_violation', hint = 'Call put_account first. If you did, it has just been removed.';
-        end if;
-        perform from postrider_identity.groups g where g.id = joined for key share;
-        if not found then
-            raise exception 'postrider: there is no group %', put_member.group_id
-                using errcode = 'foreign_key_violation', hint = 'Call put_group first. If you did, it has just been removed.';
-        end if;
+    perform from postrider_identity.accounts a where a.id = member for no key update;
+    if not found then
+        raise exception 'postrider: there is no account %', put_member.account_id
+            using errcode = 'foreign_key_violation', hint = 'Call put_account first.';
     end if;
-    -- For a member, this waits for a transaction that removes her, and locks nothing.
+    perform from postrider_identity.groups g where g.id = joined for key share;
+    if not found then
+        raise exception 'postrider: there is no group %', put_member.group_id
+            using errcode = 'foreign_key_violation', hint = 'Call put_group first.';
+    end if;
     insert into postrider_identity.group_members (group_id, account_id) values (joined, member) on conflict do nothing;
     if not found then
         return false;
@@ -5527,11 +5529,6 @@ begin
     if pg_collation_for(id) <> '"default"' then
         return postrider.remove_group(id collate "default");
     end if;
-    -- An account is locked before its groups, also if put_account has found it unchanged.
-    perform from postrider_identity.accounts a
-     where a.id = nullif(current_setting('postrider.unlocked_account', true), '')::uuid
-       and exists (select from postrider_identity.groups g where g.id = own_id)
-       for no key update;
     delete from postrider_identity.groups g where g.id = own_id;
     if not found then
         return false;
@@ -5554,11 +5551,6 @@ begin
     if pg_collation_for(group_id) <> '"default"' then
         return postrider.remove_member(group_id collate "default", account_id);
     end if;
-    -- An account is locked before its groups, also if put_account has found it unchanged.
-    perform from postrider_identity.accounts a
-     where a.id = member and member::text = current_setting('postrider.unlocked_account', true)
-       and exists (select from postrider_identity.group_members m where m.group_id = left_group and m.account_id = member)
-       for no key update;
     delete from postrider_identity.group_members m where m.group_id = left_group and m.account_id = member;
     if not found then
         return false;
@@ -5610,6 +5602,8 @@ begin
             'kind', 'notification', 'notification', postrider.new_id(), 'address', mailbox,
             'notice', notice || jsonb_build_object('content', send_email.template))),
         subject => coalesce(named, owner::text), traceparent => send_email.traceparent,
+        metadata => case when send_email.delay > interval '0' -- as in send_mail
+                         then jsonb_build_object('delay_seconds', date_part('epoch', send_email.delay)::bigint) end,
         delay => case when send_email.delay > interval '3599 days' then interval '3599 days' else send_email.delay end);
 end
 $$;
@@ -5794,7 +5788,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) n
           join (select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
@@ -5806,7 +5800,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) o on starts_with(n.signature, left(o.signature, -1) || ',')
           join pg_proc p on p.oid = o.oid
          where n.oid <> all (existing)
@@ -5924,7 +5918,7 @@ begin
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -5956,7 +5950,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own
