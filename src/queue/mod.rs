@@ -475,6 +475,10 @@ impl Queue for PgQueue {
             QueueError::TimedOut { deadline, .. } if self.pool.has_fresh_answer() => {
                 postrider_actors::internal::too_slow(*deadline)
             }
+            // A call that has waited for its turn ends before the connect can say so.
+            QueueError::TimedOut { .. } if self.pool.is_connecting() => {
+                DatabaseFault::unreachable("the server does not answer")
+            }
             _ => fault_of(error),
         }
     }

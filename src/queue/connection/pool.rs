@@ -216,6 +216,11 @@ impl Pool {
         lock(&self.answered_at).is_some_and(|at| at.elapsed() < self.deadline() / 2)
     }
 
+    /// Whether it waits for the server to accept its only connection.
+    pub(in crate::queue) fn is_connecting(&self) -> bool {
+        Arc::strong_count(&self.open) == 1 && Arc::strong_count(&self.opening) > 1
+    }
+
     /// The listener takes its connection from the opener.
     pub(in crate::queue) fn connections(&self) -> Connections {
         let open = self.opener.size() + (Arc::strong_count(&self.open) - 1) as u32;
