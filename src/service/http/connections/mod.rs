@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::phase::{InTime, Phase, Watched};
+use self::phase::{InTime, Phase, watched};
 use self::waiting::Waiting;
 
 /// How long to wait after the system refused to accept a connection, for example because it has no free file
@@ -91,7 +91,7 @@ impl Connection {
         let Self { router, limits, closing } = self;
         let (phase, mut phases) = watch::channel(Phase::Head(Instant::now() + limits.head));
         let phase = Arc::new(phase);
-        let stream = Watched::new(stream, Arc::clone(&phase), limits.head);
+        let stream = watched(stream, Arc::clone(&phase), limits.head);
         let service = service_fn(|request| answer(router.clone(), request, limits, Arc::clone(&phase)));
         let serving = http1::Builder::new().header_read_timeout(None).serve_connection(TokioIo::new(stream), service);
         let (mut serving, mut is_closing) = (pin!(serving), false);

@@ -1,6 +1,5 @@
 //! Tracks the phase of a connection, and limits the time that a client has for it.
 
-use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -8,10 +7,11 @@ use std::time::Duration;
 
 use axum::BoxError;
 use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
+use tokio_util::io::InspectReader;
 
 /// The phase of a connection, with the time at which it is closed.
 #[derive(Debug, Clone, Copy)]
@@ -24,60 +24,20 @@ pub(super) enum Phase {
 }
 
 /// A stream that notices the first byte of a request, and starts the time limit for its head.
-pub(super) struct Watched {
+pub(super) fn watched(
     stream: TcpStream,
     phase: Arc<watch::Sender<Phase>>,
     head: Duration,
-}
-
-impl Watched {
-    pub(super) const fn new(stream: TcpStream, phase: Arc<watch::Sender<Phase>>, head: Duration) -> Self {
-        Self { stream, phase, head }
-    }
-}
-
-impl AsyncRead for Watched {
-    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let this = self.get_mut();
-        let before = buffer.filled().len();
-        ready!(Pin::new(&mut this.stream).poll_read(context, buffer))?;
-        if buffer.filled().len() > before {
-            this.phase.send_if_modified(|phase| {
-                let is_first = matches!(phase, Phase::Idle(_));
-                if is_first {
-                    *phase = Phase::Head(Instant::now() + this.head);
-                }
-                is_first
-            });
-        }
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for Watched {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(context, bytes)
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffers: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write_vectored(context, buffers)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
+) -> impl AsyncRead + AsyncWrite {
+    InspectReader::new(stream, move |bytes: &[u8]| {
+        phase.send_if_modified(|phase| {
+            let is_first = !bytes.is_empty() && matches!(phase, Phase::Idle(_));
+            if is_first {
+                *phase = Phase::Head(Instant::now() + head);
+            }
+            is_first
+        });
+    })
 }
 
 /// A request's body. Reading it fails if it has not arrived in full within the time limit.
