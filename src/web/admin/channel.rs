@@ -73,7 +73,6 @@ async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
         "rows": latest,
         "all": query(&visit.query.only(&["owner", "addresses"]), &[("channel", name)]),
         "tests": tested(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" }),
-        "addresses": visit.shows_addresses(),
         "toggled": query(&visit.query.only(&["owner", "range"]), visit.toggled_addresses()),
         "done": visit.query.get("done").and_then(done),
     }))

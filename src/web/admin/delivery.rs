@@ -70,7 +70,6 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
         "sealed": about.withheld == Some(Withheld::Sealed),
         "held": receiver_is_held,
         "announcement": row.subject.as_deref().and_then(|id| Uuid::try_parse(id).ok()).filter(|_| is_announcement),
-        "addresses": visit.shows_addresses(),
         "done": visit.query.get("done").and_then(|word| done(word, held)),
     }))
 }

@@ -59,7 +59,6 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         "newest": query(&filters, addresses),
         "older": page.next.map(|next| query(&filters, &[&[("after", next.to_string().as_str())], addresses].concat())),
         "back_to": page.next.filter(|_| page.is_cut).map(|next| time(next.at, now)),
-        "addresses": visit.shows_addresses(),
         "toggled": query(&fields.only(&[&FILTERS[..], &["after"]].concat()), visit.toggled_addresses()),
     }))
 }

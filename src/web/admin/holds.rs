@@ -38,7 +38,6 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         "owners": owners.iter().map(|hold| shown(visit, hold, &names, now)).collect::<Value>(),
         "cut": owners.len() == SHOWN as usize,
         "channels": channels,
-        "addresses": visit.shows_addresses(),
         "done": visit.query.get("done").and_then(done),
     }))
 }

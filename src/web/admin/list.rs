@@ -134,7 +134,6 @@ async fn page(
         "narrow": !fields.of_filter().is_empty(),
         "rows": rows,
         "results": results,
-        "addresses": visit.shows_addresses(),
         "toggled": query(&fields.of_filter(), visit.toggled_addresses()),
     }))
 }

@@ -73,7 +73,6 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         "first": after.is_none(),
         "start": query(&fields, &[]),
         "next": next.map(|next| query(&fields, &[("after", &next)])),
-        "addresses": visit.shows_addresses(),
         "toggled": query(&visit.query.only(&["kind", "q", "after"]), visit.toggled_addresses()),
     }))
 }

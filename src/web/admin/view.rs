@@ -15,41 +15,49 @@ use crate::queue::inspect::messages::{ago, at};
 
 // A macro named `file` would replace the one that older releases of tracing call.
 macro_rules! admin_file {
-    ($name:literal) => {
+    ($name:expr) => {
         include_str!(concat!("../../../templates/admin/", $name))
     };
 }
 
-const TEMPLATES: [(&str, &str); 29] = [
-    ("frame", admin_file!("frame.html.hbs")),
-    ("time", admin_file!("time.html.hbs")),
-    ("token", admin_file!("token.html.hbs")),
-    ("tiles", admin_file!("tiles.html.hbs")),
-    ("rows", admin_file!("rows.html.hbs")),
-    ("facts", admin_file!("facts.html.hbs")),
-    ("receivers", admin_file!("receivers.html.hbs")),
-    ("overview", admin_file!("overview.html.hbs")),
-    ("wrong_now", admin_file!("wrong_now.html.hbs")),
-    ("ordinary", admin_file!("ordinary.html.hbs")),
-    ("wrong_rows", admin_file!("wrong_rows.html.hbs")),
-    ("replicas", admin_file!("replicas.html.hbs")),
-    ("actor", admin_file!("actor.html.hbs")),
-    ("edit", admin_file!("edit.html.hbs")),
-    ("input", admin_file!("input.html.hbs")),
-    ("secret", admin_file!("secret.html.hbs")),
-    ("chart", admin_file!("chart.html.hbs")),
-    ("channel", admin_file!("channel.html.hbs")),
-    ("history", admin_file!("history.html.hbs")),
-    ("list", admin_file!("list.html.hbs")),
-    ("delivery", admin_file!("delivery.html.hbs")),
-    ("confirm", admin_file!("confirm.html.hbs")),
-    ("operation", admin_file!("operation.html.hbs")),
-    ("holds", admin_file!("holds.html.hbs")),
-    ("stop_mail", admin_file!("stop_mail.html.hbs")),
-    ("announcements", admin_file!("announcements.html.hbs")),
-    ("announcement", admin_file!("announcement.html.hbs")),
-    ("problem", admin_file!("problem.html.hbs")),
-    ("log_in", admin_file!("log_in.html.hbs")),
+/// Pairs each name with the text of its file.
+macro_rules! named_templates {
+    ($($name:literal,)+) => {
+        &[$(($name, admin_file!(concat!($name, ".html.hbs")))),+]
+    };
+}
+
+const TEMPLATES: &[(&str, &str)] = named_templates![
+    "frame",
+    "time",
+    "token",
+    "owner",
+    "tiles",
+    "rows",
+    "facts",
+    "receivers",
+    "overview",
+    "wrong_now",
+    "ordinary",
+    "wrong_rows",
+    "replicas",
+    "actor",
+    "edit",
+    "input",
+    "secret",
+    "chart",
+    "channel",
+    "history",
+    "list",
+    "delivery",
+    "confirm",
+    "operation",
+    "holds",
+    "stop_mail",
+    "announcements",
+    "announcement",
+    "problem",
+    "log_in",
 ];
 
 pub(super) fn templates() -> Result<Handlebars<'static>, TemplateError> {
@@ -77,32 +85,17 @@ fn prose(
     Ok(())
 }
 
-/// The values for the frame around every page.
-#[derive(Serialize)]
-struct Frame<'a, T> {
-    base: &'a str,
-    title: &'a str,
-    /// The entry of the navigation that the page belongs to.
-    section: &'a str,
-    version: &'static str,
-    visitor: Value,
-    token: &'a str,
-    remark: Option<&'a str>,
-    log_out: bool,
-    held: Vec<Value>,
-    page: &'a T,
-}
-
-pub(super) fn render<T: Serialize>(
+pub(super) fn render(
     admin: &Admin,
     (base, visit): (&str, Option<&Visit>),
     status: StatusCode,
     template: &str,
     title: &str,
-    page: &T,
+    page: &Value,
 ) -> Response {
     let visitor =
         visit.map_or(Value::Null, |visit| json!({ "name": visit.visitor.operator.name(), "acts": visit.acts() }));
+    // The entry of the navigation that the page belongs to.
     let section = match template {
         "list" | "delivery" | "confirm" | "operation" => "deliveries",
         "channel" if visit.is_some_and(|visit| visit.query.get("owner").is_some()) => "receivers",
@@ -110,23 +103,20 @@ pub(super) fn render<T: Serialize>(
         "channel" | "announcement" => "overview",
         other => other,
     };
-    let frame = Frame {
-        base,
-        title,
-        section,
-        version: env!("CARGO_PKG_VERSION"),
-        visitor,
-        token: visit.map_or("", |visit| &visit.token),
-        remark: admin.0.remark.as_deref(),
-        log_out: admin.0.log_out && visit.is_some(),
-        held: visit.map(super::holds::notices).unwrap_or_default(),
-        page,
-    };
-    html(&admin.0.templates, status, template, &frame)
-}
-
-fn html(templates: &Handlebars<'_>, status: StatusCode, template: &str, page: &impl Serialize) -> Response {
-    match templates.render(template, page) {
+    let frame = json!({
+        "base": base,
+        "title": title,
+        "section": section,
+        "version": env!("CARGO_PKG_VERSION"),
+        "visitor": visitor,
+        "token": visit.map_or("", |visit| &visit.token),
+        "remark": admin.0.remark,
+        "log_out": admin.0.log_out && visit.is_some(),
+        "addresses": visit.is_some_and(Visit::shows_addresses),
+        "held": visit.map(super::holds::notices).unwrap_or_default(),
+        "page": page,
+    });
+    match admin.0.templates.render(template, &frame) {
         Ok(page) => (status, Html(page)).into_response(),
         Err(error) => {
             tracing::error!(%error, template, "cannot render a page of the admin page");
@@ -140,7 +130,7 @@ fn html(templates: &Handlebars<'_>, status: StatusCode, template: &str, page: &i
 }
 
 impl Visit {
-    pub(super) fn render<T: Serialize>(&self, status: StatusCode, template: &str, title: &str, page: &T) -> Response {
+    pub(super) fn render(&self, status: StatusCode, template: &str, title: &str, page: &Value) -> Response {
         render(&self.admin, (&self.base, Some(self)), status, template, title, page)
     }
 }

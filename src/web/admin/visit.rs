@@ -8,7 +8,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response};
 use postrider_actors::ChannelName;
-use serde::Serialize;
+use serde_json::Value;
 use sqlx::Postgres;
 use sqlx::pool::PoolConnection;
 use uuid::Uuid;
@@ -158,7 +158,7 @@ impl Visit {
     }
 
     /// Returns the rendered page, or the page of the problem that prevented it.
-    pub(super) fn answer<T: Serialize>(&self, template: &str, title: &str, page: Result<T, Problem>) -> Response {
+    pub(super) fn answer(&self, template: &str, title: &str, page: Result<Value, Problem>) -> Response {
         match page {
             Ok(page) => self.with_token(self.render(StatusCode::OK, template, title, &page)),
             Err(problem) => self.problem(&problem),

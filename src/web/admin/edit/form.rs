@@ -6,6 +6,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::model::diagnosis::sentence;
@@ -14,14 +15,15 @@ use crate::web::admin::fields::Fields;
 /// The value of a checked box.
 const CHECKED: &str = "yes";
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "snake_case")]
 enum Control {
     Line,
     Lines,
     Check,
-    OneOf(Vec<String>),
+    OneOf,
     /// The field's value is the chosen words in their order, with spaces between them.
-    AnyOf(Vec<String>),
+    AnyOf,
 }
 
 #[derive(Debug, Clone)]
@@ -31,6 +33,8 @@ pub(super) struct Input {
     label: &'static str,
     hint: &'static str,
     control: Control,
+    /// The words to choose from.
+    options: Vec<String>,
     /// The stored value, or the default for a new receiver.
     value: String,
     is_required: bool,
@@ -41,7 +45,7 @@ impl Input {
     fn new(name: &'static str, label: &'static str, control: Control, value: &str) -> Self {
         // A browser drops line ends from an input, which would look like a change.
         let value = value.replace(char::is_control, " ");
-        Self { name, label, hint: "", control, value, is_required: false, is_folded: false }
+        Self { name, label, hint: "", control, options: Vec::new(), value, is_required: false, is_folded: false }
     }
 
     pub(super) fn line(name: &'static str, label: &'static str, value: Option<&str>) -> Self {
@@ -57,12 +61,12 @@ impl Input {
     }
 
     pub(super) fn one_of(name: &'static str, label: &'static str, all: &[impl ToString], value: &str) -> Self {
-        Self::new(name, label, Control::OneOf(all.iter().map(ToString::to_string).collect()), value)
+        Self { options: all.iter().map(ToString::to_string).collect(), ..Self::new(name, label, Control::OneOf, value) }
     }
 
     pub(super) fn any_of(name: &'static str, label: &'static str, all: &[String], chosen: &[String]) -> Self {
         let chosen: Vec<&str> = all.iter().filter(|word| chosen.contains(word)).map(String::as_str).collect();
-        Self::new(name, label, Control::AnyOf(all.to_vec()), &chosen.join(" "))
+        Self { options: all.to_vec(), ..Self::new(name, label, Control::AnyOf, &chosen.join(" ")) }
     }
 
     pub(super) fn hint(self, hint: &'static str) -> Self {
@@ -87,20 +91,13 @@ impl Input {
             Some(typed) => (typed.value(self.name), typed.stored(self.name)),
             None => (self.value.clone(), self.value.as_str()),
         };
-        let (control, words) = match &self.control {
-            Control::Line => ("line", &[][..]),
-            Control::Lines => ("lines", &[][..]),
-            Control::Check => ("check", &[][..]),
-            Control::OneOf(words) => ("one_of", &words[..]),
-            Control::AnyOf(words) => ("any_of", &words[..]),
-        };
         let option = |word: &String| json!({ "word": word, "chosen": value.split(' ').any(|chosen| chosen == word) });
         json!({
             "name": self.name,
             "label": self.label,
             "hint": self.hint,
-            "control": control,
-            "options": words.iter().map(option).collect::<Value>(),
+            "control": self.control,
+            "options": self.options.iter().map(option).collect::<Value>(),
             "value": value,
             "stored": stored,
             "required": self.is_required,
