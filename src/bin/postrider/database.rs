@@ -35,7 +35,7 @@ impl Database {
             return Self::at(url, global).await;
         }
         let data = data_folder(global)?;
-        match postgres::look(&data).map_err(|error| failure(&error))? {
+        match postgres::look(&data).map_err(failure)? {
             Found::Running(attached) => Ok(Self::private(global, attached.connect_options(PRIVATE_DATABASE), None)),
             Found::Stopped => Self::start(global, data).await,
             Found::Nothing => Err(Failure::new(
@@ -71,9 +71,9 @@ impl Database {
     }
 
     async fn start(global: &Global, data: PathBuf) -> Result<Self, Failure> {
-        let binaries = Binaries::find(global.pg_bin.as_deref()).map_err(|error| failure(&error))?;
-        let server = PrivatePostgres::start(Options::new(binaries, data)).await.map_err(|error| failure(&error))?;
-        server.ensure_database(PRIVATE_DATABASE).await.map_err(|error| failure(&error))?;
+        let binaries = Binaries::find(global.pg_bin.as_deref()).map_err(failure)?;
+        let server = PrivatePostgres::start(Options::new(binaries, data)).await.map_err(failure)?;
+        server.ensure_database(PRIVATE_DATABASE).await.map_err(failure)?;
         Ok(Self::private(global, server.connect_options(PRIVATE_DATABASE), Some(server)))
     }
 
@@ -90,7 +90,7 @@ impl Database {
     /// Stops the server, if this process runs it.
     pub(super) async fn close(self) -> Result<(), Failure> {
         match &self.server {
-            Some(server) => server.stop().await.map_err(|error| failure(&error)),
+            Some(server) => server.stop().await.map_err(failure),
             None => Ok(()),
         }
     }
@@ -103,13 +103,13 @@ fn named(global: &Global) -> Option<&str> {
 fn data_folder(global: &Global) -> Result<PathBuf, Failure> {
     match &global.data {
         Some(data) => Ok(data.clone()),
-        None => default_data_folder().map_err(|error| failure(&error)),
+        None => default_data_folder().map_err(failure),
     }
 }
 
 /// The failure for an error of the private PostgreSQL, with an exit code that tells a wrong setting from an unreachable
 /// server.
-pub(super) fn failure(error: &Error) -> Failure {
+fn failure(error: Error) -> Failure {
     let exit = match error {
         Error::BinariesMissing { .. }
         | Error::BinariesTooOld { .. }
@@ -122,7 +122,7 @@ pub(super) fn failure(error: &Error) -> Failure {
         Error::InitFailed { .. } | Error::StartFailed { .. } | Error::Database { .. } => Exit::Unreachable,
         _ => Exit::Failed,
     };
-    let failure = Failure::new(exit, "cannot use the private PostgreSQL").because(error);
+    let failure = Failure::new(exit, "cannot use the private PostgreSQL").because(&error);
     match error {
         Error::InUse { .. } => {
             failure.advise("stop that process, choose another folder with --data, or set DATABASE_URL")

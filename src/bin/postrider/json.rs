@@ -2,10 +2,11 @@
 
 use serde::Serialize;
 
-use super::failure::{Exit, Failure};
+use super::failure::Failure;
+use super::or_fail::OrFail;
 
 /// Formats a value as indented JSON. docs/cli.md documents the fields of every command, so none may be removed.
 pub(super) fn to_json(told: &impl Serialize) -> Result<String, Failure> {
     let json = serde_json::to_string_pretty(told);
-    json.map(|json| json + "\n").map_err(|error| Failure::new(Exit::Failed, "cannot write JSON").because(&error))
+    json.map(|json| json + "\n").or_fail("cannot write JSON")
 }

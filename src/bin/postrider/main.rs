@@ -16,6 +16,7 @@ mod logging;
 mod login;
 mod memory;
 mod operator;
+mod or_fail;
 mod progress;
 mod serve;
 mod served;
@@ -42,6 +43,7 @@ use self::commands::{
     announce, audit, deliveries, health, keys, mail, manuals, migrate, receivers, scim, streams, test, webhooks,
 };
 use self::failure::{Exit, Failure};
+use self::or_fail::OrFail;
 use self::signals::Signals;
 
 /// How long tasks that still run may take to end after a command.
@@ -101,40 +103,38 @@ fn perform(arguments: &Arguments, warnings: &[String]) -> Result<Output, Failure
         return keys::run(command).map(Output::from);
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, "cannot start").because(&error))?;
+    let runtime = runtime.or_fail("cannot start")?;
     let done = runtime.block_on(perform_on_runtime(&arguments.global, &arguments.command));
     runtime.shutdown_timeout(LEFTOVERS);
     done
 }
 
 async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output, Failure> {
-    let mut signals = Signals::install()?;
+    let signals = &mut Signals::install()?;
     let text = match command {
-        Command::Audit(arguments) => return unless_interrupted(&mut signals, audit::run(global, arguments)).await,
-        Command::Doctor(arguments) => return unless_interrupted(&mut signals, doctor::run(global, arguments)).await,
-        Command::Health(arguments) => return unless_interrupted(&mut signals, health::run(arguments)).await,
-        Command::Scim(command) => return unless_interrupted(&mut signals, scim::run(global, command)).await,
-        Command::Top(arguments) => top::run(arguments, &mut signals).await,
-        Command::Announce(arguments) => unless_interrupted(&mut signals, announce::run(global, arguments)).await,
+        Command::Audit(arguments) => return unless_interrupted(signals, audit::run(global, arguments)).await,
+        Command::Doctor(arguments) => return unless_interrupted(signals, doctor::run(global, arguments)).await,
+        Command::Health(arguments) => return unless_interrupted(signals, health::run(arguments)).await,
+        Command::Scim(command) => return unless_interrupted(signals, scim::run(global, command)).await,
+        Command::Top(arguments) => top::run(arguments, signals).await,
+        Command::Announce(arguments) => unless_interrupted(signals, announce::run(global, arguments)).await,
         Command::Keys(command) => keys::run(command),
         Command::Completions(arguments) => manuals::completions(arguments),
         Command::Man(arguments) => manuals::man(arguments),
-        Command::Mail(command) => mail::run(command, &mut signals).await,
+        Command::Mail(command) => mail::run(command, signals).await,
         // `serve` handles signals itself: the first one starts an orderly shutdown.
-        Command::Serve(arguments) => serve::run(global, arguments, &mut signals).await.map(|()| String::new()),
-        Command::Dev(arguments) => serve::dev(global, arguments, &mut signals).await.map(|()| String::new()),
-        Command::Demo => unless_interrupted(&mut signals, commands::demo::run(global)).await,
-        Command::Migrate(arguments) => unless_interrupted(&mut signals, migrate::run(global, arguments)).await,
-        Command::Deliveries(command) => deliveries::run(global, command, &mut signals).await,
-        Command::Clients(command) => unless_interrupted(&mut signals, receivers::run(global, command)).await,
-        Command::Streams(command) => unless_interrupted(&mut signals, streams::run(global, command)).await,
-        Command::Test(command) => unless_interrupted(&mut signals, test::run(global, command)).await,
-        Command::History(arguments) => {
-            unless_interrupted(&mut signals, commands::history::run(global, arguments)).await
-        }
-        Command::Erase(arguments) => unless_interrupted(&mut signals, commands::erase::run(global, arguments)).await,
-        Command::Tokens(command) => unless_interrupted(&mut signals, commands::tokens::run(global, command)).await,
-        Command::Webhooks(command) => unless_interrupted(&mut signals, webhooks::run(global, command)).await,
+        Command::Serve(arguments) => serve::run(global, arguments, signals).await.map(|()| String::new()),
+        Command::Dev(arguments) => serve::dev(global, arguments, signals).await.map(|()| String::new()),
+        Command::Demo => unless_interrupted(signals, commands::demo::run(global)).await,
+        Command::Migrate(arguments) => unless_interrupted(signals, migrate::run(global, arguments)).await,
+        Command::Deliveries(command) => deliveries::run(global, command, signals).await,
+        Command::Clients(command) => unless_interrupted(signals, receivers::run(global, command)).await,
+        Command::Streams(command) => unless_interrupted(signals, streams::run(global, command)).await,
+        Command::Test(command) => unless_interrupted(signals, test::run(global, command)).await,
+        Command::History(arguments) => unless_interrupted(signals, commands::history::run(global, arguments)).await,
+        Command::Erase(arguments) => unless_interrupted(signals, commands::erase::run(global, arguments)).await,
+        Command::Tokens(command) => unless_interrupted(signals, commands::tokens::run(global, command)).await,
+        Command::Webhooks(command) => unless_interrupted(signals, webhooks::run(global, command)).await,
     };
     text.map(Output::from)
 }

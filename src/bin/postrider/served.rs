@@ -33,12 +33,7 @@ pub(super) struct Served {
 impl Served {
     /// The address to connect to: loopback if `serve` listens on all addresses.
     pub(super) fn address(&self) -> SocketAddr {
-        let ip = match self.listen.ip() {
-            IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
-            IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
-            ip => ip,
-        };
-        SocketAddr::new(ip, self.listen.port())
+        for_urls(self.listen)
     }
 
     /// Sends a GET request, and returns the status and the body.
@@ -69,4 +64,14 @@ async fn exchange(address: SocketAddr, path: &str) -> Result<(u16, String), Box<
     // `connection` does the I/O for `asking`, and ends when `asking` drops its sender.
     let (answer, _) = tokio::join!(asking, connection);
     answer
+}
+
+/// The address for URLs: that of loopback, if `listen` stands for all.
+pub(super) fn for_urls(listen: SocketAddr) -> SocketAddr {
+    let ip = match listen.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        ip => ip,
+    };
+    SocketAddr::new(ip, listen.port())
 }

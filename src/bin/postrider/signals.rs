@@ -2,7 +2,8 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::failure::{Exit, Failure};
+use super::failure::Failure;
+use super::or_fail::OrFail;
 
 /// Listeners for both signals. From `install` on, the signals no longer end the process by themselves.
 pub(super) struct Signals {
@@ -12,9 +13,6 @@ pub(super) struct Signals {
 
 impl Signals {
     pub(super) fn install() -> Result<Self, Failure> {
-        let listen = |kind| {
-            signal(kind).map_err(|error| Failure::new(Exit::Failed, "cannot listen for signals").because(&error))
-        };
         Ok(Self { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())? })
     }
 
@@ -25,4 +23,8 @@ impl Signals {
             _ = self.interrupt.recv() => {}
         }
     }
+}
+
+pub(super) fn listen(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind).or_fail("cannot listen for signals")
 }

@@ -10,6 +10,7 @@ use crate::connection::{Patience, connect};
 use crate::database::Database;
 use crate::demo;
 use crate::failure::{Exit, Failure};
+use crate::or_fail::OrFail;
 use crate::shell::quoted;
 
 pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
@@ -19,7 +20,7 @@ pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
     }
     let database = Database::existing_or_new(&global).await?;
     let migrated = postrider::migrate(&mut connect(&database, Patience::Once).await?).await;
-    migrated.map_err(|error| Failure::of(Exit::Failed, &error))?;
+    migrated.or_exit(Exit::Failed)?;
     let connection = connect(&database, Patience::Once).await?;
     let as_expected =
         demo::run(&database.primary, connection).await.map_err(|error| Failure::of(Exit::Failed, &*error))?;
@@ -40,7 +41,7 @@ pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
 
 /// A folder beside that of `serve`, so that neither sees the other's deliveries.
 fn folder_of_its_own() -> Result<PathBuf, Failure> {
-    let mut folder = default_data_folder().map_err(|error| Failure::of(Exit::Failed, &error))?;
+    let mut folder = default_data_folder().or_exit(Exit::Failed)?;
     folder.as_mut_os_string().push("-demo");
     Ok(folder)
 }

@@ -12,6 +12,7 @@ use postrider::keys::signing::{KeyFile, KeyProblem, SigningAlgorithm, SigningKey
 use crate::credentials;
 use crate::credentials::CredentialRole;
 use crate::failure::{Exit, Failure};
+use crate::or_fail::OrFail;
 use crate::tell::tell;
 
 #[derive(Debug, Subcommand)]
@@ -61,7 +62,7 @@ pub(crate) enum KeysCommand {
 pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
     match command {
         KeysCommand::Generate { algorithm, file } => {
-            let key = SigningKey::generate(*algorithm).map_err(|error| Failure::of(Exit::Failed, &error))?;
+            let key = SigningKey::generate(*algorithm).or_exit(Exit::Failed)?;
             key.write_pem_file(file).map_err(|error| match error.problem {
                 KeyProblem::Unwritable(ErrorKind::AlreadyExists) => exists(file),
                 _ => Failure::of(Exit::Failed, &error),
@@ -74,7 +75,7 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
             Ok(format!("{}\n", key.kid()))
         }
         KeysCommand::GenerateSecret { file } => {
-            let key = LinkKey::generate().map_err(|error| Failure::of(Exit::Failed, &error))?;
+            let key = LinkKey::generate().or_exit(Exit::Failed)?;
             key.write_file(file).map_err(|error| match error.problem {
                 LinkKeyProblem::Unwritable(ErrorKind::AlreadyExists) => exists(file),
                 _ => Failure::of(Exit::Failed, &error),
@@ -84,13 +85,13 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
         }
         KeysCommand::HashPassword { name, role } => credentials::hash(name, *role),
         KeysCommand::DkimRecord { domain, selector, file } => {
-            let key = SigningKey::from_pem_file(file).map_err(|error| Failure::of(Exit::Usage, &error))?;
-            let signer = DkimSigner::new(domain, selector, key).map_err(|error| Failure::of(Exit::Usage, &error))?;
-            let record = signer.record().map_err(|error| Failure::of(Exit::Failed, &error))?;
+            let key = SigningKey::from_pem_file(file).or_exit(Exit::Usage)?;
+            let signer = DkimSigner::new(domain, selector, key).or_exit(Exit::Usage)?;
+            let record = signer.record().or_exit(Exit::Failed)?;
             Ok(format!("{}. TXT {}\n", signer.record_name(), quoted_strings(&record)))
         }
         KeysCommand::Jwks { files } => {
-            let keys = SigningKeys::from_key_files(files).map_err(|error| Failure::of(Exit::Usage, &error))?;
+            let keys = SigningKeys::from_key_files(files).or_exit(Exit::Usage)?;
             Ok(format!("{:#}\n", keys.jwks()))
         }
     }

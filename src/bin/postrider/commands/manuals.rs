@@ -6,7 +6,8 @@ use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 
 use crate::arguments::Arguments;
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
+use crate::or_fail::OrFail;
 
 #[derive(Debug, Args)]
 pub(crate) struct CompletionsArguments {
@@ -24,14 +25,14 @@ pub(crate) struct ManArguments {
 pub(crate) fn completions(arguments: &CompletionsArguments) -> Result<String, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut Arguments::command(), "postrider", &mut script);
-    String::from_utf8(script).map_err(|error| Failure::new(Exit::Failed, "cannot write the script").because(&error))
+    String::from_utf8(script).or_fail("cannot write the script")
 }
 
 /// Writes a page for the program and one for each command.
 pub(crate) fn man(arguments: &ManArguments) -> Result<String, Failure> {
     let folder = std::fs::create_dir_all(&arguments.out);
-    folder.and_then(|()| clap_mangen::generate_to(Arguments::command(), &arguments.out)).map_err(|error| {
-        Failure::new(Exit::Failed, format!("cannot write to {}", arguments.out.display())).because(&error)
-    })?;
+    folder
+        .and_then(|()| clap_mangen::generate_to(Arguments::command(), &arguments.out))
+        .or_fail(format!("cannot write to {}", arguments.out.display()))?;
     Ok(format!("{}\n", arguments.out.join("postrider.1").display()))
 }

@@ -26,6 +26,7 @@ use postrider::keys::text_file::{self, TextProblem};
 use postrider::{Channel, Channels, Recorder};
 
 use crate::failure::{Exit, Failure};
+use crate::or_fail::OrFail;
 
 /// The name of a file that stands for standard input.
 const STANDARD_INPUT: &str = "-";
@@ -39,5 +40,5 @@ fn read_text(file: &Path, most: u64) -> Result<String, TextProblem> {
 }
 
 fn recorder_of(channel: impl Channel) -> Result<Recorder, Failure> {
-    Channels::new(vec![Arc::new(channel)]).map(Recorder::new).map_err(|error| Failure::of(Exit::Failed, &error))
+    Channels::new(vec![Arc::new(channel)]).map(Recorder::new).or_exit(Exit::Failed)
 }

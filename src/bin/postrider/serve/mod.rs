@@ -11,15 +11,16 @@ use postrider::queue::Operator;
 use postrider::service::Builder;
 use postrider::{Postrider, Settings};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::signal::unix::SignalKind;
 
 pub(super) use self::dev::{DevArguments, run as dev};
-use self::reload::{Hangups, reload};
+use self::reload::reload;
 use self::start::{Start, unless_stopped};
 use crate::arguments::Global;
 use crate::database::Database;
 use crate::failure::{Exit, Failure};
 use crate::login::login_name;
-use crate::signals::Signals;
+use crate::signals::{Signals, listen};
 use crate::tell::tell;
 
 struct Running {
@@ -29,7 +30,8 @@ struct Running {
 
 /// Serves until a signal comes, and then shuts down in order.
 pub(super) async fn run(global: &Global, settings: &Settings, signals: &mut Signals) -> Result<(), Failure> {
-    let mut hangups = Hangups::install()?;
+    // From here on, SIGHUP no longer ends the process.
+    let mut hangups = listen(SignalKind::hangup())?;
     let is_joining = Cell::new(false);
     let start = async {
         let prepared = builder(settings.clone()).prepare().await?;
@@ -44,7 +46,7 @@ pub(super) async fn run(global: &Global, settings: &Settings, signals: &mut Sign
     running.announce(settings);
     let reloading = async {
         loop {
-            hangups.next().await;
+            hangups.recv().await;
             reload(&running.post, global).await;
         }
     };

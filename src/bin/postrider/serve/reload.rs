@@ -2,25 +2,11 @@
 
 use clap::{CommandFactory, FromArgMatches};
 use postrider::{Postrider, Settings};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::arguments::{Arguments, Command, Global};
 use crate::failure::{Exit, Failure};
+use crate::or_fail::OrFail;
 use crate::settings;
-
-/// From `install` on, SIGHUP no longer ends the process.
-pub(super) struct Hangups(Signal);
-
-impl Hangups {
-    pub(super) fn install() -> Result<Self, Failure> {
-        let hangup = signal(SignalKind::hangup());
-        Ok(Self(hangup.map_err(|error| Failure::new(Exit::Failed, "cannot listen for signals").because(&error))?))
-    }
-
-    pub(super) async fn next(&mut self) {
-        self.0.recv().await;
-    }
-}
 
 /// `global` is that of the start.
 pub(super) async fn reload(post: &Postrider, global: &Global) {
@@ -34,7 +20,7 @@ fn read_again(global: &Global) -> Result<Settings, Failure> {
     let settings::Read { matches, warnings } =
         settings::read_again(Arguments::command(), std::env::args_os().collect())?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let arguments = Arguments::from_arg_matches(&matches).map_err(|error| Failure::of(Exit::Usage, &error))?;
+    let arguments = Arguments::from_arg_matches(&matches).or_exit(Exit::Usage)?;
     let Arguments { global: now, command: Command::Serve(mut settings) } = arguments else {
         return Err(Failure::new(Exit::Failed, "the command line has changed"));
     };

@@ -14,6 +14,7 @@ use postrider::internal::settings::{clean, doubts, guarded, key_variables, refus
 use self::clean::{arguments, with_clean_variables};
 use self::file::Secrets;
 use super::failure::{Exit, Failure};
+use super::or_fail::OrFail;
 use super::systemd;
 
 /// The flag and the variable that name the settings file. They are read before all others.
@@ -39,7 +40,7 @@ pub(crate) fn read_again(command: Command, given: Vec<OsString>) -> Result<Read,
     if let Some(file) = unread_file() {
         tracing::warn!(file, "this process may not read the settings file, so changes to it need a restart");
     }
-    parse(command, given)?.map_err(|error| Failure::of(Exit::Usage, &error))
+    parse(command, given)?.or_exit(Exit::Usage)
 }
 
 /// The settings file of the installed service, if this process would use it but may not read it.

@@ -15,9 +15,11 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 use self::frame::{Line, Size, draw};
 use self::seen::Look;
 use self::terminal::{Terminal, size};
-use super::failure::{Exit, Failure};
+use super::failure::Failure;
+use super::or_fail::OrFail;
 use super::served::Served;
 use super::signals::Signals;
+use crate::unless_interrupted;
 
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
@@ -34,10 +36,7 @@ pub(super) async fn run(arguments: &TopArguments, signals: &mut Signals) -> Resu
     let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
     let dumb = env::var_os("TERM").is_none_or(|term| term == "dumb" || term.is_empty());
     if arguments.once || dumb || !io::stdin().is_terminal() || !io::stdout().is_terminal() {
-        return tokio::select! {
-            text = once(&arguments.served) => text,
-            () = signals.next() => Err(Failure::interrupted()),
-        };
+        return unless_interrupted(signals, once(&arguments.served)).await;
     }
     // Ask `serve` before taking over the screen, so that an error appears on the normal one.
     let first = Look::take(&arguments.served).await?;
@@ -56,8 +55,7 @@ async fn once(served: &Served) -> Result<String, Failure> {
 }
 
 async fn live(served: &Served, first: Look, terminal: &mut Terminal, signals: &mut Signals) -> Result<(), Failure> {
-    let failed = |error: io::Error| Failure::new(Exit::Failed, "cannot read from this terminal").because(&error);
-    let mut resized = signal(SignalKind::window_change()).map_err(failed)?;
+    let mut resized = signal(SignalKind::window_change()).or_fail("cannot read from this terminal")?;
     let mut pace = interval(BETWEEN_LOOKS);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     pace.reset();

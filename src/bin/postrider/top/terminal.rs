@@ -7,7 +7,8 @@ use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tc
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::frame::{Line, Size};
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
+use crate::or_fail::OrFail;
 
 /// Switch to the alternate screen and hide the cursor; undo both.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l";
@@ -23,8 +24,8 @@ pub(super) struct Terminal {
 impl Terminal {
     /// Takes over stdin and stdout, which must be a terminal.
     pub(super) fn take(colour: bool) -> Result<Self, Failure> {
-        let refused = |error: io::Error| Failure::new(Exit::Failed, "cannot draw on this terminal").because(&error);
-        let before = tcgetattr(io::stdin()).map_err(|error| refused(error.into()))?;
+        const REFUSED: &str = "cannot draw on this terminal";
+        let before = tcgetattr(io::stdin()).or_fail(REFUSED)?;
         let mut modes = before.clone();
         // Keys arrive one by one and are not shown. A read waits for a tenth of a second at most. Ctrl-C still sends a
         // signal. Ctrl-Z does not, because it would leave the terminal with these settings.
@@ -32,10 +33,10 @@ impl Terminal {
         for (code, value) in [(SpecialCodeIndex::VMIN, 0), (SpecialCodeIndex::VTIME, 1), (SpecialCodeIndex::VSUSP, 0)] {
             modes.special_codes[code] = value;
         }
-        tcsetattr(io::stdin(), OptionalActions::Now, &modes).map_err(|error| refused(error.into()))?;
+        tcsetattr(io::stdin(), OptionalActions::Now, &modes).or_fail(REFUSED)?;
         let (pressed, keys) = channel(16);
         let terminal = Self { keys, reader: Some(thread::spawn(move || read(&pressed))), before, colour };
-        write(ENTER).map_err(refused)?;
+        write(ENTER).or_fail(REFUSED)?;
         Ok(terminal)
     }
 
@@ -57,7 +58,7 @@ impl Terminal {
             text.push_str("\x1b[K");
         }
         text.push_str("\x1b[J");
-        write(&text).map_err(|error| Failure::new(Exit::Failed, "cannot write to stdout").because(&error))
+        write(&text).or_fail("cannot write to stdout")
     }
 }
 

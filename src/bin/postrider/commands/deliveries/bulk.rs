@@ -14,6 +14,7 @@ use crate::arguments::Global;
 use crate::connection::{BULK_TIMEOUT, Session, change_for};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
+use crate::or_fail::OrFail;
 use crate::progress::Progress;
 use crate::signals::Signals;
 use crate::tell::tell;
@@ -184,7 +185,7 @@ async fn check_ids(connection: &mut PgConnection, act: BulkAction, ids: &[Delive
     for id in ids.iter().copied() {
         let row = queue::get(connection, id).await.map_err(failed("reading a delivery"))?;
         let row = row.ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
-        let status: Status = row.status.parse().map_err(|error| Failure::of(Exit::Failed, &error))?;
+        let status: Status = row.status.parse().or_exit(Exit::Failed)?;
         let ordered = row.ordering_key.is_some();
         if !act.allows(status, ordered) {
             return Err(operate::failure(&OperateError::NotAllowed { id, status, ordered, wish: act.done() }));

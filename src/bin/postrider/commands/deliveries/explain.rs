@@ -10,6 +10,7 @@ use super::names::called;
 use super::remedy::command;
 use super::{failed, hold, operate};
 use crate::failure::{Exit, Failure};
+use crate::or_fail::OrFail;
 use crate::shell::visible;
 use crate::suggestions::database_flags;
 
@@ -46,7 +47,7 @@ async fn remedy(
         return Ok(Some(format!("postrider deliveries retry {id}")));
     }
     let Some(row) = queue::get(connection, id).await.map_err(failed("reading the delivery"))? else { return Ok(None) };
-    let channel: ChannelName = row.channel.parse().map_err(|error| Failure::of(Exit::Failed, &error))?;
+    let channel: ChannelName = row.channel.parse().or_exit(Exit::Failed)?;
     let of_owner = remedy != Remedy::Release
         || queue::is_held(connection, &channel, Some(&row.owner)).await.map_err(failed("reading the hold"))?;
     // A release of the owner would not be enough.

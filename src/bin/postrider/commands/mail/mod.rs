@@ -12,6 +12,7 @@ use postrider::channels::mail::content::{Content, Letterhead, Rendered};
 use postrider::internal::renderer;
 
 use crate::failure::{Exit, Failure};
+use crate::or_fail::OrFail;
 use crate::signals::Signals;
 
 #[derive(Debug, Subcommand)]
@@ -97,7 +98,7 @@ fn previews(arguments: &PreviewArguments) -> Result<Vec<Preview>, Failure> {
     let renderer = renderer(&letterhead, arguments.mail_templates.as_deref())?;
     let all = renderer.previews(arguments.language.as_deref().unwrap_or_default());
     let mut previews: Vec<Preview> = Vec::new();
-    for (content, rendered) in all.map_err(|error| Failure::of(Exit::Failed, &error))? {
+    for (content, rendered) in all.or_exit(Exit::Failed)? {
         let name = match previews.iter().filter(|preview| preview.content == content).count() {
             0 => content.clone(),
             earlier => format!("{content}-{}", earlier + 1),

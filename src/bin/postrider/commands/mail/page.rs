@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::Preview;
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
+use crate::or_fail::OrFail;
 use crate::signals::Signals;
 use crate::tell::tell;
 
@@ -27,19 +28,17 @@ type Pages = Arc<HashMap<String, String>>;
 
 /// Serves the previews on a port that the system chooses, until a signal comes.
 pub(super) async fn serve(previews: Vec<Preview>, signals: &mut Signals) -> Result<(), Failure> {
-    let failed = |what: &'static str| move |error: std::io::Error| Failure::new(Exit::Failed, what).because(&error);
     let router = Router::new().route("/", get(index)).route("/{page}", get(page)).with_state(pages(previews)?);
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed("cannot listen"))?;
-    let address = listener.local_addr().map_err(failed("cannot listen"))?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.or_fail("cannot listen")?;
+    let address = listener.local_addr().or_fail("cannot listen")?;
     tell(format!("listening on http://{address}: open it to see the e-mails, and press Ctrl-C to stop"));
     tokio::select! {
-        served = axum::serve(listener, router) => served.map_err(failed("the preview server stopped")),
+        served = axum::serve(listener, router) => served.or_fail("the preview server stopped"),
         () = signals.next() => Ok(()),
     }
 }
 
 fn pages(previews: Vec<Preview>) -> Result<Pages, Failure> {
-    let failed = |error: handlebars::RenderError| Failure::new(Exit::Failed, "cannot render a page").because(&error);
     let mut registry = Handlebars::new();
     registry.set_strict_mode(true);
     let all = previews.iter().map(|preview| json!({ "name": preview.name, "subject": preview.rendered.subject }));
@@ -47,7 +46,7 @@ fn pages(previews: Vec<Preview>) -> Result<Pages, Failure> {
     let mut pages = HashMap::new();
     let mut add = |path: &str, shown: Value| {
         let values = json!({ "all": all, "shown": shown });
-        let page = registry.render_template(include_str!("page.html.hbs"), &values).map_err(failed)?;
+        let page = registry.render_template(include_str!("page.html.hbs"), &values).or_fail("cannot render a page")?;
         pages.insert(path.to_owned(), page);
         Ok::<_, Failure>(())
     };

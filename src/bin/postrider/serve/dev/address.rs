@@ -1,6 +1,6 @@
 //! Decides where `postrider dev` may listen, and under which names its inbox answers. The inbox has no login.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
@@ -20,16 +20,6 @@ pub(super) fn check(listen: SocketAddr, in_container: bool) -> Result<(), Failur
     )))
 }
 
-/// The address for URLs: that of loopback, if `listen` stands for all.
-pub(super) fn for_urls(listen: SocketAddr) -> SocketAddr {
-    let ip = match listen.ip() {
-        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
-        ip => ip,
-    };
-    SocketAddr::new(ip, listen.port())
-}
-
 /// Other containers call this one by a name without a dot. A foreign page that rebinds its own name has a dot in it.
 pub(super) fn may_read(headers: &HeaderMap, in_container: bool) -> bool {
     let is_plain = |host: &str| host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_:".contains(&byte));
@@ -42,6 +32,7 @@ pub(super) fn may_read(headers: &HeaderMap, in_container: bool) -> bool {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+    use crate::served::for_urls;
 
     #[test]
     fn only_a_container_may_listen_on_all_addresses() {

@@ -11,6 +11,7 @@ use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 
 use crate::arguments::Global;
 use crate::failure::{Exit, Failure};
+use crate::or_fail::OrFail;
 use crate::shell::quoted;
 
 pub(super) const SETTINGS: &str = "settings";
@@ -53,12 +54,12 @@ impl Folder {
         fs::create_dir_all(folder.path(SECRETS)).map_err(unusable)?;
         for file in [LINK_KEY, WEBHOOK_KEY, SEAL_KEY].map(|name| folder.path(name)).iter().filter(|file| !file.exists())
         {
-            let key = LinkKey::generate().map_err(|error| Failure::of(Exit::Failed, &error))?;
-            key.write_file(file).map_err(|error| Failure::of(Exit::Failed, &error))?;
+            let key = LinkKey::generate().or_exit(Exit::Failed)?;
+            key.write_file(file).or_exit(Exit::Failed)?;
         }
         for (name, algorithm) in SIGNING_KEYS.into_iter().filter(|(name, _)| !folder.path(name).exists()) {
-            let key = SigningKey::generate(algorithm).map_err(|error| Failure::of(Exit::Failed, &error))?;
-            key.write_pem_file(&folder.path(name)).map_err(|error| Failure::of(Exit::Failed, &error))?;
+            let key = SigningKey::generate(algorithm).or_exit(Exit::Failed)?;
+            key.write_pem_file(&folder.path(name)).or_exit(Exit::Failed)?;
         }
         Ok(folder)
     }
@@ -105,7 +106,7 @@ impl Folder {
 
     /// Writes the variables of the application, and returns the text of the folder's seal key.
     pub(super) fn write_variables(&self, database_url: &str) -> Result<String, Failure> {
-        let key = LinkKey::from_file(&self.path(SEAL_KEY)).map_err(|error| Failure::of(Exit::Failed, &error))?;
+        let key = LinkKey::from_file(&self.path(SEAL_KEY)).or_exit(Exit::Failed)?;
         let (url, key) = (quoted(database_url), key.to_text().trim().to_owned());
         self.write(VARIABLES, &format!("{REWRITTEN}export DATABASE_URL={url}\nexport POSTRIDER_SEAL_KEY={key}\n"))?;
         Ok(key)

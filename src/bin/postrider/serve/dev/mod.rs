@@ -32,7 +32,9 @@ use super::start::{Start, unless_stopped};
 use super::{Running, builder};
 use crate::arguments::{Global, addresses};
 use crate::database::Database;
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
+use crate::or_fail::OrFail;
+use crate::served::for_urls;
 use crate::shell::quoted;
 use crate::signals::Signals;
 use crate::tell::tell;
@@ -120,10 +122,10 @@ pub(crate) async fn run(global: &Global, arguments: &DevArguments, signals: &mut
 async fn start(global: &Global, dev: &DevArguments, is_joining: &Cell<bool>) -> Result<(Running, Beside), Failure> {
     address::check(dev.listen, dev.in_container)?;
     let (listener, bound) = bind(dev.listen).await?;
-    let listen = address::for_urls(bound);
+    let listen = for_urls(bound);
     let folder = Folder::open(&dev.folder)?;
     let mailbox = Mailbox::start(None).await;
-    let mailbox = mailbox.map_err(|error| Failure::new(Exit::Failed, "cannot start the mailbox").because(&error))?;
+    let mailbox = mailbox.or_fail("cannot start the mailbox")?;
     let settings = settings::of_serve(dev, &folder, listen, mailbox.address());
     let issuer = settings.issuer.clone();
 
@@ -173,7 +175,7 @@ fn announce(
     seal_key: Option<&str>,
     commands: &[String],
 ) {
-    let listen = address::for_urls(bound);
+    let listen = for_urls(bound);
     let seal_key = seal_key.map_or_else(|| " stays as it is".to_owned(), |key| format!("={key}"));
     let path = |name| quoted(&folder.path(name).to_string_lossy());
     let database = match database.private_url() {
