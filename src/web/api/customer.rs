@@ -101,17 +101,10 @@ pub(super) async fn note_url(
 }
 
 /// Refuses an act while an operator holds the endpoint. An operator's later hold waits for the transaction.
+///
+/// Returns whether the caller may end a hold. If a customer has none, the caller must leave holds alone, because an
+/// operator may begin one at this moment.
 pub(super) async fn refuse_operators_hold(
-    call: &Call,
-    transaction: &mut PgConnection,
-    receiver: &Receiver,
-) -> Result<(), Refusal> {
-    may_end_hold(call, transaction, receiver).await.map(drop)
-}
-
-/// Refuses to end an operator's hold. Returns false if the customer has no hold to end: the caller must then leave holds
-/// alone, because an operator may begin one at this moment.
-pub(super) async fn may_end_hold(
     call: &Call,
     transaction: &mut PgConnection,
     receiver: &Receiver,

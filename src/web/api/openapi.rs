@@ -21,7 +21,7 @@ use utoipa::openapi::{
     Content, HttpMethod, OpenApi, OpenApiBuilder, Paths, Ref, RefOr, Required, Response, ResponseBuilder, Schema,
     Server,
 };
-use utoipa::{IntoParams, PartialSchema, ToSchema};
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::PathItemExt;
 use utoipa_axum::router::UtoipaMethodRouter;
 
@@ -101,7 +101,9 @@ impl Route {
             let format = ["deliveries", "plans", "tokens"]
                 .contains(&tag)
                 .then_some(SchemaFormat::KnownFormat(KnownFormat::Uuid));
-            let id = text("id", ParameterIn::Path)
+            let id = ParameterBuilder::new()
+                .name("id")
+                .parameter_in(ParameterIn::Path)
                 .schema(Some(ObjectBuilder::new().schema_type(Type::String).format(format).build()));
             operation = operation.parameter(id.required(Required::True).build());
         }
@@ -130,7 +132,8 @@ impl Route {
         let meaning = "For a day, a repeat of the request with the same key and token does not act again.";
         let schema =
             ObjectBuilder::new().schema_type(Type::String).min_length(Some(1)).max_length(Some(once::LONGEST_KEY));
-        let key = text(once::HEADER, ParameterIn::Header).schema(Some(schema.build()));
+        let key =
+            ParameterBuilder::new().name(once::HEADER).parameter_in(ParameterIn::Header).schema(Some(schema.build()));
         let key = key.required(Required::False).description(Some(meaning));
         Self { operation: self.operation.parameter(key.build()), ..self }
     }
@@ -208,8 +211,4 @@ impl Route {
         self.schemas.push((name.clone(), schema));
         Ref::from_schema_name(name).into()
     }
-}
-
-fn text(name: &str, place: ParameterIn) -> ParameterBuilder {
-    ParameterBuilder::new().name(name).parameter_in(place).schema(Some(String::schema()))
 }

@@ -119,11 +119,7 @@ fn show<K: Resource>(
     )
 }
 
-async fn shown<K: Resource>(call: &Call, connection: &mut PgConnection, id: &str) -> Result<Json<K::Shown>, Refusal> {
-    shown_with::<K>(call, connection, id, None).await
-}
-
-async fn shown_with<K: Resource>(
+async fn shown<K: Resource>(
     call: &Call,
     connection: &mut PgConnection,
     id: &str,
@@ -174,7 +170,7 @@ async fn list<K: Resource>(
 async fn get<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {
     let mut connection = call.connect().await?;
     let receiver = known::<K>(&call, &mut connection, &id).await?;
-    shown::<K>(&call, &mut connection, &receiver.id).await
+    shown::<K>(&call, &mut connection, &receiver.id, None).await
 }
 
 async fn add<K: Resource>(call: Call, Json(given): Json<K::Given>) -> Result<(StatusCode, Json<K::Shown>), Refusal> {
@@ -200,7 +196,7 @@ async fn add<K: Resource>(call: Call, Json(given): Json<K::Given>) -> Result<(St
             (id, duplicate.map(|(_, why)| why))
         }
     };
-    let added = shown_with::<K>(&call, &mut transaction, &id, warning).await?;
+    let added = shown::<K>(&call, &mut transaction, &id, warning).await?;
     transaction.commit().await?;
     Ok((StatusCode::CREATED, added))
 }
@@ -237,7 +233,7 @@ async fn change<K: Resource>(
         customer_rate::choose(&call, &mut transaction, &receiver.id, rate).await?;
     }
     act.record::<K>(&mut transaction, &receiver.id, &call.by()).await?;
-    let changed = shown::<K>(&call, &mut transaction, &receiver.id).await?;
+    let changed = shown::<K>(&call, &mut transaction, &receiver.id, None).await?;
     transaction.commit().await?;
     Ok(changed)
 }
@@ -263,7 +259,7 @@ async fn removable<K: Resource>(call: &Call, connection: &mut PgConnection, id: 
     let receiver = known::<K>(call, connection, id).await?;
     // A removal ends the hold. The lock is given up again, because a removal locks deliveries before holds.
     let mut check = sqlx::Connection::begin(connection).await?;
-    customer::may_end_hold(call, &mut check, &receiver).await?;
+    customer::refuse_operators_hold(call, &mut check, &receiver).await?;
     check.rollback().await?;
     Ok(receiver)
 }
@@ -273,7 +269,7 @@ async fn hold<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K:
     let receiver = known::<K>(&call, &mut transaction, &id).await?;
     let kind = if call.customer().is_some() { queue::HoldKind::Customer } else { queue::HoldKind::Operator };
     queue::hold_as(&mut transaction, &receiver.channel, &receiver.id, kind, &call.by()).await?;
-    let held = shown::<K>(&call, &mut transaction, &receiver.id).await?;
+    let held = shown::<K>(&call, &mut transaction, &receiver.id, None).await?;
     transaction.commit().await?;
     Ok(held)
 }
@@ -281,10 +277,11 @@ async fn hold<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K:
 async fn release<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K::Shown>, Refusal> {
     let mut transaction = call.begin().await?;
     let receiver = known::<K>(&call, &mut transaction, &id).await?;
-    if customer::may_end_hold(&call, &mut transaction, &receiver).await? {
+    let may_end_hold = customer::refuse_operators_hold(&call, &mut transaction, &receiver).await?;
+    if may_end_hold {
         receivers::release(&K::default(), &mut transaction, &receiver, &call.by()).await?;
     }
-    let released = shown::<K>(&call, &mut transaction, &receiver.id).await?;
+    let released = shown::<K>(&call, &mut transaction, &receiver.id, None).await?;
     transaction.commit().await?;
     Ok(released)
 }
