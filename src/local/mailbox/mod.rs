@@ -182,29 +182,26 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
             return Ok(());
         }
         let command = line.get(..4).unwrap_or_default().to_ascii_uppercase();
-        match command.as_str() {
-            "EHLO" => say(&mut stream, EXTENSIONS).await?,
+        let reply = match command.as_str() {
+            "EHLO" => EXTENSIONS,
             "AUTH" => {
                 let required = state.login.locked().clone();
                 logged_in = required.is_empty() || line.split(' ').nth(2) == Some(&required);
-                say(&mut stream, if logged_in { "235 2.7.0 ok" } else { "535 5.7.8 who is this?" }).await?;
+                if logged_in { "235 2.7.0 ok" } else { "535 5.7.8 who is this?" }
             }
-            "MAIL" if !logged_in && !state.login.locked().is_empty() => {
-                say(&mut stream, "530 5.7.0 log in first").await?
-            }
+            "MAIL" if !logged_in && !state.login.locked().is_empty() => "530 5.7.0 log in first",
             "MAIL" => {
                 (from, to) = (path(&line), None);
-                say(&mut stream, "250 2.1.0 ok").await?;
+                "250 2.1.0 ok"
             }
             "RCPT" => {
                 let recipient = path(&line);
-                match recipient.as_deref().and_then(|recipient| state.refusal(recipient)) {
-                    Some(refusal) => say(&mut stream, &refusal).await?,
-                    None => {
-                        to = recipient;
-                        say(&mut stream, "250 2.1.5 ok").await?;
-                    }
+                if let Some(refusal) = recipient.as_deref().and_then(|recipient| state.refusal(recipient)) {
+                    say(&mut stream, &refusal).await?;
+                    continue;
                 }
+                to = recipient;
+                "250 2.1.5 ok"
             }
             "DATA" => {
                 let (Some(from), Some(to)) = (from.take(), to.take()) else {
@@ -219,15 +216,16 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
                 }
                 let wait = *state.answer_after.locked();
                 tokio::time::sleep(wait).await;
-                say(&mut stream, "250 2.0.0 kept").await?;
+                "250 2.0.0 kept"
             }
             "RSET" | "NOOP" => {
                 (from, to) = (None, None);
-                say(&mut stream, "250 2.0.0 ok").await?;
+                "250 2.0.0 ok"
             }
             "QUIT" => return say(&mut stream, "221 2.0.0 bye").await,
-            _ => say(&mut stream, "502 5.5.2 no such command").await?,
-        }
+            _ => "502 5.5.2 no such command",
+        };
+        say(&mut stream, reply).await?;
     }
     Ok(())
 }

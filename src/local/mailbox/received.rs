@@ -1,7 +1,5 @@
 //! A message that the mailbox accepted, with access to its header fields, text, HTML and links.
 
-use std::borrow::Cow;
-
 use linkify::{LinkFinder, LinkKind};
 use mail_parser::decoders::html::html_to_text;
 use mail_parser::{Message, MessageParser, PartType};
@@ -22,16 +20,12 @@ pub struct Received {
 impl Received {
     /// The whole message as text. Messages are ASCII.
     pub fn text(&self) -> String {
-        self.ascii().into_owned()
-    }
-
-    fn ascii(&self) -> Cow<'_, str> {
-        String::from_utf8_lossy(&self.bytes)
+        String::from_utf8_lossy(&self.bytes).into_owned()
     }
 
     /// The header as sent, line by line.
     pub fn header(&self) -> String {
-        let message = self.ascii();
+        let message = String::from_utf8_lossy(&self.bytes);
         message.split("\r\n\r\n").next().unwrap_or_default().to_owned()
     }
 

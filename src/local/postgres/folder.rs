@@ -38,11 +38,7 @@ impl Folder {
         DirBuilder::new().recursive(true).mode(mode).create(path).map_err(Error::io("create", path))?;
         let root = fs::canonicalize(path).map_err(Error::io("find", path))?;
         let mut lock = open_lock(&root)?;
-        let content = read_lock(&mut lock).map_err(Error::io("read", &root.join(LOCK)))?;
-        // Accept an empty file: the process that created it either died before writing, or is about to lock and write.
-        if !content.is_empty() && !content.starts_with(LOCK_HEADING) {
-            return Err(Error::Foreign { folder: root });
-        }
+        refuse_foreign(&mut lock, &root)?;
         match try_lock(&lock) {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -182,10 +178,7 @@ pub(super) fn holder(root: &Path) -> Result<Holder, Error> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Holder::Nobody),
         result => result.map_err(Error::io("open", &path))?,
     };
-    let content = read_lock(&mut lock).map_err(Error::io("read", &path))?;
-    if !content.is_empty() && !content.starts_with(LOCK_HEADING) {
-        return Err(Error::Foreign { folder: root.to_owned() });
-    }
+    refuse_foreign(&mut lock, root)?;
     match lock.try_lock_shared() {
         Ok(()) => {
             // If this fails, closing the file releases the lock.
@@ -241,6 +234,16 @@ fn try_lock(lock: &File) -> Result<(), TryLockError> {
     lock.try_lock()
 }
 
+/// Fails if another program has written the lock file.
+fn refuse_foreign(lock: &mut File, root: &Path) -> Result<(), Error> {
+    let content = read_lock(lock).map_err(Error::io("read", &root.join(LOCK)))?;
+    // Accept an empty file: the process that created it either died before writing, or is about to lock and write.
+    if !content.is_empty() && !content.starts_with(LOCK_HEADING) {
+        return Err(Error::Foreign { folder: root.to_owned() });
+    }
+    Ok(())
+}
+
 fn read_lock(lock: &mut File) -> io::Result<String> {
     lock.rewind()?;
     let mut bytes = Vec::new();
@@ -263,7 +266,7 @@ fn owner_of(lock: &mut File) -> Option<u32> {
     super::leftover::is_alive(pid).then_some(pid)
 }
 
-fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
+pub(super) fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,

@@ -7,7 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::error::Error;
-use super::server::{FAST_SHUTDOWN, IMMEDIATE_SHUTDOWN};
+use super::folder::absent_is_fine;
+use super::server::SHUTDOWN_STEPS;
 
 /// Stops a server that still runs on `cluster`. The caller holds the lock of the data folder, so the server's owner is
 /// dead. Blocks until the server has ended, for about 20 s at most.
@@ -20,9 +21,7 @@ pub(super) fn stop(cluster: &Path) -> Result<(), Error> {
         return remove_pid_file(cluster);
     }
     tracing::info!(pid, "stopping a private PostgreSQL whose program has ended");
-    let steps =
-        [(libc::SIGINT, FAST_SHUTDOWN), (libc::SIGQUIT, IMMEDIATE_SHUTDOWN), (libc::SIGKILL, Duration::from_secs(2))];
-    for (signal, patience) in steps {
+    for (signal, patience) in SHUTDOWN_STEPS {
         super::server::send(pid, signal);
         let deadline = Instant::now() + patience;
         while Instant::now() < deadline {
@@ -48,10 +47,7 @@ fn postmaster_pid(cluster: &Path) -> Option<u32> {
 /// before they have ended.
 fn remove_pid_file(cluster: &Path) -> Result<(), Error> {
     let path = cluster.join("postmaster.pid");
-    match fs::remove_file(&path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(Error::io("remove", &path)(error)),
-        _ => Ok(()),
-    }
+    absent_is_fine(fs::remove_file(&path)).map_err(Error::io("remove", &path))
 }
 
 /// Returns true if `pid` is a server on `cluster`, which means that it was started with that path or works in it. Both

@@ -4,7 +4,7 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus};
 use std::sync::mpsc;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -13,10 +13,13 @@ use tokio::sync::watch;
 use crate::model::mutex::IgnorePoison;
 
 /// The time limit for a fast shutdown (SIGINT), which ends sessions and writes a checkpoint.
-pub(super) const FAST_SHUTDOWN: Duration = Duration::from_secs(10);
+const FAST_SHUTDOWN: Duration = Duration::from_secs(10);
 /// The time limit for an immediate shutdown (SIGQUIT), which makes the next start run a recovery. The server itself
 /// kills its remaining child processes after 5 s.
-pub(super) const IMMEDIATE_SHUTDOWN: Duration = Duration::from_secs(7);
+const IMMEDIATE_SHUTDOWN: Duration = Duration::from_secs(7);
+/// The signals that stop a server, each with the time to wait for its effect.
+pub(super) const SHUTDOWN_STEPS: [(i32, Duration); 3] =
+    [(libc::SIGINT, FAST_SHUTDOWN), (libc::SIGQUIT, IMMEDIATE_SHUTDOWN), (libc::SIGKILL, Duration::from_secs(2))];
 
 /// A child process and the thread that spawned it and waits for it.
 ///
@@ -34,12 +37,6 @@ struct End {
     status: Mutex<Option<ExitStatus>>,
     reaped: Condvar,
     told: watch::Sender<Option<ExitStatus>>,
-}
-
-impl End {
-    fn status(&self) -> MutexGuard<'_, Option<ExitStatus>> {
-        self.status.locked()
-    }
 }
 
 impl Server {
@@ -65,7 +62,7 @@ impl Server {
 
     /// Returns the exit status, or `None` while the server runs.
     pub(super) fn exit_status(&self) -> Option<ExitStatus> {
-        *self.end.status()
+        *self.end.status.locked()
     }
 
     /// Waits until the server has ended and returns its exit status.
@@ -81,13 +78,8 @@ impl Server {
     /// Stops the server and waits for its end. Tries a fast shutdown, then an immediate one, then SIGKILL. Returns
     /// false if the process still runs, which only happens if the kernel cannot kill it. Calling it again does nothing.
     pub(super) fn stop(&self) -> bool {
-        let steps = [
-            (libc::SIGINT, FAST_SHUTDOWN),
-            (libc::SIGQUIT, IMMEDIATE_SHUTDOWN),
-            (libc::SIGKILL, Duration::from_secs(2)),
-        ];
-        steps.into_iter().any(|(signal, patience)| {
-            let status = self.end.status();
+        SHUTDOWN_STEPS.into_iter().any(|(signal, patience)| {
+            let status = self.end.status.locked();
             if status.is_none() {
                 send(self.pid, signal);
             }
@@ -107,7 +99,7 @@ fn reap(mut child: Child, end: &End) {
             && io::Error::last_os_error().kind() == io::ErrorKind::Interrupted
         {}
     }
-    let mut status = end.status();
+    let mut status = end.status.locked();
     let ended = child.wait().unwrap_or_else(|_| ExitStatus::from_raw(libc::SIGKILL));
     *status = Some(ended);
     drop(status);
