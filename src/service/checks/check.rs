@@ -53,7 +53,7 @@ impl Check {
     }
 
     pub fn fail(name: &'static str, found: impl Into<String>, mend: impl Into<String>) -> Self {
-        Self { name, verdict: Verdict::Fail, found: found.into(), mend: Some(mend.into()), stops_all: false }
+        Self { verdict: Verdict::Fail, ..Self::warn(name, found, mend) }
     }
 
     /// A failed check, with the message and the next steps of `failure`.

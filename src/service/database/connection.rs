@@ -139,6 +139,10 @@ pub fn no_identity_schema(database: &Database, what: &str) -> Failure {
 
 /// The failure for a schema that does not fit this release or could not be checked.
 pub fn schema_failure(database: &Database, error: &SchemaError) -> Failure {
+    let unfit = || {
+        Failure::new(Exit::Usage, format!("the {} does not fit this release of postrider", database.shown()))
+            .because(error)
+    };
     match error {
         SchemaError::Database(source) => match MissingRights::of(source) {
             Some(missing) => {
@@ -147,14 +151,7 @@ pub fn schema_failure(database: &Database, error: &SchemaError) -> Failure {
             }
             None => Failure::new(exit_of(source), format!("cannot check the {}", database.shown())).because(source),
         },
-        SchemaError::ServerTooOld { .. } | SchemaError::Newer { .. } => {
-            Failure::new(Exit::Usage, format!("the {} does not fit this release of postrider", database.shown()))
-                .because(error)
-        }
-        SchemaError::Older { .. } => {
-            Failure::new(Exit::Usage, format!("the {} does not fit this release of postrider", database.shown()))
-                .because(error)
-                .advise("run `postrider migrate`, or start the service with --migrate")
-        }
+        SchemaError::ServerTooOld { .. } | SchemaError::Newer { .. } => unfit(),
+        SchemaError::Older { .. } => unfit().advise("run `postrider migrate`, or start the service with --migrate"),
     }
 }

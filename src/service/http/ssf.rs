@@ -12,8 +12,7 @@ use crate::keys::secrets::Secrets;
 use crate::keys::signing::SigningKeys;
 use crate::outbound::{AddressPolicy, Destination};
 use crate::service::failure::{Exit, Failure};
-use crate::service::plan::client_with;
-use crate::service::plan::ssf::NEW_KEY;
+use crate::service::plan::{NEW_KEY, client_with};
 use crate::service::settings::Settings;
 
 const FLAG: &str = "--ssf-management (POSTRIDER_SSF_MANAGEMENT)";

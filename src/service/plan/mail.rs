@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use url::Url;
 
+use super::NEW_KEY;
 use crate::channels::mail::content::Letterhead;
 use crate::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
 use crate::channels::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
@@ -58,10 +59,7 @@ impl MailPlan {
             let mailer = Mailer::new(from.clone(), renderer.clone(), smtp.clone());
             let mailer = if settings.drop_mail { mailer.always_dropping() } else { mailer };
             let mailer = settings.bounce_addresses()?.into_iter().fold(mailer, Mailer::with_bounce_address);
-            let mailer = match &dkim {
-                Some(dkim) => mailer.signing(Arc::clone(dkim)),
-                None => mailer,
-            };
+            let mailer = dkim.iter().cloned().fold(mailer, Mailer::signing);
             settings
                 .allow_domains(mailer.with_seal_keys(settings.read_seal_keys()?), |signer| settings.adjusted(signer))
         };
@@ -169,7 +167,6 @@ impl Settings {
 
     /// Reads the link keys, if there are any.
     pub(crate) fn read_link_keys(&self) -> Result<Option<LinkKeys>, Failure> {
-        const ADVICE: &str = "create one with `postrider keys generate-secret FILE`, and give every replica the same";
         if !self.link_keys.is_empty() {
             let keys = given_keys::secrets(&self.link_keys);
             return keys.map(|keys| LinkKeys::new(&keys).ok()).map_err(|error| {
@@ -181,7 +178,7 @@ impl Settings {
                         "copy the whole key again: the file has {length} characters, and a key of 32 bytes has 64 hex digits \
                          or 44 characters of base64"
                     )),
-                    None => failure.advise(ADVICE),
+                    None => failure.advise(NEW_KEY),
                 }
             });
         }

@@ -33,6 +33,9 @@ use crate::service::failure::{Exit, Failure};
 use crate::service::settings::given_keys;
 use crate::telemetry::observers::{Observer, Observers};
 
+pub(super) const NEW_KEY: &str =
+    "create one with `postrider keys generate-secret FILE`, and give every replica the same";
+
 /// The parts that a host gives in code. A reload keeps them.
 #[derive(Default)]
 pub(super) struct HostParts {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::client;
+use super::{NEW_KEY, client};
 use crate::channels::ssf::StreamKey;
 use crate::channels::{SsfPoll, SsfPush};
 use crate::host::channel::Channel;
@@ -10,9 +10,6 @@ use crate::identity::ReferenceDirectory;
 use crate::keys::signing::SigningKeys;
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::{Settings, given_keys};
-
-pub(crate) const NEW_KEY: &str =
-    "create one with `postrider keys generate-secret FILE`, and give every replica the same";
 
 impl Settings {
     /// `None` without `--ssf-key`. A replica that only sends needs the key too.

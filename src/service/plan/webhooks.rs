@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::client;
+use super::{NEW_KEY, client};
 use crate::channels::Webhook;
 use crate::channels::webhook::WebhookKey;
 use crate::host::channel::Channel;
@@ -21,9 +21,7 @@ pub(crate) fn channel(settings: &Settings) -> Result<Option<Arc<dyn Channel>>, F
 /// Reads the keys of `--webhook-key`. `None` if there are none.
 pub fn key(files: &[Key]) -> Result<Option<WebhookKey>, Failure> {
     let keys = given_keys::secrets(files).map_err(|error| {
-        Failure::new(Exit::Usage, "cannot use --webhook-key (POSTRIDER_WEBHOOK_KEY)")
-            .because(&error)
-            .advise("create one with `postrider keys generate-secret FILE`, and give every replica the same")
+        Failure::new(Exit::Usage, "cannot use --webhook-key (POSTRIDER_WEBHOOK_KEY)").because(&error).advise(NEW_KEY)
     })?;
     Ok(keys.iter().map(WebhookKey::new).reduce(WebhookKey::and))
 }

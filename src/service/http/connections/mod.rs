@@ -61,8 +61,13 @@ pub(super) async fn serve(listener: TcpListener, router: Router, limits: Limits,
     while let Some(accepted) = end.run_until_cancelled(listener.accept()).await {
         match accepted {
             Ok((stream, _)) => {
-                let connection = Connection { router: router.clone(), limits, closing: end.child_token() };
-                connections.spawn(connection.run(stream, Arc::clone(&waiting)));
+                connections.spawn(serve_connection(
+                    stream,
+                    router.clone(),
+                    limits,
+                    end.child_token(),
+                    Arc::clone(&waiting),
+                ));
             }
             Err(error) if is_of_the_client(&error) => {}
             Err(error) => {
@@ -80,39 +85,36 @@ fn is_of_the_client(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset)
 }
 
-struct Connection {
+async fn serve_connection(
+    stream: TcpStream,
     router: Router,
     limits: Limits,
     closing: CancellationToken,
-}
-
-impl Connection {
-    async fn run(self, stream: TcpStream, waiting: Arc<Waiting>) {
-        let Self { router, limits, closing } = self;
-        let (phase, mut phases) = watch::channel(Phase::Head(Instant::now() + limits.head));
-        let phase = Arc::new(phase);
-        let stream = watched(stream, Arc::clone(&phase), limits.head);
-        let service = service_fn(|request| answer(router.clone(), request, limits, Arc::clone(&phase)));
-        let serving = http1::Builder::new().header_read_timeout(None).serve_connection(TokioIo::new(stream), service);
-        let (mut serving, mut is_closing) = (pin!(serving), false);
-        loop {
-            let phase = *phases.borrow_and_update();
-            let (until, _place) = match phase {
-                Phase::Answering => (None, None),
-                Phase::Head(until) | Phase::Idle(until) => (Some(until), Some(waiting.enter(&closing))),
-            };
-            tokio::select! {
-                biased; // a request that has just arrived wins over its timeout
-                _ = serving.as_mut() => return,
-                _ = phases.changed() => {}
-                () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return,
-                () = closing.cancelled(), if !is_closing => {
-                    if matches!(phase, Phase::Head(_)) {
-                        return;
-                    }
-                    is_closing = true;
-                    serving.as_mut().graceful_shutdown();
+    waiting: Arc<Waiting>,
+) {
+    let (phase, mut phases) = watch::channel(Phase::Head(Instant::now() + limits.head));
+    let phase = Arc::new(phase);
+    let stream = watched(stream, Arc::clone(&phase), limits.head);
+    let service = service_fn(|request| answer(router.clone(), request, limits, Arc::clone(&phase)));
+    let serving = http1::Builder::new().header_read_timeout(None).serve_connection(TokioIo::new(stream), service);
+    let (mut serving, mut is_closing) = (pin!(serving), false);
+    loop {
+        let phase = *phases.borrow_and_update();
+        let (until, _place) = match phase {
+            Phase::Answering => (None, None),
+            Phase::Head(until) | Phase::Idle(until) => (Some(until), Some(waiting.enter(&closing))),
+        };
+        tokio::select! {
+            biased; // a request that has just arrived wins over its timeout
+            _ = serving.as_mut() => return,
+            _ = phases.changed() => {}
+            () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return,
+            () = closing.cancelled(), if !is_closing => {
+                if matches!(phase, Phase::Head(_)) {
+                    return;
                 }
+                is_closing = true;
+                serving.as_mut().graceful_shutdown();
             }
         }
     }
