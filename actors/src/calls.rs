@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ractor::ActorId;
@@ -16,6 +16,7 @@ use crate::fault::QueueError;
 use crate::ids::ClaimToken;
 use crate::ledger::{Batch, Granted, Ledger};
 use crate::messages::ClaimerMsg;
+use crate::mutex::lock;
 use crate::ports::{Recorded, Search};
 use crate::stats::{Call, Inbox, Task};
 
@@ -55,17 +56,13 @@ impl<E> Default for Calls<E> {
 }
 
 impl<E: Send + Sync + 'static> Calls<E> {
-    fn all(&self) -> MutexGuard<'_, [Option<UnderWay<E>>; Call::KINDS]> {
-        self.under_way.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn under_way(&self, call: Call) -> bool {
-        self.all()[call as usize].is_some()
+        lock(&self.under_way)[call as usize].is_some()
     }
 
     /// Whether the channel has no lease, and no call that could bring one.
     pub(crate) fn are_drained(&self) -> bool {
-        self.all().iter().all(Option::is_none) && self.ledger.open_leases() == 0
+        lock(&self.under_way).iter().all(Option::is_none) && self.ledger.open_leases() == 0
     }
 
     /// Starts the call. When it ends or times out, `answer` converts the result and the claimer is woken.
@@ -87,13 +84,14 @@ impl<E: Send + Sync + 'static> Calls<E> {
             reply.answer = Some(answer(asked.unwrap_or(Err(QueueError::TimedOut { during, deadline }))));
         });
         let (claimer, stuck_at) = (claimer.actor().get_id(), Instant::now() + deadline + STUCK_AFTER);
-        self.all()[call as usize] = Some(UnderWay { answer: answered, batch, claimer, stuck_at, _task: task });
+        lock(&self.under_way)[call as usize] =
+            Some(UnderWay { answer: answered, batch, claimer, stuck_at, _task: task });
     }
 
     /// Takes the answer of a call that has ended, so that the next one of its kind can start. Gives up a stuck call of an
     /// earlier claimer. The supervisor watches those of the present one.
     pub(crate) fn take_answer(&self, call: Call, claimer: ActorId) -> Option<(Answer<E>, Option<Batch<E>>)> {
-        let mut all = self.all();
+        let mut all = lock(&self.under_way);
         let place = &mut all[call as usize];
         let made = place.as_mut()?;
         let answer = match made.answer.try_recv() {
@@ -106,7 +104,7 @@ impl<E: Send + Sync + 'static> Calls<E> {
 
     /// Ends all calls, for a tree that will not start again.
     pub(crate) fn abort(&self) {
-        *self.all() = Default::default();
+        *lock(&self.under_way) = Default::default();
     }
 }
 

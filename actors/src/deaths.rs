@@ -5,13 +5,14 @@
 //! receiver's earlier failures say nothing about a sender's death.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::config::EngineConfig;
 use crate::ids::DeliveryId;
+use crate::mutex::lock;
 
 /// This many deaths in a row cost no wait. A channel's two senders may die one after the other.
 const FREE: u32 = 2;
@@ -28,13 +29,9 @@ struct Streak {
 }
 
 impl Deaths {
-    fn streaks(&self) -> MutexGuard<'_, HashMap<DeliveryId, Streak>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts a death, and returns the wait before the delivery's next attempt.
     pub(crate) fn count(&self, delivery: DeliveryId, config: &EngineConfig) -> Duration {
-        let mut streaks = self.streaks();
+        let mut streaks = lock(&self.0);
         let deaths = streaks.get(&delivery).map_or(1, |streak| streak.deaths.saturating_add(1));
         // Only before the map grows, so that a sender with many attempts does not walk it for each.
         if streaks.len() == streaks.capacity() {
@@ -49,7 +46,7 @@ impl Deaths {
 
     /// Notes an attempt that came to its own end.
     pub(crate) fn survived(&self, delivery: DeliveryId) {
-        self.streaks().remove(&delivery);
+        lock(&self.0).remove(&delivery);
     }
 }
 
@@ -75,6 +72,6 @@ mod tests {
             deaths.count(DeliveryId::generate(), &config);
             tokio::time::advance(config.lease).await;
         }
-        assert!(deaths.streaks().len() < 20);
+        assert!(lock(&deaths.0).len() < 20);
     }
 }

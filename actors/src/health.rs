@@ -1,7 +1,7 @@
 //! The health of every actor. It is kept outside the actors, so it can be read even while the tree is broken.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use crate::child::ChildId;
 use crate::fault::DatabaseFault;
 use crate::ids::ChannelName;
+use crate::mutex::lock;
 use crate::ports::PendingCount;
 use crate::stats::ActorStats;
 
@@ -147,12 +148,8 @@ struct Shown {
 pub(crate) struct Board(Arc<Mutex<Shown>>);
 
 impl Board {
-    fn lock(&self) -> MutexGuard<'_, Shown> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn started(&self, child: &ChildId, stats: &Arc<ActorStats>) {
-        let mut shown = self.lock();
+        let mut shown = lock(&self.0);
         match shown.entries.get_mut(child) {
             Some(entry) => {
                 entry.stats = Arc::clone(stats);
@@ -167,7 +164,7 @@ impl Board {
     }
 
     pub(crate) fn ended(&self, child: &ChildId, reason: RestartReason, state: ActorState) {
-        if let Some(entry) = self.lock().entries.get_mut(child) {
+        if let Some(entry) = lock(&self.0).entries.get_mut(child) {
             entry.state = state;
             entry.restarts += 1;
             entry.last_restart = Some((reason, Instant::now()));
@@ -175,28 +172,28 @@ impl Board {
     }
 
     pub(crate) fn set_state(&self, child: &ChildId, state: ActorState) {
-        if let Some(entry) = self.lock().entries.get_mut(child) {
+        if let Some(entry) = lock(&self.0).entries.get_mut(child) {
             entry.state = state;
         }
     }
 
     pub(crate) fn set_all(&self, state: ActorState) {
-        self.lock().entries.values_mut().for_each(|entry| entry.state = state);
+        lock(&self.0).entries.values_mut().for_each(|entry| entry.state = state);
     }
 
     pub(crate) fn set_pending(&self, pending: Vec<PendingCount>) {
-        self.lock().pending = pending;
+        lock(&self.0).pending = pending;
     }
 
     /// The latest fault of each actor whose state is [`ActorState::DatabaseUnreachable`].
     pub(crate) fn database_faults(&self) -> Vec<(ChildId, DatabaseFault)> {
-        let shown = self.lock();
+        let shown = lock(&self.0);
         let running = shown.entries.iter().filter(|(_, entry)| entry.state == ActorState::Running);
         running.filter_map(|(child, entry)| Some((child.clone(), entry.stats.database().fault()?))).collect()
     }
 
     pub(crate) fn read(&self) -> TreeHealth {
-        let shown = self.lock();
+        let shown = lock(&self.0);
         let actors: Vec<ActorHealth> = shown
             .entries
             .iter()

@@ -4,7 +4,7 @@
 //! A lease is a value with one owner, and dropping it enters it here. So it does not matter where an actor had the lease
 //! when it died: in its state, in its mailbox or in a task. A lease that is here has no attempt that still runs.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::deaths::Deaths;
 use crate::ids::{ClaimToken, DeliveryId};
+use crate::mutex::lock;
 use crate::ports::{Ended, Lease};
 
 /// The slots of one sender, from its start to its death.
@@ -77,7 +78,7 @@ impl<E> Default for Ledger<E> {
 
 impl<E> Ledger<E> {
     fn entries(&self) -> MutexGuard<'_, Entries<E>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.entries)
     }
 
     fn enter(&self, change: impl FnOnce(&mut Entries<E>)) {

@@ -56,6 +56,7 @@ mod ledger;
 mod messages;
 #[cfg(feature = "model")]
 pub mod model;
+mod mutex;
 mod outcome;
 mod periodic;
 mod policy;

@@ -3,7 +3,9 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+
+use crate::mutex::lock;
 
 /// An error kind that a channel declares, as a constant: a name, which is stored, and its meaning for operators.
 ///
@@ -59,7 +61,7 @@ impl ErrorKind {
     fn stored(name: &str) -> Option<&'static Self> {
         const MOST: usize = 1_000;
         static READ: Mutex<Vec<&'static ErrorKind>> = Mutex::new(Vec::new());
-        let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut read = lock(&READ);
         if let Some(kind) = read.iter().find(|kind| kind.name == name) {
             return Some(kind);
         }

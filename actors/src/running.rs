@@ -1,13 +1,14 @@
 //! Lets a transport change the time limit of the attempt that it makes, and the wait before a retry.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use crate::config::EngineConfig;
+use crate::mutex::lock;
 
 /// An attempt that is under way, as [`Transport::attempt_with`](crate::Transport::attempt_with) gets it. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -56,7 +57,7 @@ impl RunningAttempt {
     pub fn extend(&self, asked_at: Instant, lease: Duration) {
         let lease_ends = asked_at + lease;
         let limit = asked_at + lease.saturating_sub(self.0.recording_margin);
-        let mut term = self.term();
+        let mut term = lock(&self.0.term);
         if limit > term.limit {
             *term = Term { limit, lease_ends };
             self.0.extended.notify_one();
@@ -68,14 +69,10 @@ impl RunningAttempt {
         self.0.keeps_slot.store(true, Ordering::Relaxed);
     }
 
-    fn term(&self) -> MutexGuard<'_, Term> {
-        self.0.term.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the least wait before a retry, whatever the backoff. Unlike a Retry-After, it applies to this delivery
     /// alone. It also counts if the attempt is ended at its time limit, or dies with its sender.
     pub fn retry_no_sooner_than(&self, wait: Duration) {
-        *self.0.least_wait.lock().unwrap_or_else(PoisonError::into_inner) = wait;
+        *lock(&self.0.least_wait) = wait;
     }
 
     /// The largest bound of the channel's backoff.
@@ -84,7 +81,7 @@ impl RunningAttempt {
     }
 
     pub(crate) fn least_wait(&self) -> Duration {
-        *self.0.least_wait.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.0.least_wait)
     }
 
     /// Shortens the wait before the next attempt, if the transport has said when the delivery expires.
@@ -93,11 +90,11 @@ impl RunningAttempt {
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        self.term().limit
+        lock(&self.0.term).limit
     }
 
     pub(crate) fn lease_ends(&self) -> Instant {
-        self.term().lease_ends
+        lock(&self.0.term).lease_ends
     }
 
     /// Runs `send` up to the time limit, and calls `extended` when that is moved and the slot is not kept. `None`
@@ -105,7 +102,7 @@ impl RunningAttempt {
     pub(crate) async fn limit<T>(&self, send: impl Future<Output = T>, extended: impl Fn()) -> Option<T> {
         let mut send = std::pin::pin!(send);
         loop {
-            let limit = self.term().limit;
+            let limit = lock(&self.0.term).limit;
             tokio::select! {
                 biased;
                 done = &mut send => return Some(done),

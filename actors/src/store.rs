@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::child::ChildId;
 use crate::fault::{DatabaseFault, QueueError};
 use crate::ids::ChannelName;
+use crate::mutex::lock;
 use crate::ports::Queue;
 use crate::stats::ActorStats;
 
@@ -133,10 +134,6 @@ impl Story {
         }
         is_news
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl DatabaseState {

@@ -6,7 +6,7 @@
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::config::RestartIntensity;
 use crate::health::{ActorState, RestartReason};
+use crate::mutex::lock;
 use crate::restarts::{Restart, RestartWindow};
 
 /// One run of a task. It is boxed, so that the compiler checks and builds the supervision once for all tasks.
@@ -68,7 +69,7 @@ impl SupervisedTask {
     }
 
     fn place(&self) -> MutexGuard<'_, Place> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Runs `work` until it returns, and starts it again after a panic or a kill. After `end`, it is started once more at most,

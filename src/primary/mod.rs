@@ -21,7 +21,7 @@ mod search;
 
 use std::fmt;
 use std::future::pending;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use postrider_actors::RestartIntensity;
@@ -36,6 +36,7 @@ pub(crate) use self::pools::{Adapt, FRESH, PING_TIMEOUT, answers, drop_idle, is_
 use self::pools::{Keeper, Pools};
 pub use self::search::NoPrimary;
 pub(crate) use self::search::{Unfit, judge};
+use crate::model::mutex::IgnorePoison;
 
 /// The server of a URL that takes writes. Cheap to clone.
 ///
@@ -106,7 +107,7 @@ impl Primary {
     pub(crate) fn keep_no_connections(&self) {
         self.keeper.keeps_none.store(true, std::sync::atomic::Ordering::Relaxed);
         if let Some(pools) = &self.keeper.pools {
-            pools.lock().unwrap_or_else(PoisonError::into_inner).iter().for_each(pools::empty);
+            pools.locked().iter().for_each(pools::empty);
         }
     }
 
@@ -142,7 +143,7 @@ impl Primary {
     pub(crate) fn adopt(&self, options: PgPoolOptions, adapt: Adapt) -> PgPool {
         let pool = self.server.tested(options, &self.keeper).connect_lazy_with(adapt(self.options()));
         if let Some(pools) = &self.keeper.pools {
-            pools.lock().unwrap_or_else(PoisonError::into_inner).push(pool.clone());
+            pools.locked().push(pool.clone());
         }
         if let Some(following) = &self.following {
             following.pools.add(&pool, adapt, &self.server, &self.keeper);

@@ -6,7 +6,7 @@
 //! the two still costs a place.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::follow::Server;
 use super::search::{BETWEEN_PROBES, judge};
+use crate::model::mutex::IgnorePoison;
 
 /// An idle connection that does not answer in this time is replaced.
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -81,7 +82,7 @@ pub(super) struct Pools(Arc<Mutex<Vec<Follower>>>);
 
 impl Pools {
     fn open(&self) -> MutexGuard<'_, Vec<Follower>> {
-        let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pools = self.0.locked();
         pools.retain(|(pool, _, keeper)| !pool.is_closed() && keeper.strong_count() > 0);
         pools
     }

@@ -3,13 +3,15 @@
 //! A line holds only a [`Reason`] and a delivery's id, so it cannot hold a peer's text or name a person.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use postrider_actors::{ChannelName, DeliveryId, Ended, Reason, Settled, Status, Verdict};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::model::mutex::IgnorePoison;
 
 /// The wait before the first line of a kind, so that failures that come together share it.
 const GATHERING: Duration = Duration::from_secs(1);
@@ -46,10 +48,6 @@ impl Kind {
 }
 
 impl FailureLog {
-    fn kinds(&self) -> MutexGuard<'_, HashMap<Kind, Tally>> {
-        self.kinds.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts the failures among recorded outcomes. A deferral is none, unless the delivery has no time left.
     pub(crate) fn note<E>(&self, channel: &ChannelName, ended: &[Ended<E>], settled: &[Settled]) {
         for (one, settled) in ended.iter().zip(settled) {
@@ -72,7 +70,7 @@ impl FailureLog {
     }
 
     fn count(&self, mut kind: Kind, latest: DeliveryId) {
-        let mut kinds = self.kinds();
+        let mut kinds = self.kinds.locked();
         if kinds.is_empty() {
             self.news.notify_one();
         }
@@ -86,7 +84,7 @@ impl FailureLog {
 
     /// Takes the lines that are due by `now`, and forgets each kind that has been quiet for an interval.
     fn take(&self, now: Instant) -> Vec<(Kind, Tally)> {
-        let mut kinds = self.kinds();
+        let mut kinds = self.kinds.locked();
         kinds.retain(|_, tally| tally.count > 0 || tally.due > now);
         let mut lines = Vec::new();
         for (kind, tally) in kinds.iter_mut().filter(|(_, tally)| tally.due <= now) {
@@ -101,7 +99,7 @@ impl FailureLog {
         let writing = async {
             loop {
                 self.news.notified().await;
-                while !self.kinds().is_empty() {
+                while !self.kinds.locked().is_empty() {
                     sleep(GATHERING).await;
                     self.take(Instant::now()).into_iter().for_each(warn);
                 }
@@ -184,7 +182,7 @@ mod tests {
         fail(&log, "announcement", "554");
         assert_eq!(counts(&log, 60), [1, 1]);
         assert_eq!(counts(&log, 61), [7]);
-        assert!(counts(&log, 121).is_empty() && log.kinds().is_empty());
+        assert!(counts(&log, 121).is_empty() && log.kinds.locked().is_empty());
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 //! Lets a test stop an attempt at a known step, so that a kill hits it on a machine of any speed.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, RunningAttempt, Transport};
@@ -38,18 +38,14 @@ struct Request {
 pub(crate) struct Pauses(Arc<Mutex<Vec<Request>>>);
 
 impl Pauses {
-    fn requests(&self) -> MutexGuard<'_, Vec<Request>> {
-        self.0.locked()
-    }
-
     pub(crate) fn request(&self, channel: ChannelName, moment: Moment) -> oneshot::Receiver<PausedAttempt> {
         let (reached, attempt) = oneshot::channel();
-        self.requests().push(Request { channel, moment, reached });
+        self.0.locked().push(Request { channel, moment, reached });
         attempt
     }
 
     fn take(&self, channel: &ChannelName, moment: Moment) -> Option<Request> {
-        let mut requests = self.requests();
+        let mut requests = self.0.locked();
         requests.retain(|request| !request.reached.is_closed());
         let place = requests.iter().position(|request| request.channel == *channel && request.moment == moment)?;
         Some(requests.remove(place))

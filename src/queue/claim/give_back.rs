@@ -6,7 +6,7 @@
 //! statement. If the answer is lost, the next claim gives back the leases with that mark.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, ClaimToken, DeliveryId, QueueError};
@@ -39,17 +39,13 @@ impl<T> Unreturned<T> {
         Self(Mutex::new(Vec::new()))
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<T>> {
-        self.0.locked()
-    }
-
     /// Keeps `leases` for the next claim if the result is dropped unsettled, by an error or at the call's deadline.
     pub(in crate::queue) fn owe(&self, leases: Vec<T>) -> Owed<'_, T> {
         Owed { unreturned: self, leases }
     }
 
     fn take(&self) -> Owed<'_, T> {
-        self.owe(std::mem::take(&mut self.all()))
+        self.owe(std::mem::take(&mut self.0.locked()))
     }
 }
 
@@ -83,7 +79,7 @@ impl<T> Owed<'_, T> {
 
 impl<T> Drop for Owed<'_, T> {
     fn drop(&mut self) {
-        self.unreturned.all().append(&mut self.leases);
+        self.unreturned.0.locked().append(&mut self.leases);
     }
 }
 

@@ -9,7 +9,7 @@
 //! After a failover, the new primary would confirm the commit, but it may never have received the claim. So the claim and the
 //! confirming commit each return their server's start time, and the two times must be equal.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
@@ -47,12 +47,7 @@ pub(in crate::queue) enum Unconfirmed {
 pub(in crate::queue) struct Standby {
     pool: Arc<Pool>,
     pub(in crate::queue) task: SupervisedTask,
-    shared: Arc<Shared>,
-}
-
-#[derive(Debug)]
-struct Shared {
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
     last: watch::Sender<Commit>,
 }
 
@@ -77,11 +72,7 @@ struct State {
 impl Standby {
     pub(in crate::queue) fn new(pool: Arc<Pool>) -> Self {
         let task = SupervisedTask::new("standby", RestartIntensity::default());
-        Self { pool, task, shared: Arc::new(Shared { state: Mutex::default(), last: watch::Sender::default() }) }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.shared.state.locked()
+        Self { pool, task, state: Arc::default(), last: watch::Sender::default() }
     }
 
     /// The longest time that a call waits: half of the time that it has, so that it can still undo what it did.
@@ -92,7 +83,7 @@ impl Standby {
     /// Fails at once if a commit has already been waiting for longer than a call would.
     pub(in crate::queue) fn is_there(&self, during: &'static str) -> Result<(), QueueError> {
         let longest = self.longest();
-        let away = self.state().waits_since.is_some_and(|since| since.elapsed() > longest);
+        let away = self.state.locked().waits_since.is_some_and(|since| since.elapsed() > longest);
         if away { Err(Unconfirmed::StandbyAway.during(during)) } else { Ok(()) }
     }
 
@@ -102,9 +93,9 @@ impl Standby {
         during: &'static str,
         server: DateTime<Utc>,
     ) -> Result<(), QueueError> {
-        let mut last = self.shared.last.subscribe();
+        let mut last = self.last.subscribe();
         let request = {
-            let mut state = self.state();
+            let mut state = self.state.locked();
             state.requests += 1;
             if !std::mem::replace(&mut state.is_committing, true) {
                 let standby = self.clone();
@@ -120,7 +111,7 @@ impl Standby {
         let covered = last.wait_for(|commit| commit.covers >= request);
         match timeout(self.longest(), covered).await {
             Ok(Ok(commit)) if commit.server == Some(server) => Ok(()),
-            Err(_) if self.state().waits_since.is_some() => Err(Unconfirmed::StandbyAway.during(during)),
+            Err(_) if self.state.locked().waits_since.is_some() => Err(Unconfirmed::StandbyAway.during(during)),
             _ => Err(Unconfirmed::PrimaryLost.during(during)),
         }
     }
@@ -128,15 +119,15 @@ impl Standby {
     /// Commits until every request is covered. A request that arrives during a commit needs the next one.
     async fn commit(&self) {
         loop {
-            let covers = self.state().requests;
+            let covers = self.state.locked().requests;
             let server = match timeout(COMMIT_TIMEOUT, self.commit_once()).await {
                 Err(_) if !self.pool.opener.is_closed() => continue,
                 Err(_) => None,
                 Ok(ended) => ended.inspect_err(|error| tracing::debug!(?error, "a commit for the standby failed")).ok(),
             };
-            let mut state = self.state();
+            let mut state = self.state.locked();
             state.waits_since = None;
-            self.shared.last.send_replace(Commit { covers, server });
+            self.last.send_replace(Commit { covers, server });
             state.is_committing = covers < state.requests && !self.pool.opener.is_closed();
             if !state.is_committing {
                 return;
@@ -150,7 +141,7 @@ impl Standby {
         let connected = timeout(self.longest().min(COMMIT_TIMEOUT / 2), connecting).await;
         let mut held = connected.map_err(|_| queue_error(DURING, sqlx::Error::PoolTimedOut))??;
         let backend = held.backend;
-        self.state().waits_since.get_or_insert_with(Instant::now);
+        self.state.locked().waits_since.get_or_insert_with(Instant::now);
         let answer = sqlx::raw_sql(COMMIT).execute(held.get()?).await;
         held.end(answer).map(|_| backend.server)
     }

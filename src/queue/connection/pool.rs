@@ -7,7 +7,7 @@
 //! a channel that hangs holds two connections at most. Polls and upkeep take turns on one connection each.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use postrider_actors::QueueError;
@@ -15,6 +15,7 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use crate::model::mutex::IgnorePoison;
 use crate::primary::{FRESH, PING_TIMEOUT, Primary, Server, answers, drop_idle};
 use crate::queue::connection::acquire::acquire;
 use crate::queue::connection::backend::Backend;
@@ -129,7 +130,7 @@ impl Pool {
                     return Ok(ConnectionGuard::new(session, places, turn, purpose, Arc::clone(self)));
                 }
                 // The others have been idle for longer, and each could cost another second.
-                lock(&self.idle).retain(|other| other.used > session.used);
+                self.idle.locked().retain(|other| other.used > session.used);
             }
         };
         // Boxed, because every attempt would carry its state.
@@ -182,7 +183,7 @@ impl Pool {
 
     /// The last used connection with the call's own settings, or else the last used of all.
     pub(in crate::queue) fn take_idle(&self, purpose: Purpose) -> Option<Session> {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.locked();
         let is_done = |session: &mut Session| {
             let age = session.made.elapsed();
             session.used.elapsed() > UNUSED_AFTER
@@ -203,8 +204,8 @@ impl Pool {
     pub(in crate::queue) fn put(&self, mut session: Session) -> bool {
         session.spent += session.used.elapsed();
         session.used = Instant::now();
-        *lock(&self.answered_at) = Some(session.used);
-        let mut idle = lock(&self.idle);
+        *self.answered_at.locked() = Some(session.used);
+        let mut idle = self.idle.locked();
         let is_kept = !self.is_closed.load(Ordering::Relaxed);
         idle.extend(is_kept.then_some(session));
         self.changed.notify_waiters();
@@ -213,7 +214,7 @@ impl Pool {
 
     /// Whether the server has answered a call so lately that it cannot be gone.
     pub(in crate::queue) fn has_fresh_answer(&self) -> bool {
-        lock(&self.answered_at).is_some_and(|at| at.elapsed() < self.deadline() / 2)
+        self.answered_at.locked().is_some_and(|at| at.elapsed() < self.deadline() / 2)
     }
 
     /// Whether it waits for the server to accept its only connection.
@@ -224,13 +225,13 @@ impl Pool {
     /// The listener takes its connection from the opener.
     pub(in crate::queue) fn connections(&self) -> Connections {
         let open = self.opener.size() + (Arc::strong_count(&self.open) - 1) as u32;
-        let idle = (self.opener.num_idle() + lock(&self.idle).len()) as u32;
+        let idle = (self.opener.num_idle() + self.idle.locked().len()) as u32;
         Connections { in_use: open.saturating_sub(idle), idle, most: self.opener.options().get_max_connections() }
     }
 
     pub(in crate::queue) async fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
-        let idle = std::mem::take(&mut *lock(&self.idle));
+        let idle = std::mem::take(&mut *self.idle.locked());
         for session in idle {
             let _ = session.connection.close().await; // the server notices
         }
@@ -240,7 +241,7 @@ impl Pool {
     /// Closes the connections that no call uses, without a wait and without a runtime.
     pub(in crate::queue) fn drop_idle(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
-        lock(&self.idle).clear();
+        self.idle.locked().clear();
         drop_idle(&self.opener);
     }
 }
@@ -269,10 +270,6 @@ impl Session {
         }
         works
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Never `None`, because no semaphore here is closed.

@@ -1,7 +1,7 @@
 //! Checks whether row security hides rows from this role. A hidden row looks like a deleted row, but must not cause a delivery to
 //! end or an account to be deleted.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use postrider_actors::QueueError;
@@ -10,6 +10,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 use super::reads::Reads;
 use super::rights::MissingRights;
+use crate::model::mutex::IgnorePoison;
 
 const BETWEEN_WARNINGS: Duration = Duration::from_secs(60);
 
@@ -76,7 +77,7 @@ async fn excludes_a_row(connection: &mut PgConnection, table: &str, rule: &str) 
 /// Logs the cause, at most once a minute.
 pub(crate) fn warn(hidden: &MissingRights) {
     static WARNED_AT: Mutex<Option<Instant>> = Mutex::new(None);
-    let mut warned_at = WARNED_AT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut warned_at = WARNED_AT.locked();
     if warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS) {
         *warned_at = Some(Instant::now());
         tracing::warn!("some deliveries and cleanup may wait, because {hidden}");

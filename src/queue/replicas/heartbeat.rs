@@ -1,8 +1,8 @@
 //! Keeps this process in the list of replicas, and learns from that list which channels the process must not claim.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
 use postrider_actors::{ChannelName, QueueError, TreeHealth};
@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::vitals::{PROGRAM, StoredActor, host_name};
 use super::{GONE_AFTER, Replica, Replicas};
+use crate::model::mutex::IgnorePoison;
 use crate::model::service::Service;
 use crate::queue::PgQueue;
 use crate::queue::rows::interval;
@@ -27,11 +28,11 @@ pub(in crate::queue) struct Membership {
     services: BTreeMap<String, Service>,
     is_registered: AtomicBool,
     /// The channels that it leaves to others, as of the last heartbeat.
-    left: RwLock<HashSet<String>>,
+    left: Mutex<HashSet<String>>,
     /// The faults that the next heartbeat reports, by channel.
-    faults: RwLock<HashMap<String, String>>,
+    faults: Mutex<HashMap<String, String>>,
     /// The actors that the next heartbeat reports.
-    actors: RwLock<Vec<StoredActor>>,
+    actors: Mutex<Vec<StoredActor>>,
 }
 
 impl Membership {
@@ -41,7 +42,7 @@ impl Membership {
 
     pub(in crate::queue) fn claims_in(&self, channel: &ChannelName) -> bool {
         self.services.get(channel.as_str()).is_none_or(|service| !service.is_off)
-            && !self.left.read().unwrap_or_else(PoisonError::into_inner).contains(channel.as_str())
+            && !self.left.locked().contains(channel.as_str())
     }
 
     async fn renew(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
@@ -59,7 +60,7 @@ impl Membership {
                 left.insert(channel.clone(), why);
             }
         }
-        let mut before = self.left.write().unwrap_or_else(PoisonError::into_inner);
+        let mut before = self.left.locked();
         for (channel, why) in left.iter().filter(|(channel, _)| !before.contains(*channel)) {
             tracing::warn!(%channel, "this process leaves the channel to others: {why}");
         }
@@ -99,9 +100,9 @@ impl Membership {
     async fn beat(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
         let mut services = self.services.clone();
         for (channel, service) in &mut services {
-            service.fault = self.faults.read().unwrap_or_else(PoisonError::into_inner).get(channel).cloned();
+            service.fault = self.faults.locked().get(channel).cloned();
         }
-        let actors = self.actors.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let actors = self.actors.locked().clone();
         let running: Vec<Replica> = sqlx::query_as(
             "with own as (
                  insert into postrider.replicas (id, release, channels, started_at, seen_at, host, program, pid, actors)
@@ -160,9 +161,8 @@ impl PgQueue {
         let beating = async {
             // A heartbeat is not cut off at the end, because it could write the row again after its deletion.
             while end.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
-                *self.membership.faults.write().unwrap_or_else(PoisonError::into_inner) = faults();
-                *self.membership.actors.write().unwrap_or_else(PoisonError::into_inner) =
-                    tree().actors.iter().map(StoredActor::from).collect();
+                *self.membership.faults.locked() = faults();
+                *self.membership.actors.locked() = tree().actors.iter().map(StoredActor::from).collect();
                 // The actors report an unreachable database.
                 if let Ok(Err(error)) = timeout(GONE_AFTER, self.heartbeat()).await {
                     tracing::debug!(%error, "cannot renew this process's entry among the replicas");

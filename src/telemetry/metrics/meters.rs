@@ -3,13 +3,14 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use metrics::{Counter, Histogram, counter, histogram};
 use postrider_actors::{ChannelName, Ended, QueueError, Settled, Status, Verdict};
 
 use super::{ATTEMPTS, CALLS, CLAIMED, PICK_UP, RECORDED, SEND};
+use crate::model::mutex::IgnorePoison;
 use crate::telemetry::metrics::activity::{ActivityCounts, Unwritten};
 use crate::telemetry::metrics::errors::{Kind, count_error};
 
@@ -146,7 +147,7 @@ impl Default for Meters {
 
 impl Meters {
     pub(crate) fn of(&self, channel: &ChannelName) -> Arc<ChannelMeters> {
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.locked();
         if let Some(meters) = channels.get(channel) {
             return Arc::clone(meters);
         }
@@ -157,7 +158,7 @@ impl Meters {
 
     /// Takes the attempts of each channel that are not written to the database yet.
     pub(crate) fn take_activity(&self) -> Vec<(ChannelName, ActivityCounts)> {
-        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let channels = self.channels.locked();
         let taken = channels.iter().map(|(channel, meters)| (channel.clone(), meters.unwritten.take()));
         taken.filter(|(_, counts)| !counts.is_empty()).collect()
     }
