@@ -29,11 +29,8 @@ impl Backoff {
         let doublings = attempt.saturating_sub(1).min(63);
         let factor = 1u64 << doublings;
         let nanos = self.first.as_nanos().saturating_mul(u128::from(factor));
-        let cap = self.cap.as_nanos();
-        if nanos >= cap {
-            return self.cap;
-        }
-        u64::try_from(nanos).map_or(self.cap, Duration::from_nanos)
+
+        u64::try_from(nanos).map_or(self.cap, Duration::from_nanos).min(self.cap)
     }
 
     /// The wait after attempt number `attempt`: above zero and at most [`Backoff::bound`]. The caller draws `jitter`

@@ -57,11 +57,9 @@ impl ChildId {
 impl fmt::Display for ChildId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Supervisor => f.write_str("supervisor"),
             Self::Claimer(channel) => write!(f, "{channel}/claimer"),
             Self::Sender(channel, index) => write!(f, "{channel}/sender {}", index.0),
-            Self::Cleanup => f.write_str("cleanup"),
-            Self::Gauge => f.write_str("gauge"),
+            Self::Supervisor | Self::Cleanup | Self::Gauge => f.write_str(self.kind()),
         }
     }
 }

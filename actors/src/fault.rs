@@ -58,7 +58,7 @@ impl DatabaseFault {
 
     /// The database answered with an error. For example, it is read-only, or a right is missing.
     pub fn refusal(message: &str) -> Self {
-        Self { refuses: true, is_slow: false, needs_restart: false, sqlstate: None, message: one_line(message) }
+        Self { refuses: true, ..Self::unreachable(message) }
     }
 
     /// Adds PostgreSQL's code for the error.

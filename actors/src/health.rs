@@ -150,17 +150,10 @@ pub(crate) struct Board(Arc<Mutex<Shown>>);
 impl Board {
     pub(crate) fn started(&self, child: &ChildId, stats: &Arc<ActorStats>) {
         let mut shown = lock(&self.0);
-        match shown.entries.get_mut(child) {
-            Some(entry) => {
-                entry.stats = Arc::clone(stats);
-                entry.state = ActorState::Running;
-            }
-            None => {
-                let stats = Arc::clone(stats);
-                let entry = Entry { state: ActorState::Running, restarts: 0, last_restart: None, stats };
-                shown.entries.insert(child.clone(), entry);
-            }
-        }
+        let (restarts, last_restart) =
+            shown.entries.get(child).map_or((0, None), |old| (old.restarts, old.last_restart));
+        let entry = Entry { state: ActorState::Running, restarts, last_restart, stats: Arc::clone(stats) };
+        shown.entries.insert(child.clone(), entry);
     }
 
     pub(crate) fn ended(&self, child: &ChildId, reason: RestartReason, state: ActorState) {

@@ -61,7 +61,8 @@ impl<Q: Queue> Actor for Cleanup<Q> {
     ) -> Result<(), ActorProcessingErr> {
         let _handling = self.stats.handling();
         let call = self.queue.clean_up(&self.config.retention);
-        let cleaned = state.outage.call("cleaning up", self.config.cleanup_timeout, &self.stats, call).await;
+        let answer = step("cleaning up", self.config.cleanup_timeout, &self.stats, call).await;
+        let cleaned = state.outage.heard(answer, false, &self.stats);
         if let Some(cleaned) = cleaned.filter(|cleaned| cleaned.abandoned_keys > 0) {
             tracing::warn!(
                 keys = cleaned.abandoned_keys,
@@ -112,7 +113,9 @@ impl<Q: Queue> Actor for Gauge<Q> {
     ) -> Result<(), ActorProcessingErr> {
         let _handling = self.stats.handling();
         let names: Vec<ChannelName> = self.channels.iter().map(|channel| channel.name.clone()).collect();
-        let counts = match self.in_time("counting", self.queue.count_pending(&names)).await {
+        let counts = match step("counting", self.config.queue_timeout, &self.stats, self.queue.count_pending(&names))
+            .await
+        {
             // A large backlog is no outage, and counting it again at once would only add to the load.
             Err(error) if self.queue.fault(&error).is_only_slow() => {
                 tracing::warn!("counting the deliveries took too long and runs again later; deliveries are still sent");
@@ -133,17 +136,6 @@ impl<Q: Queue> Actor for Gauge<Q> {
 }
 
 impl<Q: Queue> Gauge<Q> {
-    async fn in_time<T>(
-        &self,
-        during: &'static str,
-        call: impl Future<Output = Result<T, QueueError>>,
-    ) -> Result<T, QueueError> {
-        let deadline = self.config.queue_timeout;
-        let answer = tokio::time::timeout(deadline, call).await;
-        self.stats.step_done();
-        answer.unwrap_or(Err(QueueError::TimedOut { during, deadline }))
-    }
-
     /// Logs what the audit finds. A failed audit does not mark the database as unreachable, because it may only have
     /// had too much to read.
     async fn audit(&self) {
@@ -152,7 +144,7 @@ impl<Q: Queue> Gauge<Q> {
             older_than: self.config.audit_older_than,
             rows: self.config.audit_rows,
         };
-        match self.in_time("auditing", self.queue.audit(&policy)).await {
+        match step("auditing", self.config.queue_timeout, &self.stats, self.queue.audit(&policy)).await {
             Ok(findings) => {
                 for FindingCount { kind, channel, found } in findings {
                     let channel = channel.as_ref().map(ChannelName::as_str);
@@ -170,4 +162,16 @@ impl<Q: Queue> Gauge<Q> {
             }
         }
     }
+}
+
+/// Calls the queue with a deadline. Each call is a step of its own, so several slow ones do not make the actor look stuck.
+async fn step<T>(
+    during: &'static str,
+    deadline: std::time::Duration,
+    stats: &ActorStats,
+    call: impl Future<Output = Result<T, QueueError>>,
+) -> Result<T, QueueError> {
+    let answer = tokio::time::timeout(deadline, call).await;
+    stats.step_done();
+    answer.unwrap_or(Err(QueueError::TimedOut { during, deadline }))
 }

@@ -1,7 +1,6 @@
 //! Tracks whether the database answers the actors' calls. An outage is a state of an actor and does not end it.
 
 use std::fmt;
-use std::future::Future;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -38,19 +37,6 @@ impl Outage {
     /// True if the last call failed.
     pub(crate) const fn lasts(&self) -> bool {
         self.failures > 0
-    }
-
-    /// Makes one call within `deadline` and notes its result.
-    pub(crate) async fn call<T>(
-        &mut self,
-        during: &'static str,
-        deadline: Duration,
-        stats: &Arc<ActorStats>,
-        call: impl Future<Output = Result<T, QueueError>>,
-    ) -> Option<T> {
-        let answer = tokio::time::timeout(deadline, call).await;
-        stats.step_done();
-        self.heard(answer.unwrap_or(Err(QueueError::TimedOut { during, deadline })), false, stats)
     }
 
     /// Notes the result of a call. If `elsewhere` is set, other calls of this actor still fail, so a success does not

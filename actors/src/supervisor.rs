@@ -152,11 +152,11 @@ impl<Q: Queue> Actor for Supervisor<Q> {
             SupervisorMsg::Drained { child, actor } => {
                 let current = state.children.get(&child).and_then(|entry| entry.cell.as_ref());
                 if current.is_some_and(|cell| cell.get_id() == actor) {
-                    self.drained(&child, &me, state).await;
+                    self.drained(&child, state).await;
                 }
             }
-            SupervisorMsg::ShutDown(answer) => self.begin_shutdown(answer, &me, state).await,
-            SupervisorMsg::ShutdownDeadline => self.finish_shutdown(&me, state).await,
+            SupervisorMsg::ShutDown(answer) => self.begin_shutdown(answer, state).await,
+            SupervisorMsg::ShutdownDeadline => self.finish_shutdown(state).await,
             SupervisorMsg::Kill(child) => match state.children.get(&child).and_then(|entry| entry.cell.as_ref()) {
                 Some(cell) => cell.kill(),
                 None if child == ChildId::Supervisor => {
@@ -379,12 +379,7 @@ impl<Q: Queue> Supervisor<Q> {
         }
     }
 
-    async fn begin_shutdown(
-        &self,
-        answer: oneshot::Sender<ShutdownReport>,
-        me: &ActorRef<SupervisorMsg>,
-        state: &mut SupervisorState<Q::Effect>,
-    ) {
+    async fn begin_shutdown(&self, answer: oneshot::Sender<ShutdownReport>, state: &mut SupervisorState<Q::Effect>) {
         tracing::info!("stopping these actors: finishing the attempts in progress, claiming no more");
         for claimer in state.claimers.values() {
             // A claimer that is being restarted is told when it starts.
@@ -400,19 +395,19 @@ impl<Q: Queue> Supervisor<Q> {
         let all_idle = undrained.is_empty();
         state.shutdown = Some(Shutdown { answer, undrained });
         if all_idle {
-            self.finish_shutdown(me, state).await;
+            self.finish_shutdown(state).await;
         }
     }
 
-    async fn drained(&self, child: &ChildId, me: &ActorRef<SupervisorMsg>, state: &mut SupervisorState<Q::Effect>) {
+    async fn drained(&self, child: &ChildId, state: &mut SupervisorState<Q::Effect>) {
         let Some(shutdown) = &mut state.shutdown else { return };
         shutdown.undrained.retain(|waited_for| waited_for != child);
         if shutdown.undrained.is_empty() {
-            self.finish_shutdown(me, state).await;
+            self.finish_shutdown(state).await;
         }
     }
 
-    async fn finish_shutdown(&self, me: &ActorRef<SupervisorMsg>, state: &mut SupervisorState<Q::Effect>) {
+    async fn finish_shutdown(&self, state: &mut SupervisorState<Q::Effect>) {
         let Some(shutdown) = state.shutdown.take() else { return };
         let aborted_attempts = self.open_leases();
         if aborted_attempts > 0 {
@@ -423,9 +418,9 @@ impl<Q: Queue> Supervisor<Q> {
         }
         // Clear the children first, so that their ends cause no restarts.
         state.children.clear();
-        me.stop_children_and_wait(None, Some(STOP_GRACE)).await;
+        state.me.actor().stop_children_and_wait(None, Some(STOP_GRACE)).await;
         self.board.set_all(ActorState::Stopped);
         let _ = shutdown.answer.send(ShutdownReport { aborted_attempts });
-        me.stop(Some("shut down".into()));
+        state.me.actor().stop(Some("shut down".into()));
     }
 }
