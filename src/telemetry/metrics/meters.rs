@@ -1,4 +1,4 @@
-//! The metrics of the hot path. Each channel's handles are looked up once; after that, a delivery costs one or two
+//! The metrics of the hot path. Each channel's handles are looked up once; after that, a delivery costs a few
 //! atomic operations.
 
 use std::collections::HashMap;
@@ -11,7 +11,7 @@ use postrider_actors::{ChannelName, Ended, QueueError, Settled, Status, Verdict}
 
 use super::{ATTEMPTS, CALLS, CLAIMED, PICK_UP, RECORDED, SEND};
 use crate::model::mutex::IgnorePoison;
-use crate::telemetry::metrics::activity::{ActivityCounts, Unwritten};
+use crate::telemetry::metrics::activity::ActivityCounts;
 use crate::telemetry::metrics::errors::{Kind, count_error};
 
 /// The outcome of an attempt, as the metrics count it.
@@ -57,7 +57,8 @@ pub(crate) struct ChannelMeters {
     pick_up: Histogram,
     claimed: Histogram,
     recorded: Histogram,
-    unwritten: Unwritten,
+    /// Attempts that are not written to the database yet.
+    unwritten: Mutex<ActivityCounts>,
 }
 
 impl ChannelMeters {
@@ -75,7 +76,7 @@ impl ChannelMeters {
             pick_up: histogram!(PICK_UP, "channel" => name.clone()),
             claimed: histogram!(CLAIMED, "channel" => name.clone()),
             recorded: histogram!(RECORDED, "channel" => name),
-            unwritten: Unwritten::default(),
+            unwritten: Mutex::default(),
         }
     }
 
@@ -93,10 +94,12 @@ impl ChannelMeters {
             counts[counted as usize] += 1;
             match counted {
                 Counted::Succeeded => {
-                    self.unwritten.succeeded(one.timing.picked_up_after + one.timing.sent_in.unwrap_or_default());
+                    self.unwritten
+                        .locked()
+                        .add_success(one.timing.picked_up_after + one.timing.sent_in.unwrap_or_default());
                 }
-                Counted::Retried => self.unwritten.retried(),
-                Counted::Failed => self.unwritten.failed(),
+                Counted::Retried => self.unwritten.locked().retried += 1,
+                Counted::Failed => self.unwritten.locked().failed += 1,
                 Counted::Deferred | Counted::Cancelled | Counted::LeaseLost => {}
             }
             self.pick_up.record(one.timing.picked_up_after);
@@ -148,25 +151,21 @@ impl Default for Meters {
 impl Meters {
     pub(crate) fn of(&self, channel: &ChannelName) -> Arc<ChannelMeters> {
         let mut channels = self.channels.locked();
-        if let Some(meters) = channels.get(channel) {
-            return Arc::clone(meters);
-        }
-        let meters = Arc::new(ChannelMeters::new(channel));
-        channels.insert(channel.clone(), Arc::clone(&meters));
-        meters
+        Arc::clone(channels.entry(channel.clone()).or_insert_with(|| Arc::new(ChannelMeters::new(channel))))
     }
 
     /// Takes the attempts of each channel that are not written to the database yet.
     pub(crate) fn take_activity(&self) -> Vec<(ChannelName, ActivityCounts)> {
         let channels = self.channels.locked();
-        let taken = channels.iter().map(|(channel, meters)| (channel.clone(), meters.unwritten.take()));
+        let taken =
+            channels.iter().map(|(channel, meters)| (channel.clone(), std::mem::take(&mut *meters.unwritten.locked())));
         taken.filter(|(_, counts)| !counts.is_empty()).collect()
     }
 
     /// Keeps attempts that could not be written until the next time.
     pub(crate) fn give_back_activity(&self, activity: &[(ChannelName, ActivityCounts)]) {
         for (channel, counts) in activity {
-            self.of(channel).unwritten.give_back(counts);
+            self.of(channel).unwritten.locked().add(counts);
         }
     }
 
