@@ -60,14 +60,15 @@ impl Link {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let (stream, allowance) = Metered::new(stream);
+        let (reader, writer) = tokio::io::split(stream);
+        let (reader, allowance) = Metered::new(reader);
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(MAX_HEAD_BYTES)
             .max_headers(MAX_HEADERS)
             // The status counts, whatever a firewall has added.
             .allow_obsolete_multiline_headers_in_responses(true)
             .ignore_invalid_headers_in_responses(true)
-            .handshake(TokioIo::new(stream))
+            .handshake(TokioIo::new(tokio::io::join(reader, writer)))
             .await
             .map_err(|error| reason_of(&error))?;
         Ok(Self { sender, connection: Box::pin(connection), allowance, peer, made: Instant::now(), is_doubtful: false })

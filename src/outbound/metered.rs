@@ -1,4 +1,4 @@
-//! A stream that limits the bytes read of one answer, whatever the peer sends and however it is framed. It also counts the lines of
+//! A reader that limits the bytes read of one answer, whatever the peer sends and however it is framed. It also counts the lines of
 //! the head, because hyper does not say whether it has skipped one.
 
 use std::io;
@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 use super::reply::MAX_BODY_BYTES;
 use crate::model::mutex::IgnorePoison;
@@ -85,42 +85,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         // hyper checks the size of a head only between two reads, so one read ends where the head's share does.
         let most = if left > MAX_BODY_BYTES { left - MAX_BODY_BYTES } else { left };
         let before = buf.filled().len();
-        if buf.remaining() <= most {
-            ready!(Pin::new(&mut self.inner).poll_read(cx, buf))?;
-        } else {
-            let mut rest = vec![0; most];
-            let mut part = ReadBuf::new(&mut rest);
-            ready!(Pin::new(&mut self.inner).poll_read(cx, &mut part))?;
-            buf.put_slice(part.filled());
-        }
+        let mut limited = (&mut self.inner).take(most as u64);
+        ready!(Pin::new(&mut limited).poll_read(cx, buf))?;
         self.allowance.meter().count(&buf.filled()[before..]);
         Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.inner).poll_write(cx, buf)
-    }
-
-    /// Without this, a copy of the whole body is made.
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.inner).poll_write_vectored(cx, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.inner.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_shutdown(cx)
     }
 }
