@@ -13,20 +13,12 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 /// server certificate that is marked as an authority, as `openssl req -x509` marks it.
 #[derive(Debug)]
 pub(super) struct CertificateVerifier {
-    by_roots: Arc<WebPkiServerVerifier>,
-    named: Vec<CertificateDer<'static>>,
-    provider: Arc<CryptoProvider>,
+    pub(super) by_roots: Arc<WebPkiServerVerifier>,
+    pub(super) named: Vec<CertificateDer<'static>>,
+    pub(super) provider: Arc<CryptoProvider>,
 }
 
 impl CertificateVerifier {
-    pub(super) fn new(
-        by_roots: Arc<WebPkiServerVerifier>,
-        named: Vec<CertificateDer<'static>>,
-        provider: Arc<CryptoProvider>,
-    ) -> Self {
-        Self { by_roots, named, provider }
-    }
-
     /// Checks the dates and the names of a certificate that needs no issuer.
     fn verify_named(
         &self,

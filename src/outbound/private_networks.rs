@@ -10,20 +10,24 @@ const PRIVATE: [IpNet; 5] = [
     v4([172, 16, 0, 0], 12),
     v4([192, 168, 0, 0], 16),
     v4([100, 64, 0, 0], 10),
-    IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0), 7)),
+    v6([0xfc00, 0], 7),
 ];
 
 /// Where cloud platforms serve credentials to any process that asks, as far as it is inside those blocks. The well-known
 /// 169.254.169.254 is link-local and so in none of them.
 const METADATA: [IpNet; 4] = [
     v4([100, 100, 100, 200], 32), // Alibaba Cloud
-    IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0), 32)), // AWS
-    IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0), 32)), // Google Cloud
-    IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::new(0xfd00, 0xc1, 0, 0, 0, 0, 0, 0), 32)), // Oracle Cloud
+    v6([0xfd00, 0xec2], 32),      // AWS
+    v6([0xfd20, 0xce], 32),       // Google Cloud
+    v6([0xfd00, 0xc1], 32),       // Oracle Cloud
 ];
 
 const fn v4([a, b, c, d]: [u8; 4], length: u8) -> IpNet {
     IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(a, b, c, d), length))
+}
+
+const fn v6([a, b]: [u16; 2], length: u8) -> IpNet {
+    IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::new(a, b, 0, 0, 0, 0, 0, 0), length))
 }
 
 /// A network that is not within the private blocks.
