@@ -97,24 +97,24 @@ impl Lasting {
         let connecting = timeout(CONNECT_TIMEOUT, options.connect()).await;
         let mut first = connecting.map_err(|_| no_answer(CONNECT_TIMEOUT))??;
         let mark = Uuid::new_v4().simple().to_string();
-        let own = look(&mut first, format!("set postrider.session = '{mark}'; {LOOK}")).await?;
+        let own = in_time(look(&mut first, format!("set postrider.session = '{mark}'; {LOOK}"))).await?;
         let mut kept = None;
         for round in 1..=ROUNDS {
             same(&mut first, &own).await?;
             let mut second = match kept.take() {
                 Some(second) => second,
-                None => second(&options).await?,
+                None => second_in_time(options.connect()).await?,
             };
             // Query the first connection once or twice between queries of the second. No other client's rhythm matches
             // this.
             for looks in [1, 2, 1, 2] {
-                differs(&ask_second(&mut second, LOOK.to_owned()).await?, &own)?;
+                differs(&mut second, LOOK.to_owned(), &own).await?;
                 for _ in 0..looks {
                     same(&mut first, &own).await?;
                 }
             }
             // Check again while the second connection holds its backend in a transaction.
-            differs(&ask_second(&mut second, format!("begin read only; {LOOK}")).await?, &own)?;
+            differs(&mut second, format!("begin read only; {LOOK}"), &own).await?;
             let asked = still_same(&mut first, &mut second, &own).await;
             if asked.is_ok() && round < ROUNDS && options.get_socket().is_some() && ends_locally(&mut second).await? {
                 kept = Some(second);
@@ -131,7 +131,10 @@ impl Lasting {
     pub(crate) async fn keeps(&mut self, settings: &[(&str, &str)]) -> Result<(), SessionError> {
         for (name, value) in settings {
             let show = format!("select pg_catalog.current_setting('{name}') = '{value}'; {LOOK}");
-            if !holds(&mut self.connection, show, &self.own).await? {
+            let rows = in_time(sqlx::raw_sql(AssertSqlSafe(show)).fetch_all(&mut self.connection)).await?;
+            judge(seen(&rows)?, &self.own)?;
+            let is_kept: bool = rows.first().ok_or(sqlx::Error::RowNotFound)?.try_get(0)?;
+            if !is_kept {
                 return Err(PoolerError::Settings.into());
             }
         }
@@ -160,25 +163,13 @@ struct SessionIdentity {
 }
 
 /// Sends `query` as one simple query, which prepares nothing, and reads the session from the last row.
-async fn look(connection: &mut PgConnection, query: String) -> Result<SessionIdentity, SessionError> {
-    timeout(ANSWER_TIMEOUT, answer(connection, query)).await.map_err(|_| no_answer(ANSWER_TIMEOUT))?
-}
-
-async fn answer(connection: &mut PgConnection, query: String) -> Result<SessionIdentity, SessionError> {
+async fn look(connection: &mut PgConnection, query: String) -> Result<SessionIdentity, sqlx::Error> {
     seen(&sqlx::raw_sql(AssertSqlSafe(query)).fetch_all(connection).await?)
 }
 
-fn seen(rows: &[PgRow]) -> Result<SessionIdentity, SessionError> {
+fn seen(rows: &[PgRow]) -> Result<SessionIdentity, sqlx::Error> {
     let row = rows.last().ok_or(sqlx::Error::RowNotFound)?;
     Ok(SessionIdentity { backend: row.try_get(0)?, mark: row.try_get(1)? })
-}
-
-/// Returns the result of the first of two queries. The second one must show that the session is still `own`.
-async fn holds(first: &mut PgConnection, queries: String, own: &SessionIdentity) -> Result<bool, SessionError> {
-    let asked = sqlx::raw_sql(AssertSqlSafe(queries)).fetch_all(first);
-    let rows = in_time(asked).await?;
-    judge(seen(&rows)?, own)?;
-    Ok(rows.first().ok_or(sqlx::Error::RowNotFound)?.try_get(0)?)
 }
 
 fn no_answer(within: Duration) -> SessionError {
@@ -187,7 +178,7 @@ fn no_answer(within: Duration) -> SessionError {
 }
 
 async fn same(first: &mut PgConnection, own: &SessionIdentity) -> Result<(), SessionError> {
-    judge(look(first, LOOK.to_owned()).await?, own)
+    judge(in_time(look(first, LOOK.to_owned())).await?, own)
 }
 
 fn judge(seen: SessionIdentity, own: &SessionIdentity) -> Result<(), SessionError> {
@@ -195,29 +186,21 @@ fn judge(seen: SessionIdentity, own: &SessionIdentity) -> Result<(), SessionErro
 }
 
 /// Checks that the second connection has another backend than the first.
-fn differs(seen: &SessionIdentity, own: &SessionIdentity) -> Result<(), SessionError> {
+async fn differs(second: &mut PgConnection, query: String, own: &SessionIdentity) -> Result<(), SessionError> {
+    let seen = second_in_time(look(second, query)).await?;
     let shared = seen.backend == own.backend || seen.mark == own.mark;
     if shared { Err(PoolerError::SharedSessions.into()) } else { Ok(()) }
 }
 
-async fn second(options: &PgConnectOptions) -> Result<PgConnection, SessionError> {
-    match timeout(ANSWER_TIMEOUT, options.connect()).await {
-        Ok(connected) => Ok(connected?),
-        Err(_) => Err(SessionError::NoSecondConnection(ANSWER_TIMEOUT)),
-    }
+/// Like [`in_time`], but silence means that the server has no room for the second connection.
+async fn second_in_time<T>(asking: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, SessionError> {
+    Ok(timeout(ANSWER_TIMEOUT, asking).await.map_err(|_| SessionError::NoSecondConnection(ANSWER_TIMEOUT))??)
 }
 
 /// Ends the transaction, and returns whether the server is reached by a socket too, and not by a proxy to other machines.
 async fn ends_locally(second: &mut PgConnection) -> Result<bool, SessionError> {
     let ask = sqlx::raw_sql("rollback; select pg_catalog.inet_client_addr() is null");
     Ok(in_time(ask.fetch_one(second)).await?.try_get(0)?)
-}
-
-async fn ask_second(second: &mut PgConnection, query: String) -> Result<SessionIdentity, SessionError> {
-    match timeout(ANSWER_TIMEOUT, answer(second, query)).await {
-        Ok(seen) => seen,
-        Err(_) => Err(SessionError::NoSecondConnection(ANSWER_TIMEOUT)),
-    }
 }
 
 /// Queries the first connection while the second one holds a backend. A pool with no other backend answers only after
@@ -227,12 +210,12 @@ async fn still_same(
     second: &mut PgConnection,
     own: &SessionIdentity,
 ) -> Result<(), SessionError> {
-    let mut asked = std::pin::pin!(answer(first, LOOK.to_owned()));
+    let mut asked = std::pin::pin!(look(first, LOOK.to_owned()));
     let seen = match timeout(ANSWER_TIMEOUT, &mut asked).await {
         Ok(seen) => seen?,
         Err(_) => {
             let _ = timeout(ANSWER_TIMEOUT, sqlx::raw_sql("rollback").execute(&mut *second)).await;
-            timeout(ANSWER_TIMEOUT, asked).await.map_err(|_| no_answer(ANSWER_TIMEOUT))??
+            in_time(asked).await?
         }
     };
     judge(seen, own)
