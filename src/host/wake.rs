@@ -124,36 +124,29 @@ impl Waker {
         end: &CancellationToken,
     ) {
         let _also_after_a_panic = StopsListening(self);
-        end.run_until_cancelled(self.listen_for_ever(queue, server, channels, check_interval)).await;
-    }
-
-    async fn listen_for_ever(
-        &self,
-        queue: &PgQueue,
-        server: &Server,
-        channels: &[ChannelName],
-        check_interval: Duration,
-    ) -> std::convert::Infallible {
-        let mut told = false;
-        loop {
-            let mut listener = None;
-            let error = tokio::select! {
-                Err(error) = self.listen_once(queue, &mut listener, channels, check_interval) => error,
-                () = server.moved() => "the primary has moved".into(),
-            };
-            let heard_before = self.0.listening.swap(false, Ordering::Relaxed);
-            if heard_before || !told {
-                tracing::warn!(
-                    kind = %error,
-                    "no notifications from other processes; deliveries that they record start up to a second later"
-                );
-                told = true;
+        let listening = async {
+            let mut told = false;
+            loop {
+                let mut listener = None;
+                let error = tokio::select! {
+                    Err(error) = self.listen_once(queue, &mut listener, channels, check_interval) => error,
+                    () = server.moved() => "the primary has moved".into(),
+                };
+                let heard_before = self.0.listening.swap(false, Ordering::Relaxed);
+                if heard_before || !told {
+                    tracing::warn!(
+                        kind = %error,
+                        "no notifications from other processes; deliveries that they record start up to a second later"
+                    );
+                    told = true;
+                }
+                if let Some(listener) = listener {
+                    discard(listener, queue.pool()).await;
+                }
+                sleep(BETWEEN_RECONNECTS).await;
             }
-            if let Some(listener) = listener {
-                discard(listener, queue.pool()).await;
-            }
-            sleep(BETWEEN_RECONNECTS).await;
-        }
+        };
+        let _: Option<()> = end.run_until_cancelled(listening).await;
     }
 
     /// Listens until the connection no longer delivers notifications. The only proof that it does is a notification to

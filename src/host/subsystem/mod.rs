@@ -2,11 +2,11 @@
 //! shuts both down. A host calls [`Subsystem::spawn`] once at start.
 
 mod builder;
-mod codes;
 mod gauges;
 pub(super) mod pauses;
 pub(super) mod slots;
 mod tasks;
+mod transport;
 
 use std::time::Duration;
 
@@ -22,9 +22,9 @@ use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
 pub use self::builder::{BuildError, SubsystemBuilder};
-use self::codes::KeepingCodes;
-use self::pauses::{Pauses, Pausing};
+use self::pauses::Pauses;
 use self::tasks::Tasks;
+use self::transport::WatchedTransport;
 use crate::host::channel::Channels;
 use crate::host::recorder::Recorder;
 use crate::host::wake::Waker;
@@ -233,7 +233,7 @@ impl Subsystem {
             .registered()
             .map(|(channel, policy)| {
                 let (policy, timing) = policy.for_engine();
-                let transport = Arc::new(Pausing(KeepingCodes(channel.transport(&reads)), pauses.clone()));
+                let transport = Arc::new(WatchedTransport { inner: channel.transport(&reads), pauses: pauses.clone() });
                 (EngineChannel { policy, transport }, timing)
             })
             .collect();

@@ -2,12 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, RunningAttempt, Transport};
+use postrider_actors::{ChannelName, DeliveryId, Lease};
 use tokio::sync::oneshot;
 
 use crate::model::mutex::IgnorePoison;
-use crate::queue::Effect;
 
 /// The step of an attempt at which it pauses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,27 +49,10 @@ impl Pauses {
         Some(requests.remove(place))
     }
 
-    async fn pass(&self, lease: &Lease, moment: Moment) {
+    pub(super) async fn pass(&self, lease: &Lease, moment: Moment) {
         let Some(request) = self.take(&lease.delivery.channel, moment) else { return };
         let (resume, resumed) = oneshot::channel();
         let _ = request.reached.send(PausedAttempt { delivery: lease.delivery.id, _resume: resume });
         let _ = resumed.await;
-    }
-}
-
-/// A transport that makes the requested pauses.
-pub(super) struct Pausing<T>(pub(super) T, pub(super) Pauses);
-
-#[async_trait]
-impl<T: Transport<Effect>> Transport<Effect> for Pausing<T> {
-    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.0.attempt(lease).await
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.1.pass(lease, Moment::BeforeSend).await;
-        let attempted = self.0.attempt_with(lease, running).await;
-        self.1.pass(lease, Moment::AfterSend).await;
-        attempted
     }
 }

@@ -1,24 +1,31 @@
-//! Carries the code of each answer from a channel's transport to the queue.
+//! Wraps a channel's transport for the engine.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use postrider_actors::{Attempted, Lease, RunningAttempt, Transport};
 
+use super::pauses::{Moment, Pauses};
 use crate::outbound::with_last_code;
 use crate::queue::Effect;
 
-/// A transport that adds the code of the receiver's answer to each outcome.
-pub(super) struct KeepingCodes(pub(super) Arc<dyn Transport<Effect>>);
+/// A transport that adds the code of the receiver's answer to each outcome, and makes the pauses that tests request.
+pub(super) struct WatchedTransport {
+    pub(super) inner: Arc<dyn Transport<Effect>>,
+    pub(super) pauses: Pauses,
+}
 
 #[async_trait]
-impl Transport<Effect> for KeepingCodes {
+impl Transport<Effect> for WatchedTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        keep_code(self.0.attempt(lease)).await
+        keep_code(self.inner.attempt(lease)).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        keep_code(self.0.attempt_with(lease, running)).await
+        self.pauses.pass(lease, Moment::BeforeSend).await;
+        let attempted = keep_code(self.inner.attempt_with(lease, running)).await;
+        self.pauses.pass(lease, Moment::AfterSend).await;
+        attempted
     }
 }
 
