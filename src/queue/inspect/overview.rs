@@ -1,7 +1,7 @@
 //! Reads the state of each channel, at a cost that does not grow with the queue.
 
 use chrono::{DateTime, Utc};
-use sqlx::PgConnection;
+use sqlx::{PgConnection, Row};
 
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
 
@@ -24,16 +24,6 @@ pub struct ChannelOverview {
     pub held: Counted,
 }
 
-#[derive(sqlx::FromRow)]
-struct Row {
-    pending: i64,
-    oldest_pending: Option<DateTime<Utc>>,
-    failed: i64,
-    failed_lately: i64,
-    succeeded_lately: i64,
-    held: i64,
-}
-
 /// Reads the state of `channels`, whether they have rows or not. Each count reads at most 10,001 entries of an index.
 ///
 /// # Errors
@@ -41,7 +31,7 @@ struct Row {
 pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Result<Vec<ChannelOverview>, sqlx::Error> {
     let mut all = Vec::new();
     for channel in channels {
-        let row: Row = sqlx::query_as(
+        let row = sqlx::query(
             "select (select pg_catalog.count(*) from (
                         select from postrider.deliveries d where d.channel = $1 and d.status = 'pending' limit $2) c) as pending,
                     (select d.status_since
@@ -67,14 +57,15 @@ pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Res
         .persistent(false)
         .fetch_one(&mut *connection)
         .await?;
+        let counted = |column: &str| row.try_get(column).map(Counted::of);
         all.push(ChannelOverview {
             channel: channel.clone(),
-            pending: Counted::of(row.pending),
-            oldest_pending: row.oldest_pending,
-            failed: Counted::of(row.failed),
-            failed_lately: Counted::of(row.failed_lately),
-            succeeded_lately: Counted::of(row.succeeded_lately),
-            held: Counted::of(row.held),
+            pending: counted("pending")?,
+            oldest_pending: row.try_get("oldest_pending")?,
+            failed: counted("failed")?,
+            failed_lately: counted("failed_lately")?,
+            succeeded_lately: counted("succeeded_lately")?,
+            held: counted("held")?,
         });
     }
     Ok(all)

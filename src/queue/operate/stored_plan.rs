@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::DeliveryId;
 use serde::Serialize;
 use serde_json::json;
-use sqlx::{Connection, PgConnection};
+use sqlx::{Connection, PgConnection, Row};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
@@ -18,13 +18,6 @@ use crate::queue::operate::single::Operator;
 const KEPT_PLANS: i64 = 1_000;
 const KEPT_DELIVERIES: i64 = 5_000_000;
 const ID_BYTES: usize = 16;
-
-macro_rules! columns {
-    () => {
-        "p.id, p.action, p.planned, p.state, p.run_by, p.seen, p.done, p.under_way,
-         p.state = 'running' and p.touched_at < pg_catalog.statement_timestamp() - interval '30 seconds' as is_stalled"
-    };
-}
 
 macro_rules! is_current {
     () => {
@@ -56,29 +49,6 @@ pub(crate) struct StoredPlan {
     pub(crate) is_stalled: bool,
     pub(crate) run_by: Option<String>,
     pub(crate) result: PlanResult,
-}
-
-#[derive(sqlx::FromRow)]
-struct Row {
-    id: Uuid,
-    action: String,
-    planned: i32,
-    state: PlanState,
-    run_by: Option<String>,
-    seen: i32,
-    done: i32,
-    under_way: i32,
-    is_stalled: bool,
-}
-
-impl Row {
-    fn read(self) -> Result<StoredPlan, sqlx::Error> {
-        let Self { id, action, planned, state, run_by, seen, done, under_way, is_stalled } = self;
-        let action = action.parse().map_err(|()| sqlx::Error::Decode("the plan has an unknown action".into()))?;
-        let [planned, seen, done, under_way] = [planned, seen, done, under_way].map(|one| one.unsigned_abs() as usize);
-        let result = PlanResult { seen, done, under_way };
-        Ok(StoredPlan { id, action, planned, state, is_stalled, run_by, result })
-    }
 }
 
 fn int(count: usize) -> i32 {
@@ -128,9 +98,25 @@ impl Plan {
 impl StoredPlan {
     /// Reads a plan, unless it has expired.
     pub(crate) async fn find(connection: &mut PgConnection, id: Uuid) -> Result<Option<Self>, sqlx::Error> {
-        let find =
-            concat!("select ", columns!(), " from postrider.operator_plans p where p.id = $1 and ", is_current!());
-        sqlx::query_as(find).bind(id).fetch_optional(connection).await?.map(Row::read).transpose()
+        let find = sqlx::query(concat!(
+            "select p.action, p.planned, p.state, p.run_by, p.seen, p.done, p.under_way,
+                    p.state = 'running' and p.touched_at < pg_catalog.statement_timestamp() - interval '30 seconds' as is_stalled
+               from postrider.operator_plans p
+              where p.id = $1 and ",
+            is_current!()
+        ));
+        let Some(row) = find.bind(id).fetch_optional(connection).await? else { return Ok(None) };
+        let count = |column: &str| row.try_get(column).map(|count: i32| count.unsigned_abs() as usize);
+        let action: &str = row.try_get("action")?;
+        Ok(Some(Self {
+            id,
+            action: action.parse().map_err(|()| sqlx::Error::Decode("the plan has an unknown action".into()))?,
+            planned: count("planned")?,
+            state: row.try_get("state")?,
+            is_stalled: row.try_get("is_stalled")?,
+            run_by: row.try_get("run_by")?,
+            result: PlanResult { seen: count("seen")?, done: count("done")?, under_way: count("under_way")? },
+        }))
     }
 
     /// Lets the plan run, unless it has ended or expired. Returns it as it is afterwards.
