@@ -484,7 +484,7 @@ impl Queue for PgQueue {
     }
 
     async fn audit(&self, policy: &AuditPolicy) -> Result<Vec<FindingCount>, QueueError> {
-        let no_findings = crate::telemetry::metrics::NoFindings::unless_audited();
+        let no_findings = crate::telemetry::metrics::NoFindings;
         let auditing = async {
             let mut held = self.connection("auditing").await?;
             let answer = audit::audit(held.get()?, policy, AUDIT_STATEMENT_TIMEOUT).await;

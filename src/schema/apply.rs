@@ -11,9 +11,10 @@ use tokio::time::{Instant, sleep};
 
 use super::lock::LONGEST_WAIT;
 use super::plan::{Index, Indexes, Plan};
-use super::script::{checksum, quoted};
+use super::script::quoted;
 use super::settings::LOCK_TIMEOUT;
 use super::{Part, ownership};
+use crate::keys::hex;
 
 /// How long a migration tries to lock its tables.
 pub(super) const LONGEST_WAIT_FOR_TABLES: Duration = Duration::from_secs(5 * 60);
@@ -42,7 +43,7 @@ pub(super) async fn apply(
         part.listed_as(migration),
         quoted(&migration.description),
         indexes == Indexes::InTransaction,
-        checksum(migration),
+        hex(&migration.checksum),
     );
     commit(connection, &transaction).await?;
     match indexes {
@@ -123,6 +124,6 @@ async fn build(connection: &mut PgConnection, Index { name, table, build }: &Ind
     run(connection, build).await
 }
 
-async fn run(connection: &mut PgConnection, statements: &str) -> Result<(), sqlx::Error> {
+pub(super) async fn run(connection: &mut PgConnection, statements: &str) -> Result<(), sqlx::Error> {
     sqlx::raw_sql(AssertSqlSafe(statements)).execute(connection).await.map(drop)
 }

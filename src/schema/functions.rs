@@ -6,6 +6,7 @@
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
+use super::apply::run;
 use super::installed::{installed_functions, select_installed};
 use super::script::quoted;
 use super::{IDENTITY, Part, QUEUE, ownership};
@@ -39,8 +40,7 @@ pub(super) async fn are_due(connection: &mut PgConnection, parts: &[&Part]) -> R
 
 /// Replaces functions of a lower revision, all in one transaction. The caller holds the migration lock.
 pub(super) async fn install(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-    let statement = format!("do $postrider$ {} $postrider$", block());
-    sqlx::raw_sql(AssertSqlSafe(statement)).execute(connection).await.map(drop)
+    run(connection, &format!("do $postrider$ {} $postrider$", block())).await
 }
 
 /// The block of PL/pgSQL that installs the functions of the parts that the database has.

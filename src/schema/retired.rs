@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::PgConnection;
 
+use super::apply::run;
 use super::settings::Before;
 use super::table_locks;
 
@@ -52,8 +53,7 @@ pub(super) async fn drop_indexes(connection: &mut PgConnection) -> Result<(), sq
         return Ok(());
     }
     let before = Before::set(connection).await?;
-    let dropped =
-        sqlx::raw_sql(AssertSqlSafe(format!("do $retired$ {} $retired$", block()))).execute(&mut *connection).await;
+    let dropped = run(connection, &format!("do $retired$ {} $retired$", block())).await;
     before.restore(connection).await;
     dropped?;
     if may_drop(connection).await?.is_some() {

@@ -1,7 +1,6 @@
 //! Writes the work of `migrate` as one text of SQL, for a host's own migration tool.
 
 use serde_json::Value;
-use sqlx::migrate::Migration;
 
 use super::apply::LONGEST_WAIT_FOR_TABLES;
 use super::plan::{Indexes, Plan};
@@ -25,7 +24,7 @@ pub fn migration_sql(adds_identity: bool) -> String {
             let plan = Plan::of(migration.sql.as_str());
             let locks = table_locks::text_array(&plan.locks(Indexes::InTransaction));
             let (description, text) = (quoted(&migration.description), quoted(&plan.changes(Indexes::InTransaction)));
-            let (list, version, checksum) = (part.table, part.listed_as(migration), checksum(migration));
+            let (list, version, checksum) = (part.table, part.listed_as(migration), hex(&migration.checksum));
             format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{text})")
         }));
     }
@@ -50,10 +49,6 @@ pub fn migration_sql(adds_identity: bool) -> String {
         functions = functions::block(),
         drop_retired_indexes = retired::block(),
     )
-}
-
-pub(super) fn checksum(migration: &Migration) -> String {
-    hex(&migration.checksum)
 }
 
 /// One of Postrider's own texts as a string constant.

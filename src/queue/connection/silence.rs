@@ -6,6 +6,8 @@
 use std::io;
 use std::time::Duration;
 
+use crate::model::sqlstate::has_code;
+
 /// How long the server waits for the next statement of a transaction that may lock what a login needs. The rest of the
 /// login's second is for the statements themselves.
 pub const LONGEST_SILENCE: Duration = Duration::from_millis(700);
@@ -18,9 +20,8 @@ pub(in crate::queue) const ALLOW_PAUSES: &str =
 /// also if that statement was its commit. Other ways to lose a connection leave this in doubt.
 pub fn was_cut_off(error: &sqlx::Error) -> bool {
     match error {
-        sqlx::Error::Database(ended) => ended.code().is_some_and(|code| code == "25P03"),
         // On a Unix socket the write fails, so the server's last message is never read.
         sqlx::Error::Io(error) => error.kind() == io::ErrorKind::BrokenPipe,
-        _ => false,
+        _ => has_code(error, &["25P03"]),
     }
 }

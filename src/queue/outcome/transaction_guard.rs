@@ -8,6 +8,8 @@
 
 use sqlx::PgConnection;
 
+use crate::model::sqlstate::has_code;
+
 /// The limits are longer than any of the host's statements should take, and within the time that is kept for sending
 /// and recording. The query is not a constant, or it would fail here.
 const OPEN: &str = "set local statement_timeout = '2s'; set local lock_timeout = '1s';
@@ -33,11 +35,10 @@ pub(in crate::queue) async fn open(connection: &mut PgConnection) -> Result<(), 
 
 /// Closes the guard. Call it after the host has written and before the commit. The outer error is the connection's.
 pub(in crate::queue) async fn close(connection: &mut PgConnection) -> Result<Result<(), NotCommitted>, sqlx::Error> {
-    let Err(error) = sqlx::raw_sql(CLOSE).execute(connection).await else { return Ok(Ok(())) };
-    let code = error.as_database_error().and_then(|database| database.code()).map(|code| code.into_owned());
-    match code.as_deref() {
-        Some("25P02") => Ok(Err(NotCommitted::FailedInside(error))),
-        Some("34000") => Ok(Err(NotCommitted::EndedInside(error))),
-        _ => Err(error),
+    match sqlx::raw_sql(CLOSE).execute(connection).await {
+        Ok(_) => Ok(Ok(())),
+        Err(error) if has_code(&error, &["25P02"]) => Ok(Err(NotCommitted::FailedInside(error))),
+        Err(error) if has_code(&error, &["34000"]) => Ok(Err(NotCommitted::EndedInside(error))),
+        Err(error) => Err(error),
     }
 }

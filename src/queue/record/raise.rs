@@ -9,6 +9,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use super::refusal::{Diagnostics, Refusal};
 use super::savepoint::NO_TRANSACTION;
 use super::statement::Statement;
+use crate::model::sqlstate::has_code;
 
 /// Runs the statement. A refusal is a [`sqlx::Error::Database`] that leaves the transaction usable.
 pub(crate) async fn run_or_raise(
@@ -31,11 +32,11 @@ pub(crate) async fn run_or_raise(
 async fn raise(connection: &mut PgConnection, diagnostics: &Diagnostics) -> Result<(), sqlx::Error> {
     let block = block_that_raises(diagnostics);
     let raised = execute(connection, format!("savepoint postrider_refusal; {block}")).await;
-    let Err(sqlx::Error::Database(error)) = &raised else { return raised };
-    if error.code().as_deref() == Some(NO_TRANSACTION) {
+    let Err(error) = &raised else { return raised };
+    if has_code(error, &[NO_TRANSACTION]) {
         return execute(connection, block).await;
     }
-    if error.code().as_deref() == Some(diagnostics.code.as_str()) {
+    if has_code(error, &[diagnostics.code.as_str()]) {
         execute(connection, "rollback to postrider_refusal; release postrider_refusal".to_owned()).await?;
     }
     raised

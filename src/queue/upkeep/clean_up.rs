@@ -9,6 +9,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::inspect::channels::channels_with_rows;
+use crate::queue::inspect::search::first_id_at;
 use crate::queue::ordering::abandon::abandon;
 use crate::queue::ordering::postponed::{complete_contended, release};
 use crate::queue::row_security::{self, Access};
@@ -143,8 +144,7 @@ async fn delete_events(
     );
     let deleted: Vec<Uuid> = deleted.bind(interval(age)).bind(BATCH).bind(place.id).fetch_all(connection).await?;
     let last = deleted.iter().copied().max().filter(|_| deleted.len() as i64 >= BATCH);
-    let millis = Place::at_age(age, now).at.map_or(0, |at| at.timestamp_millis().unsigned_abs());
-    place.id = last.unwrap_or(Uuid::from_u128(u128::from(millis) << 80));
+    place.id = last.or(Place::at_age(age, now).at.map(first_id_at)).unwrap_or_default();
     Ok(last.is_some())
 }
 

@@ -205,13 +205,9 @@ fn publish(channel: &ChannelName, pending: f64, oldest: f64) {
 
 /// Publishes the findings of an audit. If this guard is dropped without findings, the gauges are NaN until the next
 /// complete audit.
-pub(crate) struct NoFindings(());
+pub(crate) struct NoFindings;
 
 impl NoFindings {
-    pub(crate) fn unless_audited() -> Self {
-        Self(())
-    }
-
     pub(crate) fn audited(self, findings: &[FindingCount], at: DateTime<Utc>) {
         for kind in FindingKind::ALL {
             let of_kind = findings.iter().filter(|finding| finding.kind == kind);
