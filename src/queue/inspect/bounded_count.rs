@@ -57,7 +57,8 @@ impl DeliverySearch {
     /// The database failed.
     pub async fn count(&self, connection: &mut PgConnection, most: u32) -> Result<Counted, sqlx::Error> {
         if self.is_narrow() {
-            return self.count_to(connection, most).await;
+            let (least, more) = self.count_to(connection, most).await?;
+            return Ok(Counted { least: least as u64, more });
         }
         let statuses: Vec<&str> = self.filter().statuses(&Status::ALL).into_iter().map(Status::as_str).collect();
         let count = sqlx::query_scalar(

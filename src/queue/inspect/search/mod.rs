@@ -21,7 +21,6 @@ use self::ids::{Ids, time_of};
 pub(in crate::queue) use self::statement::Statements;
 pub(crate) use self::term::{Index, Term};
 use self::ways::Way;
-use crate::queue::inspect::bounded_count::Counted;
 use crate::queue::inspect::filter::{Filter, Period};
 use crate::queue::inspect::list::{DeliveryRow, get_all};
 
@@ -134,12 +133,13 @@ impl DeliverySearch {
     }
 
     /// Counts up to `most` matches, and returns whether there may be more.
-    pub(super) async fn count_to(&self, connection: &mut PgConnection, most: u32) -> Result<Counted, sqlx::Error> {
+    pub(super) async fn count_to(
+        &self,
+        connection: &mut PgConnection,
+        most: u32,
+    ) -> Result<(usize, bool), sqlx::Error> {
         let Walked { found, stopped_at } = self.walk(connection, None, most.saturating_add(1)).await?;
-        Ok(Counted {
-            least: found.len().min(most as usize) as u64,
-            more: found.len() > most as usize || stopped_at.is_some(),
-        })
+        Ok((found.len().min(most as usize), found.len() > most as usize || stopped_at.is_some()))
     }
 
     pub(in crate::queue) const fn filter(&self) -> &Filter {
