@@ -92,11 +92,19 @@ macro_rules! key_times {
 }
 pub(super) use key_times;
 
+/// The deliveries of a key `o` that have ended, but that the key's row still counts as unfinished.
+macro_rules! postponed_ends {
+    () => {
+        "(select pg_catalog.count(*) from postrider.delivery_releases r
+           where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity')"
+    };
+}
+pub(super) use postponed_ends;
+
 /// The pending and failed deliveries of a key `o`. The key's row also counts postponed ends.
 macro_rules! unfinished {
     () => {
-        "(o.unfinished - (select pg_catalog.count(*) from postrider.delivery_releases r
-                           where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity'))"
+        concat!("(o.unfinished - ", $crate::queue::sql::postponed_ends!(), ")")
     };
 }
 pub(super) use unfinished;

@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use crate::queue::ordering::cancel::{cancel_only, choose};
 use crate::queue::rows::interval;
+use crate::queue::sql::postponed_ends;
 
 /// The most keys that one transaction abandons.
 const KEYS: i64 = 1000;
@@ -84,12 +85,13 @@ pub(in crate::queue) async fn abandon(
     let cancelled = cancel_only(&mut transaction, &behind, Some(Reason::Abandoned)).await?.len() as u64;
     let deleting = sqlx::query_scalar("delete from postrider.deliveries where id = any ($1) returning event_id");
     let events = deleting.bind(&ids).fetch_all(&mut *transaction).await?;
-    sqlx::query(
+    sqlx::query(concat!(
         "update postrider.delivery_orderings o
-            set unfinished = (select pg_catalog.count(*) from postrider.delivery_releases r
-                               where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity')
-          where o.channel = $1 and o.ordering_key = any ($2)",
-    )
+            set unfinished = ",
+        postponed_ends!(),
+        "
+          where o.channel = $1 and o.ordering_key = any ($2)"
+    ))
     .bind(channel)
     .bind(&locked)
     .execute(&mut *transaction)

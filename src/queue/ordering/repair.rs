@@ -6,6 +6,7 @@ use sqlx::{Connection, PgConnection};
 use crate::queue::operate::act::note_event;
 use crate::queue::operate::single::Operator;
 use crate::queue::ordering::unblock::{Key, make_heads_claimable};
+use crate::queue::sql::postponed_ends;
 
 /// A host that records to the key waits behind this lock, and this lock waits for such a host.
 const BEGIN: &str = "begin; set local lock_timeout = '500ms'";
@@ -13,11 +14,14 @@ const BEGIN: &str = "begin; set local lock_timeout = '500ms'";
 /// The true values for the key `o`. A postponed end counts as unfinished.
 macro_rules! truth {
     () => {
-        "select pg_catalog.count(*) + (select pg_catalog.count(*) from postrider.delivery_releases r
-                                        where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity'),
+        concat!(
+            "select pg_catalog.count(*) + ",
+            postponed_ends!(),
+            ",
                 greatest(o.last_ordinal, pg_catalog.max(d.ordinal))
            from postrider.deliveries d
           where d.channel = o.channel and d.ordering_key = o.ordering_key and d.status in ('pending', 'failed')"
+        )
     };
 }
 

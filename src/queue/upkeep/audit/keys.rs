@@ -4,6 +4,7 @@ use postrider_actors::AuditPolicy;
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
+use crate::queue::sql::postponed_ends;
 use crate::queue::upkeep::audit::{EXAMPLES, Group};
 
 /// How many deliveries of each key are counted. A key with more is compared only up to this number.
@@ -48,17 +49,16 @@ pub(super) const HEADS: &str = "
 
 /// Checks that each key's counter and last ordinal agree with its unfinished deliveries.
 pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy) -> Result<Vec<Group>, sqlx::Error> {
-    sqlx::query_as(
+    sqlx::query_as(concat!(
         "select judged.channel, judged.kind, pg_catalog.count(*) as found,
                 coalesce((pg_catalog.array_agg(judged.id) filter (where judged.id is not null))[1:$3], '{}') as examples
            from (select o.channel, first.id,
                         case when first.ordinals < first.found then 'duplicate_ordinal'
                              when last.ordinal > o.last_ordinal then 'key_miscounted'
                              when least(o.unfinished, $2) = first.found then null
-                             when least(o.unfinished, $2) <> least(first.found + (
-                                      select pg_catalog.count(*) from postrider.delivery_releases r
-                                       where r.channel = o.channel and r.ordering_key = o.ordering_key
-                                         and r.due_at = '-infinity'), $2)
+                             when least(o.unfinished, $2) <> least(first.found + ",
+        postponed_ends!(),
+        ", $2)
                              then 'key_miscounted' end as kind
                    from (select o.channel, o.ordering_key, o.last_ordinal, o.unfinished
                            from postrider.delivery_orderings o order by o.channel, o.ordering_key limit $1) o
@@ -78,8 +78,8 @@ pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy
                            and d.status in ('pending', 'failed')
                          order by d.ordinal desc
                          limit 1) last on true) judged
-          group by judged.channel, judged.kind",
-    )
+          group by judged.channel, judged.kind"
+    ))
     .bind(i64::from(policy.rows.get()))
     .bind(COUNTED)
     .bind(EXAMPLES as i32)
