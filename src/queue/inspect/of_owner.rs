@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use postrider_actors::Status;
-use sqlx::PgConnection;
+use sqlx::postgres::PgRow;
+use sqlx::{PgConnection, Row};
 
 use crate::queue::inspect::activity::Activity;
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
@@ -30,16 +31,6 @@ pub struct Backlog {
     pub is_held: bool,
 }
 
-#[derive(sqlx::FromRow)]
-struct Row {
-    pending: i64,
-    oldest_pending: Option<DateTime<Utc>>,
-    retried_for: Option<String>,
-    failed: i64,
-    failed_for: Option<String>,
-    is_held: bool,
-}
-
 /// Reads the backlog of each pair of channel and owner, in their order. Each count stops at `most`.
 ///
 /// # Errors
@@ -50,7 +41,7 @@ pub async fn backlogs(
     most: u32,
 ) -> Result<Vec<Backlog>, sqlx::Error> {
     let (channels, owners): (Vec<&str>, Vec<&str>) = owners.iter().copied().unzip();
-    let rows: Vec<Row> = sqlx::query_as(
+    let rows = sqlx::query(
         "select b.pending, b.oldest_pending, b.retried_for, b.failed, b.failed_for,
                 (select true from postrider.delivery_holds h where h.channel = o.channel and h.owner = o.owner) is not null as is_held
            from rows from (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::text[])) with ordinality as o (channel, owner, nth)
@@ -78,15 +69,17 @@ pub async fn backlogs(
     .await?;
     let most = u64::from(most);
     let counted = |count: i64| Counted { least: count.unsigned_abs().min(most), more: count.unsigned_abs() > most };
-    let backlog = |Row { pending, oldest_pending, retried_for, failed, failed_for, is_held }| Backlog {
-        pending: counted(pending),
-        oldest_pending,
-        retried_for,
-        failed: counted(failed),
-        failed_for,
-        is_held,
+    let backlog = |row: &PgRow| {
+        Ok(Backlog {
+            pending: counted(row.try_get("pending")?),
+            oldest_pending: row.try_get("oldest_pending")?,
+            retried_for: row.try_get("retried_for")?,
+            failed: counted(row.try_get("failed")?),
+            failed_for: row.try_get("failed_for")?,
+            is_held: row.try_get("is_held")?,
+        })
     };
-    Ok(rows.into_iter().map(backlog).collect())
+    rows.iter().map(backlog).collect()
 }
 
 /// Like [`activity`](crate::queue::activity), for one owner and without durations. It counts the attempts in the rows of

@@ -63,36 +63,35 @@ fn parts(short: &str) -> (Option<&str>, &str) {
 /// The database failed.
 pub async fn find_by_ending(connection: &mut PgConnection, ending: &str) -> Result<Vec<DeliveryId>, sqlx::Error> {
     let (first, ending) = parts(ending);
-    if let Some(first) = first {
-        let found = sqlx::query_scalar(
+    let search = if let Some(first) = first {
+        sqlx::query_scalar(
             "select d.id
                from postrider.deliveries d
               where d.id between pg_catalog.rpad($2, 32, '0')::uuid and pg_catalog.rpad($2, 32, 'f')::uuid
                 and pg_catalog.right(d.id::text, pg_catalog.length($1)) = $1
               order by d.id
               limit 2",
-        );
-        let found: Vec<Uuid> = found.bind(ending).bind(first).persistent(false).fetch_all(connection).await?;
-        return Ok(found.into_iter().map(DeliveryId::from_uuid).collect());
-    }
-    let found: Vec<Uuid> = sqlx::query_scalar(
-        "select d.id
-           from postrider.channels c
-          cross join pg_catalog.unnest('{pending,failed,cancelled,succeeded}'::text[]) as s (status)
-          cross join lateral (
-                select d.id
-                  from postrider.deliveries d
-                 where d.channel = c.name and d.status = s.status
-                 order by d.status_since desc, d.id desc
-                 limit $2) d
-          where pg_catalog.right(d.id::text, pg_catalog.length($1)) = $1
-          limit 2",
-    )
-    .bind(ending)
-    .bind(LOOKED_AT)
-    .persistent(false)
-    .fetch_all(connection)
-    .await?;
+        )
+        .bind(ending)
+        .bind(first)
+    } else {
+        sqlx::query_scalar(
+            "select d.id
+               from postrider.channels c
+              cross join pg_catalog.unnest('{pending,failed,cancelled,succeeded}'::text[]) as s (status)
+              cross join lateral (
+                    select d.id
+                      from postrider.deliveries d
+                     where d.channel = c.name and d.status = s.status
+                     order by d.status_since desc, d.id desc
+                     limit $2) d
+              where pg_catalog.right(d.id::text, pg_catalog.length($1)) = $1
+              limit 2",
+        )
+        .bind(ending)
+        .bind(LOOKED_AT)
+    };
+    let found: Vec<Uuid> = search.persistent(false).fetch_all(connection).await?;
     Ok(found.into_iter().map(DeliveryId::from_uuid).collect())
 }
 

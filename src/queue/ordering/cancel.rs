@@ -64,8 +64,8 @@ pub(in crate::queue) async fn cancel_and_unblock(
     let ids = chosen.fetch_all(&mut *transaction).await?;
     let cancelled = cancel_only(&mut *transaction, &ids, reason).await?;
     let ended = cancelled.iter().filter_map(|one| {
-        let ended = EndedOrdered::cancelled(&one.channel, one.ordering_key.as_deref()?, one.leased_until);
-        Some(EndedOrdered { restarts_ages: ages == Ages::Restart, ..ended })
+        let ended = EndedOrdered::now(&one.channel, one.ordering_key.as_deref()?);
+        Some(EndedOrdered { held_until: one.leased_until, restarts_ages: ages == Ages::Restart, ..ended })
     });
     unblock(transaction, &ended.collect::<Vec<_>>()).await?;
     Ok(cancelled)

@@ -27,11 +27,6 @@ impl EndedOrdered {
     pub(in crate::queue) fn now(channel: &str, ordering_key: &str) -> Self {
         Self { channel: channel.into(), ordering_key: ordering_key.into(), held_until: None, restarts_ages: false }
     }
-
-    /// For a delivery that an operator or a host cancelled. `leased_until` is set if an attempt was under way.
-    pub(in crate::queue) fn cancelled(channel: &str, ordering_key: &str, leased_until: Option<DateTime<Utc>>) -> Self {
-        Self { held_until: leased_until, restarts_ages: true, ..Self::now(channel, ordering_key) }
-    }
 }
 
 /// The result of unblocking keys.
