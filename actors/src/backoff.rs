@@ -29,7 +29,6 @@ impl Backoff {
         let doublings = attempt.saturating_sub(1).min(63);
         let factor = 1u64 << doublings;
         let nanos = self.first.as_nanos().saturating_mul(u128::from(factor));
-
         u64::try_from(nanos).map_or(self.cap, Duration::from_nanos).min(self.cap)
     }
 

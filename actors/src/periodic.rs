@@ -113,9 +113,8 @@ impl<Q: Queue> Actor for Gauge<Q> {
     ) -> Result<(), ActorProcessingErr> {
         let _handling = self.stats.handling();
         let names: Vec<ChannelName> = self.channels.iter().map(|channel| channel.name.clone()).collect();
-        let counts = match step("counting", self.config.queue_timeout, &self.stats, self.queue.count_pending(&names))
-            .await
-        {
+        let call = self.queue.count_pending(&names);
+        let counts = match step("counting", self.config.queue_timeout, &self.stats, call).await {
             // A large backlog is no outage, and counting it again at once would only add to the load.
             Err(error) if self.queue.fault(&error).is_only_slow() => {
                 tracing::warn!("counting the deliveries took too long and runs again later; deliveries are still sent");

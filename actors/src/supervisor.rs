@@ -237,16 +237,9 @@ impl<Q: Queue> Supervisor<Q> {
             self.current.set_child(child.clone(), cell.clone());
         }
         let failed = started.is_none();
-        let entry = state.children.entry(child.clone()).or_insert_with(|| Child {
-            cell: None,
-            stats: Arc::clone(&stats),
-            window: RestartWindow::default(),
-            ended_as: None,
-            _respawn: None,
-        });
-        entry.cell = started;
-        entry.stats = Arc::clone(&stats);
-        entry.ended_as = None;
+        let window = state.children.remove(&child).map(|earlier| earlier.window).unwrap_or_default();
+        let entry = Child { cell: started, stats: Arc::clone(&stats), window, ended_as: None, _respawn: None };
+        state.children.insert(child.clone(), entry);
         self.board.started(&child, &stats);
         if failed {
             self.start_again_later(child, RestartReason::Failed, state);
