@@ -3,9 +3,9 @@
 use std::fmt;
 use std::path::Path;
 
-use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
+use aws_lc_rs::hkdf::Prk;
 
-use super::link_key::{LinkKey, LinkKeyError, LinkKeyProblem};
+use super::link_key::{LinkKey, LinkKeyError, LinkKeyProblem, derive};
 use super::sealing;
 use super::signing::CryptographyFailed;
 use crate::keys::hex;
@@ -33,22 +33,15 @@ pub(crate) enum Unopened {
     Broken,
 }
 
-struct IdLength;
-
-impl KeyType for IdLength {
-    fn len(&self) -> usize {
-        ID_BYTES
-    }
-}
-
 impl SealKey {
     /// Derives the key from a secret.
     ///
     /// # Errors
     /// The cryptography library failed.
     pub fn new(secret: &LinkKey) -> Result<Self, CryptographyFailed> {
-        let (mut id, key) = ([0; ID_BYTES], Salt::new(HKDF_SHA256, &[]).extract(secret.secret()));
-        key.expand(&[OF_ID], IdLength).and_then(|material| material.fill(&mut id)).map_err(|_| CryptographyFailed)?;
+        let key = secret.extract();
+        // A shorter output of HKDF is the start of a longer one.
+        let id = *derive(&key, &[OF_ID]).first_chunk().ok_or(CryptographyFailed)?;
         Ok(Self { id, key })
     }
 
@@ -92,7 +85,7 @@ impl SealKey {
         let (id, _) = rest.split_first_chunk::<ID_BYTES>().ok_or(Unopened::Broken)?;
         let key = keys.iter().find(|key| key.id == *id).ok_or_else(|| Unopened::MissingKey(hex(id)))?;
         sealed.drain(..=ID_BYTES);
-        sealing::open_in_place(&key.key, OF_KEY, &key.bound(sender, recipients), sealed).ok_or(Unopened::Broken)
+        sealing::open(&key.key, OF_KEY, &key.bound(sender, recipients), sealed).ok_or(Unopened::Broken)
     }
 
     /// The associated data. With it, someone who can write to the database cannot have a secret sent to themselves.

@@ -1,7 +1,9 @@
 //! Seals a secret that must wait in the database, with AES-256-GCM under a key that the database never sees.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
-use aws_lc_rs::hkdf::{HKDF_SHA256, Prk};
+use aws_lc_rs::hkdf::Prk;
+
+use super::link_key::derive;
 
 /// Returns nonce, ciphertext and tag. The result opens only with the same `purpose` and `binding`. `None` if the operating
 /// system provides no randomness.
@@ -11,12 +13,7 @@ pub(crate) fn seal(key: &Prk, purpose: &[u8], binding: &[u8], mut content: Vec<u
 }
 
 /// `None` unless `key` sealed it for this purpose and binding.
-pub(crate) fn open(key: &Prk, purpose: &[u8], binding: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
-    open_in_place(key, purpose, binding, sealed.to_vec())
-}
-
-/// Like [`open`], without a copy.
-pub(crate) fn open_in_place(key: &Prk, purpose: &[u8], binding: &[u8], mut sealed: Vec<u8>) -> Option<Vec<u8>> {
+pub(crate) fn open(key: &Prk, purpose: &[u8], binding: &[u8], mut sealed: Vec<u8>) -> Option<Vec<u8>> {
     let nonce = Nonce::assume_unique_for_key(*sealed.first_chunk::<NONCE_LEN>()?);
     sealed.drain(..NONCE_LEN);
     let opened = cipher(key, purpose)?.open_in_place(nonce, Aad::from(binding), &mut sealed).ok()?.len();
@@ -25,7 +22,5 @@ pub(crate) fn open_in_place(key: &Prk, purpose: &[u8], binding: &[u8], mut seale
 }
 
 fn cipher(key: &Prk, purpose: &[u8]) -> Option<RandomizedNonceKey> {
-    let mut derived = [0; 32];
-    key.expand(&[purpose], HKDF_SHA256).and_then(|material| material.fill(&mut derived)).ok()?;
-    RandomizedNonceKey::new(&AES_256_GCM, &derived).ok()
+    RandomizedNonceKey::new(&AES_256_GCM, &derive(key, &[purpose])).ok()
 }

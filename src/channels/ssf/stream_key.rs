@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
+use aws_lc_rs::hkdf::Prk;
 use sqlx::PgConnection;
 
 use crate::identity::directory::ids::StreamId;
@@ -22,7 +22,7 @@ pub struct StreamKey(Vec<Prk>);
 impl StreamKey {
     /// Uses a key that was made like a [`LinkKey`].
     pub fn new(key: &LinkKey) -> Self {
-        Self(vec![Salt::new(HKDF_SHA256, &[]).extract(key.secret())])
+        Self(vec![key.extract()])
     }
 
     /// Adds an earlier key. The first key seals, and all of them open.
@@ -39,7 +39,8 @@ impl StreamKey {
 
     /// `None` unless one of the keys sealed it for this stream and URL.
     pub(super) fn open(&self, stream: StreamId, url: &str, sealed: &[u8]) -> Option<SecretText> {
-        let header = self.0.iter().find_map(|key| sealing::open(key, PURPOSE, &binding(stream, url), sealed))?;
+        let header =
+            self.0.iter().find_map(|key| sealing::open(key, PURPOSE, &binding(stream, url), sealed.to_vec()))?;
         SecretText::new(std::str::from_utf8(&header).ok()?).ok()
     }
 }

@@ -3,20 +3,18 @@
 use std::fmt;
 use std::path::Path;
 
-use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
+use aws_lc_rs::hkdf::Prk;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use uuid::Uuid;
 
 use super::{EndpointId, EndpointSecret};
-use crate::keys::link_key::{LinkKey, LinkKeyError, fingerprint};
+use crate::keys::link_key::{LinkKey, LinkKeyError, derive, fingerprint};
 use crate::keys::sealing;
 use crate::model::names;
 use crate::model::service::SharedSetting;
 use crate::queue::Replicas;
 
-/// The length of a derived secret, in bytes. Standard Webhooks allows secrets of 24 to 64.
-const DERIVED_BYTES: usize = 32;
 const FOR_SECRETS: &[u8] = b"postrider webhook secret";
 const FOR_SEALING: &[u8] = b"postrider webhook sealing key";
 const FLAG: &str = "--webhook-key";
@@ -32,7 +30,7 @@ impl WebhookKey {
     /// Uses a key that was made like a [`LinkKey`]. Use another one than for links, because each is rotated for its own
     /// reasons.
     pub fn new(key: &LinkKey) -> Self {
-        Self { first: Salt::new(HKDF_SHA256, &[]).extract(key.secret()), further: Vec::new() }
+        Self { first: key.extract(), further: Vec::new() }
     }
 
     /// Reads a key like [`LinkKey::from_file`]. Blocks while it reads.
@@ -54,7 +52,7 @@ impl WebhookKey {
     /// The secret that the first key derives for an endpoint. Each generation has another one. An endpoint may have a
     /// stored secret instead, so show receivers that of [`endpoint_secret`](super::endpoint_secret).
     pub fn secret(&self, endpoint: EndpointId, generation: i32) -> EndpointSecret {
-        EndpointSecret(secret(&self.first, endpoint, generation).to_vec())
+        secret(&self.first, endpoint, generation)
     }
 
     /// Whether all processes that send webhooks now have the first key. `None` if none is running.
@@ -68,7 +66,7 @@ impl WebhookKey {
 
     /// The secret that each key derives, in the keys' order.
     pub(super) fn secrets(&self, endpoint: EndpointId, generation: i32) -> Vec<EndpointSecret> {
-        self.all().map(|key| EndpointSecret(secret(key, endpoint, generation).to_vec())).collect()
+        self.all().map(|key| secret(key, endpoint, generation)).collect()
     }
 
     /// Encrypts with AES-256-GCM, and returns nonce, ciphertext and tag in base64. The result opens only for the same
@@ -81,7 +79,7 @@ impl WebhookKey {
     /// `None` unless one of the keys sealed it for this endpoint and label.
     pub(super) fn open(&self, endpoint: EndpointId, label: &str, sealed: &str) -> Option<Vec<u8>> {
         let sealed = BASE64_STANDARD.decode(sealed).ok()?;
-        self.all().find_map(|key| sealing::open(key, FOR_SEALING, &binding(endpoint, label), &sealed))
+        self.all().find_map(|key| sealing::open(key, FOR_SEALING, &binding(endpoint, label), sealed.clone()))
     }
 
     fn all(&self) -> impl Iterator<Item = &Prk> {
@@ -103,25 +101,18 @@ impl fmt::Debug for WebhookKey {
     }
 }
 
-fn secret(key: &Prk, endpoint: EndpointId, generation: i32) -> [u8; DERIVED_BYTES] {
-    derive(key, &[FOR_SECRETS, endpoint.0.as_bytes(), &generation.to_be_bytes()])
+/// It has 32 bytes. Standard Webhooks allows secrets of 24 to 64.
+fn secret(key: &Prk, endpoint: EndpointId, generation: i32) -> EndpointSecret {
+    EndpointSecret(derive(key, &[FOR_SECRETS, endpoint.0.as_bytes(), &generation.to_be_bytes()]).to_vec())
 }
 
 /// No endpoint has the nil id, so the fingerprint is a part of no secret that is in use.
 fn name(key: &Prk) -> String {
-    fingerprint(&secret(key, EndpointId(Uuid::nil()), 0))
+    fingerprint(&secret(key, EndpointId(Uuid::nil()), 0).0)
 }
 
 fn binding(endpoint: EndpointId, label: &str) -> Vec<u8> {
     [endpoint.0.as_bytes().as_slice(), label.as_bytes()].concat()
-}
-
-#[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3)
-fn derive(key: &Prk, info: &[&[u8]]) -> [u8; DERIVED_BYTES] {
-    let mut derived = [0; DERIVED_BYTES];
-    let filled = key.expand(info, HKDF_SHA256).and_then(|okm| okm.fill(&mut derived));
-    filled.expect("32 bytes are within HKDF's limit");
-    derived
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! Derives a key for each purpose from a link key.
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, LessSafeKey, UnboundKey};
-use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
+use aws_lc_rs::hkdf::Prk;
 use aws_lc_rs::hmac;
 
-use crate::keys::link_key::LinkKey;
+use crate::keys::link_key::{LinkKey, derive};
 
 /// The keys that are derived from one secret, one for each purpose. They come from HKDF-SHA256 without salt (RFC 5869)
 /// with the purpose as `info`, so a token for one purpose is never valid for another.
@@ -16,22 +16,17 @@ pub(super) struct Derived {
 
 impl Derived {
     pub(super) fn of(key: &LinkKey) -> Self {
-        let secret = Salt::new(HKDF_SHA256, &[]).extract(key.secret());
+        let secret = key.extract();
+        let mac_key = |purpose: &str| hmac::Key::new(hmac::HMAC_SHA256, &derive(&secret, &[purpose.as_bytes()]));
         Self {
-            verification: mac_key(&secret, "postrider verification link"),
-            recovery: mac_key(&secret, "postrider recovery link"),
+            verification: mac_key("postrider verification link"),
+            recovery: mac_key("postrider recovery link"),
             unsubscribe: sealing_key(&secret, super::unsubscribe::PURPOSE),
         }
     }
 }
 
 #[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3); these are 32
-fn mac_key(secret: &Prk, purpose: &str) -> hmac::Key {
-    let info = [purpose.as_bytes()];
-    secret.expand(&info, HKDF_SHA256.hmac_algorithm()).expect("32 bytes are within HKDF's limit").into()
-}
-
-#[allow(clippy::expect_used)] // as above
 fn sealing_key(secret: &Prk, purpose: &str) -> LessSafeKey {
     let info = [purpose.as_bytes()];
     let key: UnboundKey = secret.expand(&info, &AES_256_GCM_SIV).expect("32 bytes are within HKDF's limit").into();

@@ -86,7 +86,7 @@ impl LinkKey {
 
     /// Returns the **secret** as one line of hex digits, for a file that only its owner can read.
     pub fn to_text(&self) -> String {
-        hex(self.secret()) + "\n"
+        hex(&self.0) + "\n"
     }
 
     /// Writes the **secret** to a new file that only its owner can read and write (mode 0600). Blocks until the file is

@@ -4,6 +4,8 @@ mod file;
 
 use std::fmt;
 
+use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
+
 pub use self::file::{LinkKeyError, LinkKeyProblem};
 use crate::keys::hex;
 use crate::keys::signing::CryptographyFailed;
@@ -33,8 +35,9 @@ impl LinkKey {
         Ok(Self(secret))
     }
 
-    pub(crate) fn secret(&self) -> &[u8] {
-        &self.0
+    /// The key that all others are derived from: HKDF-SHA256 without salt (RFC 5869 2.2).
+    pub(crate) fn extract(&self) -> Prk {
+        Salt::new(HKDF_SHA256, &[]).extract(&self.0)
     }
 }
 
@@ -47,4 +50,13 @@ impl fmt::Debug for LinkKey {
 /// Names a key by the first bytes of a value that was derived from it for nothing else.
 pub(crate) fn fingerprint(derived: &[u8]) -> String {
     hex(derived).chars().take(12).collect()
+}
+
+/// Derives the key for the purpose that `info` names (RFC 5869 2.3).
+#[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3)
+pub(crate) fn derive(key: &Prk, info: &[&[u8]]) -> [u8; 32] {
+    let mut derived = [0; 32];
+    let filled = key.expand(info, HKDF_SHA256).and_then(|okm| okm.fill(&mut derived));
+    filled.expect("32 bytes are within HKDF's limit");
+    derived
 }

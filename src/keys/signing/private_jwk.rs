@@ -44,12 +44,9 @@ impl SigningKey {
 /// Returns the key, or the only key of a set (RFC 7517 5).
 fn only_key(mut json: Map<String, Value>) -> Result<Map<String, Value>, KeyProblem> {
     let Some(keys) = json.remove("keys") else { return Ok(json) };
-    match keys {
-        Value::Array(mut keys) if keys.len() == 1 => match keys.pop() {
-            Some(Value::Object(key)) => Ok(key),
-            _ => Err(KeyProblem::Damaged),
-        },
-        Value::Array(keys) if keys.len() > 1 => Err(KeyProblem::SeveralKeys),
+    match keys.as_array().map(Vec::as_slice) {
+        Some([Value::Object(key)]) => Ok(key.clone()),
+        Some([_, _, ..]) => Err(KeyProblem::SeveralKeys),
         _ => Err(KeyProblem::Damaged),
     }
 }
