@@ -103,16 +103,12 @@ impl From<RevokeError> for ActError {
 pub struct Acted<T> {
     /// The result of the change.
     pub value: T,
-    recorded: Vec<Recorded>,
+    pub(super) recorded: Vec<Recorded>,
 }
 
 impl<T> Acted<T> {
     pub(crate) fn new(value: T, recorded: Vec<Recorded>) -> Self {
         Self { value, recorded }
-    }
-
-    pub(super) fn into_parts(self) -> (T, Vec<Recorded>) {
-        (self.value, self.recorded)
     }
 
     /// Returns the number of deliveries that the change causes, over all channels.

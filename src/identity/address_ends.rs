@@ -82,6 +82,5 @@ async fn tell(
     notice: &Notice,
 ) -> Result<Vec<Recorded>, ActError> {
     let to = if ended.verified_at.is_some() { To::One(ended.id) } else { To::Nobody };
-    let (_, recorded) = notify::write(connection, recorder, ended.account_id, notice, to).await?.into_parts();
-    Ok(recorded)
+    Ok(notify::write(connection, recorder, ended.account_id, notice, to).await?.recorded)
 }

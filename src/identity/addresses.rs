@@ -53,7 +53,7 @@ pub async fn add_address(
     let id = insert(&mut *connection, account, &address).await?;
     let has_primary = primary(&mut *connection, account).await?.is_some();
     let recorded = match has_primary {
-        true => notify::write(connection, recorder, account, &Notice::AddressAdded, To::Primary).await?.into_parts().1,
+        true => notify::write(connection, recorder, account, &Notice::AddressAdded, To::Primary).await?.recorded,
         false => Vec::new(),
     };
     Ok(Acted::new(id, recorded))
@@ -148,13 +148,6 @@ pub(super) async fn lock_address(connection: &mut PgConnection, address: Address
         statement::query_scalar(find).bind(address).fetch_optional(&mut *connection).await?;
     let account = account.ok_or(ActError::NoSuch(Missing::Address))?;
     lock_any(&mut *connection, account).await?;
-    let found: Option<Address> = statement::query_as(
-        "select e.id, e.account_id, e.address, e.is_primary, e.verified_at
-           from postrider_identity.email_addresses e
-          where e.id = $1 and e.removed_at is null",
-    )
-    .bind(address)
-    .fetch_optional(connection)
-    .await?;
+    let found = addresses(connection, account).await?.into_iter().find(|found| found.id == address);
     found.ok_or(ActError::NoSuch(Missing::Address))
 }

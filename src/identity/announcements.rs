@@ -4,7 +4,7 @@
 //! were empty or had no statistics, as after a restore.
 
 use serde_json::json;
-use sqlx::PgConnection;
+use sqlx::{AssertSqlSafe, PgConnection};
 
 use super::acts::{ActError, Acted, Missing};
 use super::{AnnouncementId, AnnouncementSent};
@@ -105,18 +105,8 @@ pub async fn preview_announcement(
 ) -> Result<Reach, ActError> {
     let find = "select an.essential, an.sent_at is not null from postrider_identity.announcements an where an.id = $1";
     let essential = unsent(statement::query_as(find).bind(announcement).fetch_optional(&mut *connection).await?)?;
-    let counts: (i64, i64, i64) = statement::query_as(
-        "select pg_catalog.count(*), pg_catalog.count(*) filter (where e.id is null),
-                pg_catalog.count(*) filter (where e.id is not null and not p.announcements)
-           from postrider_identity.accounts a
-           left join postrider_identity.email_addresses e on e.account_id = a.id and e.is_primary
-           left join postrider_identity.email_preferences p on p.account_id = a.id
-          where a.state = 'active'",
-    )
-    .persistent(false)
-    .fetch_one(connection)
-    .await?;
-    Ok(reach(counts, essential))
+    let active = "select a.id from postrider_identity.accounts a where a.state = 'active'";
+    Ok(reach(connection, active, announcement, essential).await?)
 }
 
 /// Sends an announcement. This is possible once.
@@ -146,7 +136,8 @@ pub async fn send_announcement(
     .bind(announcement)
     .fetch_one(&mut *connection)
     .await?;
-    let reach = reach(count_written(&mut *connection, announcement).await?, essential);
+    let written = "select n.account_id from postrider_identity.notifications n where n.announcement_id = $1";
+    let reach = reach(connection, written, announcement, essential).await?;
     let act = json!({
         "announcement": announcement, "subject": subject, "recipients": reach.recipients, "by": author,
         "changes": { "e-mails": { "to": reach.mailed() }, "essential": { "to": essential } },
@@ -179,22 +170,27 @@ async fn write_to_inboxes(connection: &mut PgConnection, announcement: Announcem
     Ok(())
 }
 
-async fn count_written(
+/// Counts the accounts whose ids the statement `accounts` selects. That statement may use the announcement as `$1`.
+async fn reach(
     connection: &mut PgConnection,
+    accounts: &'static str,
     announcement: AnnouncementId,
-) -> Result<(i64, i64, i64), sqlx::Error> {
-    statement::query_as(
+    essential: bool,
+) -> Result<Reach, sqlx::Error> {
+    let count = statement::query_as(AssertSqlSafe(format!(
         "select pg_catalog.count(*), pg_catalog.count(*) filter (where e.id is null),
                 pg_catalog.count(*) filter (where e.id is not null and not p.announcements)
-           from postrider_identity.notifications n
-           left join postrider_identity.email_addresses e on e.account_id = n.account_id and e.is_primary
-           left join postrider_identity.email_preferences p on p.account_id = n.account_id
-          where n.announcement_id = $1",
-    )
-    .bind(announcement)
-    .persistent(false)
-    .fetch_one(connection)
-    .await
+           from ({accounts}) as r (id)
+           left join postrider_identity.email_addresses e on e.account_id = r.id and e.is_primary
+           left join postrider_identity.email_preferences p on p.account_id = r.id"
+    )));
+    let (recipients, without_address, opted_out): (i64, i64, i64) =
+        count.bind(announcement).persistent(false).fetch_one(connection).await?;
+    Ok(Reach {
+        recipients: recipients.unsigned_abs(),
+        without_address: without_address.unsigned_abs(),
+        opted_out: if essential { 0 } else { opted_out.unsigned_abs() },
+    })
 }
 
 /// Returns whether the announcement is essential, or an error if it does not exist or was already sent.
@@ -203,13 +199,5 @@ fn unsent(found: Option<(bool, bool)>) -> Result<bool, ActError> {
         None => Err(ActError::NoSuch(Missing::Announcement)),
         Some((_, true)) => Err(ActError::AlreadySent),
         Some((essential, false)) => Ok(essential),
-    }
-}
-
-fn reach((recipients, without_address, opted_out): (i64, i64, i64), essential: bool) -> Reach {
-    Reach {
-        recipients: recipients.unsigned_abs(),
-        without_address: without_address.unsigned_abs(),
-        opted_out: if essential { 0 } else { opted_out.unsigned_abs() },
     }
 }

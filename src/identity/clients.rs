@@ -4,6 +4,7 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::SessionId;
+use super::stream_directory::read;
 use crate::identity::directory::{LogoutOptions, SessionClient};
 use crate::keys::signing::SigningAlgorithm;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
@@ -144,24 +145,12 @@ pub async fn set_logout_options(
     Ok(set.rows_affected() > 0)
 }
 
-#[derive(sqlx::FromRow)]
-struct SessionClientRow {
-    id: String,
-    backchannel_logout_uri: String,
-    sub: String,
-    sid: String,
-    id_token_signed_response_alg: String,
-    logout_jti_per_attempt: bool,
-    logout_omit_typ: bool,
-    logout_retry_400: bool,
-}
-
 /// Returns the clients that received tokens from the session and have a logout URI.
 pub(super) async fn of_session(
     connection: &mut PgConnection,
     session: SessionId,
 ) -> Result<Vec<(SessionClient, LogoutOptions)>, sqlx::Error> {
-    let rows: Vec<SessionClientRow> = statement::query_as(
+    let rows: Vec<(_, _, _, _, String, _, _, _)> = statement::query_as(
         "select c.id, c.backchannel_logout_uri, sc.sub, sc.sid, c.id_token_signed_response_alg,
                 c.logout_jti_per_attempt, c.logout_omit_typ, c.logout_retry_400
            from postrider_identity.oidc_session_clients sc
@@ -172,24 +161,10 @@ pub(super) async fn of_session(
     .bind(session)
     .fetch_all(connection)
     .await?;
-    rows.into_iter().map(SessionClientRow::client).collect()
-}
-
-impl SessionClientRow {
-    fn client(self) -> Result<(SessionClient, LogoutOptions), sqlx::Error> {
-        let algorithm = self.id_token_signed_response_alg.parse();
-        let client = SessionClient {
-            client_id: self.id,
-            backchannel_logout_uri: self.backchannel_logout_uri,
-            sub: Some(self.sub),
-            sid: Some(self.sid),
-            algorithm: algorithm.map_err(sqlx::Error::decode)?,
-        };
-        let options = LogoutOptions {
-            jti_per_attempt: self.logout_jti_per_attempt,
-            omit_typ: self.logout_omit_typ,
-            retry_400: self.logout_retry_400,
-        };
-        Ok((client, options))
+    let mut clients = Vec::new();
+    for (client_id, backchannel_logout_uri, sub, sid, algorithm, jti_per_attempt, omit_typ, retry_400) in rows {
+        let client = SessionClient { client_id, backchannel_logout_uri, sub, sid, algorithm: read(&algorithm)? };
+        clients.push((client, LogoutOptions { jti_per_attempt, omit_typ, retry_400 }));
     }
+    Ok(clients)
 }

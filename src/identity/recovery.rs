@@ -98,7 +98,7 @@ pub async fn use_recovery(
     let sessions = revoked.sessions();
     let mut recorded = revoked.into_recorded();
     let notice = Notice::AccountRecovered { undoable: undoable_for.map(|_| recovery) };
-    recorded.extend(notify(connection, recorder, account, &notice).await?.into_parts().1);
+    recorded.extend(notify(connection, recorder, account, &notice).await?.recorded);
     Ok(Acted::new(Recovered { account, recovery, sessions }, recorded))
 }
 

@@ -54,7 +54,7 @@ impl Directory for ReferenceDirectory {
         .bind(account)
         .fetch_optional(connection)
         .await?;
-        found.map(LinkRow::recipient).transpose()
+        Ok(found.map(LinkRow::recipient))
     }
 
     async fn recovery(
@@ -76,7 +76,7 @@ impl Directory for ReferenceDirectory {
         .bind(address)
         .fetch_optional(connection)
         .await?;
-        found.map(RecoveryRow::recipient).transpose()
+        Ok(found.map(|RecoveryRow { to, expires_at }| RecoveryRecipient { to: to.recipient(), expires_at }))
     }
 
     async fn notification(
@@ -197,14 +197,12 @@ impl Directory for ReferenceDirectory {
 struct LinkRow {
     address: String,
     handle: String,
-    digest: Vec<u8>,
+    digest: [u8; 32],
 }
 
 impl LinkRow {
-    fn recipient(self) -> Result<LinkRecipient, sqlx::Error> {
-        let token_digest = TokenDigest::from_bytes(&self.digest)
-            .ok_or_else(|| sqlx::Error::Decode("a token's digest that is not 32 bytes".into()))?;
-        Ok(LinkRecipient { address: self.address, handle: self.handle, token_digest })
+    fn recipient(self) -> LinkRecipient {
+        LinkRecipient { address: self.address, handle: self.handle, token_digest: TokenDigest(self.digest) }
     }
 }
 
@@ -213,12 +211,6 @@ struct RecoveryRow {
     #[sqlx(flatten)]
     to: LinkRow,
     expires_at: DateTime<Utc>,
-}
-
-impl RecoveryRow {
-    fn recipient(self) -> Result<RecoveryRecipient, sqlx::Error> {
-        Ok(RecoveryRecipient { to: self.to.recipient()?, expires_at: self.expires_at })
-    }
 }
 
 #[derive(sqlx::FromRow)]

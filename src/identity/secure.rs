@@ -32,8 +32,8 @@ pub async fn secure_account(
     }
     done.extend(more.iter().filter(|step| !done.contains(step)).copied().collect::<Vec<_>>());
     let notice = Notice::AccountSecured { done };
-    let (notification, told) = notify(connection, recorder, account, &notice).await?.into_parts();
+    let told = notify(connection, recorder, account, &notice).await?;
     let mut recorded = revoked.into_recorded();
-    recorded.extend(told);
-    Ok(Acted::new(notification, recorded))
+    recorded.extend(told.recorded);
+    Ok(Acted::new(told.value, recorded))
 }
