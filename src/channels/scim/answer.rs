@@ -43,6 +43,14 @@ impl Answer {
         self.status.get()
     }
 
+    /// The body of a successful answer. Any other answer, or an unreadable body, gives the attempt's outcome.
+    pub(super) fn into_body(self) -> Result<Body, Outcome> {
+        match self.outcome() {
+            Outcome::Succeeded => self.body.map_err(Unreadable::outcome),
+            outcome => Err(outcome),
+        }
+    }
+
     /// The outcome if no further request can help: by the table of all HTTP channels, with the kind of a SCIM error as
     /// reason. Two refusals pass by themselves. A 401 ends when the token is replaced, here or there. A 403 with
     /// Retry-After is how some destinations limit the rate of requests.

@@ -237,6 +237,15 @@ pub(super) enum Learnt {
     Patches(bool),
 }
 
+/// True if the lease still holds the delivery, whose id is `$1` and token `$2`. Turns off the wait for the disk, for
+/// this statement alone.
+macro_rules! is_held {
+    () => {
+        " exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
+          and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'"
+    };
+}
+
 /// Writes all facts, unless another claim has taken the delivery since. A newer attempt knows better.
 ///
 /// This happens before the outcome is recorded and not with it, because outcomes without an effect are recorded many at
@@ -249,97 +258,65 @@ pub(super) async fn write_all(
     learnt: &[Learnt],
     heeded: Heeded,
 ) -> Result<(), sqlx::Error> {
-    for one in learnt {
-        write(&mut *connection, lease, destination, one, heeded).await?;
-    }
-    Ok(())
-}
-
-/// True if the lease still holds the delivery, whose id is `$1` and token `$2`. Turns off the wait for the disk, for
-/// this statement alone.
-macro_rules! is_held {
-    () => {
-        " exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
-          and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'"
+    let fenced = |statement: &'static str| {
+        sqlx::query(statement).bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(destination)
     };
-}
-
-async fn write(
-    connection: &mut PgConnection,
-    lease: &Lease,
-    destination: DestinationId,
-    learnt: &Learnt,
-    heeded: Heeded,
-) -> Result<(), sqlx::Error> {
-    let query = match learnt {
-        // The select adds no link if the destination has been removed in the meantime.
-        Learnt::Has(..) => sqlx::query(concat!(
-            "insert into postrider_identity.scim_links as l
-                    (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members)
-             select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10, $11, string_to_array($12, E'\\n')
-               from postrider_identity.scim_destinations d where d.id = $3 and",
-            is_held!(),
-            "    on conflict (destination_id, subject) do update
-                set remote_id = excluded.remote_id, etag = excluded.etag, content = excluded.content,
-                    members = excluded.members, missing = excluded.missing, unread_members = excluded.unread_members,
-                    doubted_members = excluded.doubted_members || l.doubted_members[$13 + 1:],
-                    doubted_attributes = l.doubted_attributes[$14 + 1:]"
-        )),
-        Learnt::Gone(_) => sqlx::query(concat!(
-            "delete from postrider_identity.scim_links where destination_id = $3 and subject = $4 and",
-            is_held!()
-        )),
-        Learnt::Patches(_) => sqlx::query(concat!(
-            "update postrider_identity.scim_destinations set patches = $4 where id = $3 and patches is distinct from $4 and",
-            is_held!()
-        )),
-    };
-    let query = query.bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(destination);
-    let query = match learnt {
-        Learnt::Has(subject, Link { remote_id, etag, content, members, missing, unread_members, doubts }) => query
-            .bind(subject.id())
-            .bind(subject.kind())
-            .bind(remote_id)
-            .bind(etag)
-            .bind(content)
-            .bind(members.parts().next())
-            .bind(missing)
-            .bind(unread_members)
-            .bind(doubts.members.lines())
-            .bind(heeded.about(*subject).members)
-            .bind(heeded.about(*subject).attributes),
-        Learnt::Gone(subject) => query.bind(subject.id()),
-        Learnt::Patches(patches) => query.bind(patches),
-    };
-    query.execute(&mut *connection).await?;
-    if let Learnt::Has(subject, link) = learnt {
-        add_members(connection, lease, destination, *subject, &link.members).await?;
-    }
-    Ok(())
-}
-
-/// Writes the members behind the first part. Each statement has some of them, because all would need much memory. If the
-/// process ends in between, the group differs and is sent again.
-async fn add_members(
-    connection: &mut PgConnection,
-    lease: &Lease,
-    destination: DestinationId,
-    subject: Subject,
-    members: &RemoteIds,
-) -> Result<(), sqlx::Error> {
-    for part in members.parts().skip(1) {
-        sqlx::query(concat!(
-            "update postrider_identity.scim_links l set members = l.members || string_to_array($5, E'\\n')
-              where l.destination_id = $3 and l.subject = $4 and",
-            is_held!()
-        ))
-        .bind(lease.delivery.id.as_uuid())
-        .bind(lease.token.as_uuid())
-        .bind(destination)
-        .bind(subject.id())
-        .bind(part)
-        .execute(&mut *connection)
-        .await?;
+    for fact in learnt {
+        match fact {
+            Learnt::Has(subject, Link { remote_id, etag, content, members, missing, unread_members, doubts }) => {
+                // The select adds no link if the destination has been removed in the meantime.
+                let upsert = concat!(
+                    "insert into postrider_identity.scim_links as l
+                            (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members)
+                     select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10, $11, string_to_array($12, E'\\n')
+                       from postrider_identity.scim_destinations d where d.id = $3 and",
+                    is_held!(),
+                    "    on conflict (destination_id, subject) do update
+                        set remote_id = excluded.remote_id, etag = excluded.etag, content = excluded.content,
+                            members = excluded.members, missing = excluded.missing, unread_members = excluded.unread_members,
+                            doubted_members = excluded.doubted_members || l.doubted_members[$13 + 1:],
+                            doubted_attributes = l.doubted_attributes[$14 + 1:]"
+                );
+                fenced(upsert)
+                    .bind(subject.id())
+                    .bind(subject.kind())
+                    .bind(remote_id)
+                    .bind(etag)
+                    .bind(content)
+                    .bind(members.parts().next())
+                    .bind(missing)
+                    .bind(unread_members)
+                    .bind(doubts.members.lines())
+                    .bind(heeded.about(*subject).members)
+                    .bind(heeded.about(*subject).attributes)
+                    .execute(&mut *connection)
+                    .await?;
+                // Each statement has a part of the members, because all would need much memory. If the process ends in
+                // between, the group differs and is sent again.
+                for part in members.parts().skip(1) {
+                    let append = concat!(
+                        "update postrider_identity.scim_links l set members = l.members || string_to_array($5, E'\\n')
+                          where l.destination_id = $3 and l.subject = $4 and",
+                        is_held!()
+                    );
+                    fenced(append).bind(subject.id()).bind(part).execute(&mut *connection).await?;
+                }
+            }
+            Learnt::Gone(subject) => {
+                let delete = concat!(
+                    "delete from postrider_identity.scim_links where destination_id = $3 and subject = $4 and",
+                    is_held!()
+                );
+                fenced(delete).bind(subject.id()).execute(&mut *connection).await?;
+            }
+            Learnt::Patches(patches) => {
+                let update = concat!(
+                    "update postrider_identity.scim_destinations set patches = $4 where id = $3 and patches is distinct from $4 and",
+                    is_held!()
+                );
+                fenced(update).bind(patches).execute(&mut *connection).await?;
+            }
+        }
     }
     Ok(())
 }

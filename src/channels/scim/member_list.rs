@@ -45,11 +45,7 @@ pub(super) async fn read_members(
         *members = members.with(&search(peer, group, paging, members).await?);
     } else {
         let answer = peer.read(Subject::ANY_GROUP, group, Keep::Members).await.map_err(Unlisted::Unanswered)?;
-        let body = match answer.outcome() {
-            Outcome::Succeeded => answer.body.map_err(|unreadable| unreadable.outcome()),
-            outcome => Err(outcome),
-        };
-        let without_search = match body {
+        let without_search = match answer.into_body() {
             Ok(body) if body.members.is_empty() => MemberList::Unshown,
             Ok(body) => {
                 *members = body.members.into();

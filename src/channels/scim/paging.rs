@@ -72,11 +72,10 @@ impl Paging {
     ) -> Result<Vec<(String, Resource)>, Unlisted> {
         let answer = self.ask(peer, kind, filter).await.map_err(Unlisted::Unanswered)?;
         let says_none = answer.body.as_ref().is_ok_and(|body| body.total == Some(0));
-        let body = match (answer.status(), answer.outcome()) {
-            (204, _) => Body { has_list: true, ..Body::default() },
-            (404, _) if says_none => Body { has_list: true, ..Body::default() },
-            (_, Outcome::Succeeded) => answer.body.map_err(|unreadable| Unlisted::Unanswered(unreadable.outcome()))?,
-            (_, outcome) => return Err(Unlisted::Unanswered(outcome)),
+        let body = match answer.status() {
+            204 => Body { has_list: true, ..Body::default() },
+            404 if says_none => Body { has_list: true, ..Body::default() },
+            _ => answer.into_body().map_err(Unlisted::Unanswered)?,
         };
         self.take(body, known)
     }

@@ -21,7 +21,6 @@ use super::attempt::Unusable;
 use super::pace::Pace;
 use super::peer::Purpose;
 use super::{Scim, destination};
-use crate::host::recorder::Recorder;
 use crate::identity::directory::ids::DestinationId;
 use crate::queue::Operator;
 
@@ -59,24 +58,5 @@ impl Scim {
         // A destination that was removed meanwhile has lost its links, so everything there has looked unmanaged.
         destination(connection, id).await?.ok_or(CompareError::NoDestination)?;
         Ok(comparison)
-    }
-
-    /// Makes the links that `comparison` has planned, records a takeover in the history, and then does all that
-    /// [`synchronise`](super::synchronise()) does. Each difference gets a delivery, in its subject's order. `recorder` must
-    /// know this channel.
-    ///
-    /// It works in short transactions and sends no request. If it is interrupted, compare again. `progress` is called
-    /// after each transaction and each page of the directory.
-    ///
-    /// # Errors
-    /// The database failed, or the destination has been removed.
-    pub async fn repair(
-        &self,
-        connection: &mut PgConnection,
-        recorder: &Recorder,
-        comparison: &Comparison,
-        progress: &mut (dyn FnMut(Repaired) + Send),
-    ) -> Result<Repaired, CompareError> {
-        repair::repair(connection, recorder, &*self.directory, comparison, progress).await
     }
 }

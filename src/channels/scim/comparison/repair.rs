@@ -12,9 +12,8 @@ use crate::channels::scim::doubts::doubt;
 use crate::channels::scim::links::{Link, forget, insert_new};
 use crate::channels::scim::subject::Subject;
 use crate::channels::scim::synchronise::synchronise_others;
-use crate::channels::scim::{Destinations, Synchronised};
+use crate::channels::scim::{Destinations, Scim, Synchronised};
 use crate::host::recorder::Recorder;
-use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::queue::note_event;
 use crate::receivers::ReceiverKind;
@@ -22,24 +21,35 @@ use crate::receivers::ReceiverKind;
 /// The number of differences in one transaction.
 const BATCH: usize = 500;
 
-pub(super) async fn repair(
-    connection: &mut PgConnection,
-    recorder: &Recorder,
-    directory: &dyn ProvisioningDirectory,
-    comparison: &Comparison,
-    progress: &mut (dyn FnMut(Repaired) + Send),
-) -> Result<Repaired, CompareError> {
-    let (id, mut taken_over) = (comparison.destination, 0);
-    for batch in comparison.differences.chunks(BATCH) {
-        taken_over += correct_links(connection, comparison, batch).await?;
-        progress(Repaired { taken_over, ..Repaired::default() });
+impl Scim {
+    /// Makes the links that `comparison` has planned, records a takeover in the history, and then does all that
+    /// [`synchronise`](crate::channels::scim::synchronise()) does. Each difference gets a delivery, in its subject's order. `recorder` must
+    /// know this channel.
+    ///
+    /// It works in short transactions and sends no request. If it is interrupted, compare again. `progress` is called
+    /// after each transaction and each page of the directory.
+    ///
+    /// # Errors
+    /// The database failed, or the destination has been removed.
+    pub async fn repair(
+        &self,
+        connection: &mut PgConnection,
+        recorder: &Recorder,
+        comparison: &Comparison,
+        progress: &mut (dyn FnMut(Repaired) + Send),
+    ) -> Result<Repaired, CompareError> {
+        let (id, mut taken_over) = (comparison.destination, 0);
+        for batch in comparison.differences.chunks(BATCH) {
+            taken_over += correct_links(connection, comparison, batch).await?;
+            progress(Repaired { taken_over, ..Repaired::default() });
+        }
+        let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
+        let (equal, progress) = (comparison.equal.clone(), &mut |done| progress(repaired(done)));
+        let done = synchronise_others(connection, recorder, &*self.directory, id, equal, progress).await?;
+        // Nothing is recorded for a destination that has been removed.
+        keep_destination(connection, id).await?;
+        Ok(repaired(done))
     }
-    let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
-    let (equal, progress) = (comparison.equal.clone(), &mut |done| progress(repaired(done)));
-    let done = synchronise_others(connection, recorder, directory, id, equal, progress).await?;
-    // Nothing is recorded for a destination that has been removed.
-    keep_destination(connection, id).await?;
-    Ok(repaired(done))
 }
 
 /// Returns the number of resources taken over. It locks no ordering key, so no login waits for it.

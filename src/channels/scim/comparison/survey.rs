@@ -5,7 +5,6 @@
 
 use std::collections::HashMap;
 
-use postrider_actors::Outcome;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -21,7 +20,7 @@ use crate::channels::scim::member_list::is_refusal;
 use crate::channels::scim::names::named_by;
 use crate::channels::scim::paging::{Paging, Unlisted};
 use crate::channels::scim::peer::Peer;
-use crate::channels::scim::provision::{Compared, compare};
+use crate::channels::scim::provision::{Compared, compare, is_gone};
 use crate::channels::scim::subject::Subject;
 use crate::channels::scim::synchronise::Source;
 use crate::identity::directory::ProvisioningDirectory;
@@ -206,11 +205,10 @@ impl<'a> Survey<'a> {
         let (subject, id) = (content.subject, link.remote_id.as_str());
         let unanswered = |outcome| failed(subject, Unlisted::Unanswered(outcome));
         let answer = self.peer.read(subject, id, Keep::Resources).await.map_err(unanswered)?;
-        let resource = match (answer.status(), answer.outcome()) {
-            (404 | 410, _) => return Ok(false),
-            (_, Outcome::Succeeded) => answer.body.map_err(|unreadable| unanswered(unreadable.outcome()))?.resource,
-            (_, outcome) => return Err(unanswered(outcome)),
-        };
+        if is_gone(&answer) {
+            return Ok(false);
+        }
+        let resource = answer.into_body().map_err(unanswered)?.resource;
         if !resource.id.as_ref().is_some_and(|theirs| theirs.eq_ignore_ascii_case(id)) {
             return Err(failed(subject, Unlisted::Malformed));
         }
