@@ -155,7 +155,7 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
     let connection = reading.get()?;
     let found = async {
         let mail = directory.announcement(&mut *connection, announcement, account).await?;
-        let language = match transport.mailer.renderer().has_languages() {
+        let language = match transport.mailer.renderer.has_languages() {
             true => directory.language(connection, account).await?,
             false => None,
         };

@@ -34,17 +34,17 @@ pub struct Letter {
 /// one [`Smtp`], so that urgent mail comes first at a relay with limits.
 #[derive(Debug)]
 pub struct Mailer {
-    from: Mailbox,
-    renderer: Renderer,
+    pub(super) from: Mailbox,
+    pub(super) renderer: Renderer,
     smtp: Option<Smtp>,
     /// The domains that mail may be from, each with its key if this mailer signs for it.
     domains: BTreeMap<String, Option<Arc<DkimSigner>>>,
-    seal_keys: Vec<SealKey>,
+    pub(super) seal_keys: Vec<SealKey>,
     bounce_addresses: Vec<EmailAddress>,
     /// The missing settings that the log has named.
     named: Mutex<HashSet<String>>,
-    answer_timeout: Duration,
-    always_drops: bool,
+    pub(super) answer_timeout: Duration,
+    pub(super) always_drops: bool,
 }
 
 /// RFC 5321 4.5.3.2.6.
@@ -76,10 +76,6 @@ impl Mailer {
     /// Makes a mailer without a relay drop e-mail even if the database has been served with one.
     pub fn always_dropping(self) -> Self {
         Self { always_drops: true, ..self }
-    }
-
-    pub(super) fn always_drops(&self) -> bool {
-        self.always_drops
     }
 
     /// Adds to the `policy` of a channel what other processes must know about this mailer.
@@ -140,18 +136,6 @@ impl Mailer {
         Self { seal_keys, ..self }
     }
 
-    pub(super) fn seal_keys(&self) -> &[SealKey] {
-        &self.seal_keys
-    }
-
-    pub(super) fn default_sender(&self) -> &Mailbox {
-        &self.from
-    }
-
-    pub(super) fn renderer(&self) -> &Renderer {
-        &self.renderer
-    }
-
     /// Checks that mail may be from `address`. The error does not name it, because it may come from inside a seal.
     pub(super) fn allow(&self, address: &EmailAddress) -> Result<(), NoMessage> {
         if self.domains.contains_key(address.domain()) || self.domains.contains_key(ANY_DOMAIN) {
@@ -187,10 +171,6 @@ impl Mailer {
     /// comes later is sent again.
     pub fn with_answer_timeout(self, answer_timeout: Duration) -> Self {
         Self { answer_timeout, ..self }
-    }
-
-    pub(crate) fn answer_timeout(&self) -> Duration {
-        self.answer_timeout
     }
 
     /// Whether a relay is configured.
@@ -250,7 +230,7 @@ impl Mailer {
             html: &rendered.html,
             unsubscribe: letter.unsubscribe.as_deref(),
         };
-        self.sign(compose_with(&draft, &[]).map_err(ComposeError::cause)?, &self.from.address)
+        self.sign(compose_with(&draft, &[], Vec::new()).map_err(ComposeError::cause)?, &self.from.address)
     }
 }
 

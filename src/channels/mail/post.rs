@@ -130,7 +130,7 @@ impl AttemptContext for Attempt<'_> {
             has_error: row.has_error,
             is_retry: self.lease.attempt_since_retry > 1,
             can_extend: self.running.is_some(),
-            answer_timeout: self.mailer.answer_timeout(),
+            answer_timeout: self.mailer.answer_timeout,
         }
     }
 
@@ -218,7 +218,7 @@ async fn send(attempt: &Attempt<'_>, message: Result<Message, NoMessage>) -> Out
 }
 
 async fn without_relay(Attempt { lease, reads, mailer, .. }: &Attempt<'_>) -> Result<Prepared, QueueError> {
-    if mailer.always_drops() {
+    if mailer.always_drops {
         return Ok(Prepared::Dropped);
     }
     let mut reading = reads.connection().await?;

@@ -23,7 +23,7 @@ pub use self::record::Mail;
 use super::content::{NotRendered, Rendered};
 use super::mailer::created_at;
 use super::message::finished::Finished;
-use super::message::{compose_attaching, extra_headers};
+use super::message::{compose_with, extra_headers};
 use super::post::{Prepared, delay_of};
 use super::unsent::{
     BROKEN_SEAL, ERASED, INVALID_CONTENT, INVALID_HEADER, MISSING_SEAL_KEY, MISSING_TEMPLATE, NoMessage,
@@ -152,7 +152,7 @@ impl Envelope<'_> {
         if !stored.recipients.iter().any(|one| mailbox(one).is_ok_and(|one| one.address == self.to)) {
             return Err((&BROKEN_SEAL).into());
         }
-        let keys = self.mailer.seal_keys();
+        let keys = &self.mailer.seal_keys;
         SealKey::open(keys, stored.sender.as_deref(), &stored.recipients, sealed).map_err(|why| match why {
             Unopened::MissingKey(id) => NoMessage::Missing(
                 &MISSING_SEAL_KEY,
@@ -165,14 +165,14 @@ impl Envelope<'_> {
 
     fn composed(&self, parts: Parts) -> Result<Message, NoMessage> {
         parts.check_for_cause().map_err(|(cause, _)| cause)?;
-        let from = self.sender.as_ref().unwrap_or(self.mailer.default_sender());
+        let from = self.sender.as_ref().unwrap_or(&self.mailer.from);
         self.mailer.allow(&from.address)?;
         let reply_to = given(&parts.reply_to).map(mailbox).transpose()?;
         let Parts { subject, text, html, headers, template, fields, language, attachments, .. } = parts;
         let Rendered { subject, text, html } = match template {
             Some(name) => {
                 let (fields, language) = (fields.unwrap_or_default(), language.unwrap_or_default());
-                self.mailer.renderer().render_fields(&name, &fields, &language, self.recorded_at).map_err(unrendered)?
+                self.mailer.renderer.render_fields(&name, &fields, &language, self.recorded_at).map_err(unrendered)?
             }
             None => Rendered {
                 subject: subject.unwrap_or_default(),
@@ -193,8 +193,7 @@ impl Envelope<'_> {
         };
         let headers = headers.unwrap_or_default();
         let headers = extra_headers::encoded(&headers).ok_or(&INVALID_HEADER)?;
-        let message =
-            compose_attaching(&draft, &headers, attachments.unwrap_or_default()).map_err(ComposeError::cause)?;
+        let message = compose_with(&draft, &headers, attachments.unwrap_or_default()).map_err(ComposeError::cause)?;
         Ok(self.mailer.sign(message, &from.address)?)
     }
 
@@ -203,7 +202,7 @@ impl Envelope<'_> {
         let finished = Finished::read(&content[start..]).map_err(Reason::from)?;
         let author = finished.address("From")?;
         let of_author = author.clone().map(|address| Mailbox { name: None, address });
-        let sender = self.sender.as_ref().or(of_author.as_ref()).unwrap_or(self.mailer.default_sender());
+        let sender = self.sender.as_ref().or(of_author.as_ref()).unwrap_or(&self.mailer.from);
         let (author, agent) = (author.as_ref().unwrap_or(&sender.address), finished.address("Sender")?);
         for address in [author, &sender.address].into_iter().chain(&agent) {
             self.mailer.allow(address)?;

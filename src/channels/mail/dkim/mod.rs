@@ -176,12 +176,6 @@ impl DkimSigner {
 
 /// Splits base64 into words that fit a line. Verifiers ignore the white space (RFC 6376 3.5).
 fn spaced(base64: &str) -> String {
-    let mut words = String::with_capacity(base64.len() + base64.len() / 60);
-    for (index, character) in base64.chars().enumerate() {
-        if index > 0 && index % 64 == 0 {
-            words.push(' ');
-        }
-        words.push(character);
-    }
-    words
+    let words: Vec<_> = base64.as_bytes().chunks(64).map(String::from_utf8_lossy).collect();
+    words.join(" ")
 }

@@ -26,20 +26,7 @@ pub(super) async fn deliveries(
         let message = EmailMessage::RecoveryLink { recovery, address };
         return Ok(vec![delivery(account, address, message)?.about(recovery.to_string())?]);
     }
-    match event.of::<Notified>() {
-        Some(notified) => notices(directory, pages, connection, notified).await,
-        None => Ok(Vec::new()),
-    }
-}
-
-/// One for each address that the notification names.
-async fn notices(
-    directory: &dyn Directory,
-    pages: &Pages,
-    connection: &mut PgConnection,
-    notified: &Notified,
-) -> Result<Vec<NewDelivery>, RecordError> {
-    let notification = notified.notification;
+    let Some(Notified { notification, .. }) = event.of().copied() else { return Ok(Vec::new()) };
     let Some(mail) = directory.notification(connection, notification).await? else { return Ok(Vec::new()) };
     let content = content_of(&mail, notification, pages);
     let mut deliveries = Vec::with_capacity(mail.addressees.len());

@@ -15,10 +15,10 @@ use sqlx::PgConnection;
 pub use self::payload::{EmailMessage, EmailPayload};
 use super::custom;
 use super::post::{Linking, MailTransport, Prepared};
+use crate::channels::mail::Mailer;
 use crate::channels::mail::content::{RecoveryLink, VerificationLink};
 use crate::channels::mail::links::Links;
 use crate::channels::mail::smtp::ERRORS;
-use crate::channels::mail::{Letter, Mailer};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::Directory;
 use crate::model::delivery::NewDelivery;
@@ -120,8 +120,6 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
         (EmailMessage::VerificationLink { .. } | EmailMessage::RecoveryLink { .. }, None) => {
             Ok(Prepared::without_links())
         }
-        (EmailMessage::Notification { address, notice, .. }, _) => {
-            Ok(Prepared::Letter(Letter { to: address, content: *notice, unsubscribe: None }))
-        }
+        (EmailMessage::Notification { address, notice, .. }, _) => Ok(Prepared::letter(address, *notice)),
     }
 }

@@ -165,26 +165,16 @@ impl Pages {
         if !home.bytes().all(may_stand_in_a_link) {
             return Err(PagesError::BaseCharacter);
         }
-        let below = |path: &str| format!("{}{path}", home.trim_end_matches('/'));
-        let pages = Self {
-            verification: below("/email/verify/{token}"),
-            recovery: below("/recover/{token}"),
-            notification: below("/notifications/{id}"),
-            undo: below("/recoveries/{id}/undo"),
+        let below = |page, path| template(home, page, path);
+        Ok(Self {
+            verification: below(Page::Verification, "/email/verify/{token}")?,
+            recovery: below(Page::Recovery, "/recover/{token}")?,
+            notification: below(Page::Notification, "/notifications/{id}")?,
+            undo: below(Page::Undo, "/recoveries/{id}/undo")?,
             alerts: None,
-            unsubscribe: below("/unsubscribe/{token}"),
+            unsubscribe: below(Page::Unsubscribe, "/unsubscribe/{token}")?,
             home: home.to_owned(),
-        };
-        for (page, template) in [
-            (Page::Verification, &pages.verification),
-            (Page::Recovery, &pages.recovery),
-            (Page::Notification, &pages.notification),
-            (Page::Undo, &pages.undo),
-            (Page::Unsubscribe, &pages.unsubscribe),
-        ] {
-            check(page, template)?;
-        }
-        Ok(pages)
+        })
     }
 
     /// Sets the path of a page below the base. The path begins with `/` and contains the page's placeholder once.
@@ -195,8 +185,7 @@ impl Pages {
         if !path.starts_with('/') {
             return Err(PagesError::NoSlash(page));
         }
-        let template = format!("{}{path}", self.home.trim_end_matches('/'));
-        check(page, &template)?;
+        let template = template(&self.home, page, path)?;
         match page {
             Page::Verification => self.verification = template,
             Page::Recovery => self.recovery = template,
@@ -246,10 +235,11 @@ impl Pages {
 }
 
 /// Checks that the template gives a valid URL with any token or id, without further encoding.
-fn check(page: Page, template: &str) -> Result<(), PagesError> {
+fn template(home: &str, page: Page, path: &str) -> Result<String, PagesError> {
+    let template = format!("{}{path}", home.trim_end_matches('/'));
     let (link, placeholder) = match page.placeholder() {
         Some((placeholder, sample)) => (template.replacen(placeholder, sample, 1), Some(placeholder)),
-        None => (template.to_owned(), None),
+        None => (template.clone(), None),
     };
     if link.contains(['{', '}']) || (placeholder.is_some() && link == template) {
         return Err(PagesError::Placeholder { page, placeholder });
@@ -261,7 +251,7 @@ fn check(page: Page, template: &str) -> Result<(), PagesError> {
     if !as_it_stands || !link.bytes().all(may_stand_in_a_link) {
         return Err(PagesError::PathCharacter(page));
     }
-    if link.len() > MAX_URL_BYTES { Err(PagesError::TooLong(page)) } else { Ok(()) }
+    if link.len() > MAX_URL_BYTES { Err(PagesError::TooLong(page)) } else { Ok(template) }
 }
 
 /// Accepts the characters of a URI (RFC 3986 2) except the comma, which separates links in List-Unsubscribe (RFC 2369

@@ -4,11 +4,8 @@ use chrono::{DateTime, Datelike, Utc};
 use postrider_actors::DeliveryId;
 
 use super::body::Body;
-use super::{Attachment, ComposeError, Draft, Mailbox, Message, header_text, unsubscribe};
+use super::{Attachment, ComposeError, Draft, MAX_LINE, Mailbox, Message, header_text, unsubscribe};
 use crate::identity::email_address::EmailAddress;
-
-/// The longest line, without its CRLF (RFC 5322 2.1.1).
-const MAX_LINE: usize = 998;
 
 /// Builds the message of a draft: a text and an HTML part, each header once.
 ///
@@ -21,16 +18,9 @@ pub fn compose(draft: &Draft<'_>) -> Result<Message, ComposeError> {
     build(draft, &[], Body::Both, Vec::new())
 }
 
-/// Like [`compose`], with headers that are already encoded, and without a part that is empty.
+/// Like [`compose`], with headers that are already encoded, and without a part that is empty. The caller has checked
+/// the files.
 pub(in crate::channels::mail) fn compose_with(
-    draft: &Draft<'_>,
-    extra: &[(&str, String)],
-) -> Result<Message, ComposeError> {
-    compose_attaching(draft, extra, Vec::new())
-}
-
-/// Like [`compose_with`], with files that the caller has checked.
-pub(in crate::channels::mail) fn compose_attaching(
     draft: &Draft<'_>,
     extra: &[(&str, String)],
     files: Vec<Attachment>,

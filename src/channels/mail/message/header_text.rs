@@ -47,7 +47,7 @@ pub(super) fn parameter(text: &str) -> String {
     encoded(text, Q_PHRASE, &mut " name=\"\"".len()).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn escaped(text: &str) -> String {
+pub(super) fn escaped(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"")
 }
 

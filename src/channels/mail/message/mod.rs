@@ -18,7 +18,7 @@ use postrider_actors::{DeliveryId, Reason};
 
 pub use self::attachment::Attachment;
 pub use self::compose::compose;
-pub(super) use self::compose::{compose_attaching, compose_with};
+pub(super) use self::compose::compose_with;
 pub use self::header_text::check_header_text;
 
 use super::unsent::{INVALID_HEADER, INVALID_SUBJECT};

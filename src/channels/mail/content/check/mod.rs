@@ -18,7 +18,7 @@ use super::Content;
 use super::error::TemplateError;
 use super::facts::{FactKind, Facts, Twin};
 use super::needs::Needs;
-use super::templates::{Parsed, Source, Sources, file};
+use super::templates::{Parsed, ParsedText, Sources, file};
 
 /// The included templates of one twin, by name.
 pub(super) type Parts = BTreeMap<String, Parsed>;
@@ -34,9 +34,12 @@ pub(super) fn check(sources: &Sources<'_>) -> Result<(), TemplateError> {
     let (text, html) = (parts(sources, Twin::Text)?, parts(sources, Twin::Html)?);
     let mut included = BTreeSet::new();
     for (name, facts) in facts_by_name() {
-        let source = sources.contents.iter().find(|source| source.name == name);
-        included.extend(check_text(name, source, &facts, &text)?);
-        included.extend(check_html(name, source, &facts, &html)?);
+        let missing = |twin| TemplateError::Missing { template: file(name, twin) };
+        let source = sources.contents.iter().find(|source| source.name == name).ok_or_else(|| missing(Twin::Text))?;
+        let ParsedText { subject, body } = source.parse_text()?.ok_or_else(|| missing(Twin::Text))?;
+        included.extend(check_built_in(name, &facts, Twin::Text, &[&subject, &body], &text)?);
+        let page = source.parse(Twin::Html)?.ok_or_else(|| missing(Twin::Html))?;
+        included.extend(check_built_in(name, &facts, Twin::Html, &[&page], &html)?);
     }
     match text.values().chain(html.values()).find(|part| !included.contains(&part.file)) {
         Some(part) => Err(TemplateError::Unclaimed { template: part.file.clone() }),
@@ -84,9 +87,13 @@ pub(super) fn check_authored(
 }
 
 fn parts(sources: &Sources<'_>, twin: Twin) -> Result<Parts, TemplateError> {
-    let parsed = sources.parts.iter().map(|part| Ok((part.name.to_owned(), part.parse(twin)?)));
-    let parsed = parsed.collect::<Result<Vec<_>, _>>()?;
-    Ok(parsed.into_iter().filter_map(|(name, parsed)| Some((name, parsed?))).collect())
+    let mut parts = Parts::new();
+    for part in &sources.parts {
+        if let Some(parsed) = part.parse(twin)? {
+            parts.insert(part.name.to_owned(), parsed);
+        }
+    }
+    Ok(parts)
 }
 
 /// The facts of each content. All samples of a content have the same facts with other values, so one sample is enough.
@@ -94,40 +101,23 @@ pub(super) fn facts_by_name() -> BTreeMap<&'static str, Facts> {
     Content::samples().iter().map(|sample| (sample.name(), sample.facts())).collect()
 }
 
-fn check_text(
+/// Checks that one twin of a built-in e-mail shows every fact, in HTML each link also as a target. Returns the files that it
+/// includes.
+fn check_built_in(
     name: &str,
-    source: Option<&Source<'_>>,
     facts: &Facts,
+    twin: Twin,
+    templates: &[&Parsed],
     parts: &Parts,
 ) -> Result<BTreeSet<String>, TemplateError> {
-    let template = file(name, Twin::Text);
-    let parsed = source.map(Source::parse_text).transpose()?.flatten();
-    let Some(parsed) = parsed else { return Err(TemplateError::Missing { template }) };
-    let mut walk = Walk::new(Twin::Text, parts);
-    let scope = Field::root(facts, Twin::Text);
-    walk.template(&parsed.subject, &scope)?;
-    walk.template(&parsed.body, &scope)?;
-    match facts.iter().find(|fact| !walk.told.said.contains(fact.name)) {
-        Some(fact) => Err(TemplateError::UnusedField { template, field: fact.name.to_owned() }),
-        None => Ok(walk.included),
+    let mut walk = Walk::new(twin, parts);
+    let scope = Field::root(facts, twin);
+    templates.iter().try_for_each(|template| walk.template(template, &scope))?;
+    for fact in facts.iter() {
+        let needs_target = twin == Twin::Html && fact.kind == FactKind::Link;
+        if !walk.told.said.contains(fact.name) || (needs_target && !walk.told.targets.contains(fact.name)) {
+            return Err(TemplateError::UnusedField { template: file(name, twin), field: fact.name.to_owned() });
+        }
     }
-}
-
-fn check_html(
-    name: &str,
-    source: Option<&Source<'_>>,
-    facts: &Facts,
-    parts: &Parts,
-) -> Result<BTreeSet<String>, TemplateError> {
-    let template = file(name, Twin::Html);
-    let parsed = source.map(|source| source.parse(Twin::Html)).transpose()?.flatten();
-    let Some(parsed) = parsed else { return Err(TemplateError::Missing { template }) };
-    let mut walk = Walk::new(Twin::Html, parts);
-    walk.template(&parsed, &Field::root(facts, Twin::Html))?;
-    let is_left_out =
-        |name, kind| !walk.told.said.contains(name) || (kind == FactKind::Link && !walk.told.targets.contains(name));
-    match facts.iter().find(|fact| is_left_out(fact.name, fact.kind)) {
-        Some(fact) => Err(TemplateError::UnusedField { template, field: fact.name.to_owned() }),
-        None => Ok(walk.included),
-    }
+    Ok(walk.included)
 }

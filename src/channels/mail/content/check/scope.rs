@@ -80,7 +80,7 @@ impl Field {
                 let run = BTreeMap::from([("text".to_owned(), said), ("link".to_owned(), link)]);
                 Self::list(Self::list(Self::list(Self::fields(fact.name, run))))
             }
-            (FactKind::Word | FactKind::Text, _) => Self { optional: fact.optional, ..said },
+            (FactKind::Word | FactKind::Text, _) => said,
         }
     }
 

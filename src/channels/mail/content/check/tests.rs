@@ -1,7 +1,7 @@
 //! Plants each possible fault in a template that has none, and checks that it is found.
 
 use super::*;
-use crate::channels::mail::content::templates::embedded;
+use crate::channels::mail::content::templates::{Source, embedded};
 
 /// Checks the program's templates after `change` has changed both twins of one of them.
 fn with(name: &str, change: impl Fn(Twin, &str) -> String) -> Result<(), TemplateError> {

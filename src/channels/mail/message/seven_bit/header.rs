@@ -80,7 +80,7 @@ fn with_parameters(given: &ContentType<'_>) -> String {
     for parameter in given.attributes().unwrap_or_default() {
         let (name, text) = (&parameter.name, &parameter.value);
         if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-            value += &format!(";\r\n {name}=\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+            value += &format!(";\r\n {name}=\"{}\"", header_text::escaped(text));
             continue;
         }
         for (number, section) in text.chars().collect::<Vec<_>>().chunks(SECTION).enumerate() {
