@@ -3,6 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::{DeliveryId, Reason};
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::keys::signing::{SigningAlgorithm, SigningKeys};
 
@@ -79,22 +80,14 @@ struct Claims<'a> {
     iat: i64,
     exp: i64,
     jti: String,
-    events: Events,
+    events: Value,
     #[serde(skip_serializing_if = "Option::is_none")]
     sub: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     sid: Option<&'a str>,
 }
 
-#[derive(Serialize)]
-struct Events {
-    #[serde(rename = "http://schemas.openid.net/event/backchannel-logout")]
-    backchannel_logout: EmptyObject,
-}
-
 /// An object that is written as `{}`.
-#[derive(Serialize)]
-struct EmptyObject {}
 
 impl LogoutToken<'_> {
     /// Returns the token, signed by the first of `keys` that uses `algorithm`. Pass the algorithm that the client
@@ -130,7 +123,7 @@ impl LogoutToken<'_> {
             iat,
             exp: iat + LOGOUT_TOKEN_LIFETIME.num_seconds(),
             jti,
-            events: Events { backchannel_logout: EmptyObject {} },
+            events: json!({ BACKCHANNEL_LOGOUT_EVENT: {} }),
             sub: self.subject.sub,
             sid: self.subject.sid,
         }

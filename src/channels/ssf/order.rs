@@ -8,7 +8,7 @@ use sqlx::PgConnection;
 
 use super::fan_out::StreamMessage;
 use super::payload::StoredSet;
-use super::stream_events::{Earlier, HoldsUp, follows_stream_event, is_preceded, waking};
+use super::stream_events::{Earlier, OTHERS_HOLD_UP, STATUS_HOLDS_UP, follows_stream_event, is_preceded, waking};
 use crate::identity::directory::signals::StreamStatus;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::RecordError;
@@ -18,11 +18,6 @@ use crate::queue::{Effect, leave_key};
 /// A delivery whose turn has not come waits with this error.
 pub(crate) const EARLIER_EVENT: ErrorKind =
     ErrorKind::new("earlier_event", "an event that was recorded earlier must reach the receiver first");
-
-/// How long a stream event holds up later events if the receiver does not take it. It waits for earlier ones for half of
-/// that. News of the stream's status should be in its place even if the receiver was away for some minutes. A verification
-/// only shows that the stream works.
-const HOLDS_UP: HoldsUp = HoldsUp { status: Duration::from_secs(600), others: Duration::from_secs(10) };
 
 /// No attempt that began before a stream was paused is under way after this time.
 const LONGEST_ATTEMPT: Duration = Duration::from_secs(15);
@@ -73,7 +68,7 @@ pub(crate) async fn unsent(
     }
     let (owner, id) = (&lease.delivery.owner, lease.delivery.id);
     let is_early = if set.is_about_stream() {
-        let waits_for = if tells_of_status { HOLDS_UP.status } else { HOLDS_UP.others } / 2;
+        let waits_for = if tells_of_status { STATUS_HOLDS_UP } else { OTHERS_HOLD_UP } / 2;
         let earlier = match status {
             StreamStatus::Enabled if lease.age < waits_for => Earlier::Sendable,
             // A pause holds all others back, so the news of it would come too late if it waited for them.
@@ -82,7 +77,7 @@ pub(crate) async fn unsent(
         };
         is_preceded(connection, owner, id, earlier).await?
     } else {
-        follows_stream_event(connection, owner, id, HOLDS_UP).await?
+        follows_stream_event(connection, owner, id).await?
     };
     if !is_early {
         return Ok(None);

@@ -19,14 +19,11 @@ use crate::queue::{Effect, interval, make_deferred_due};
 /// The most deliveries that one call wakes. The others look at the stream again by themselves.
 const ROWS: i64 = 2000;
 
-/// How long a stream event holds up later deliveries, counted from its recording.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct HoldsUp {
-    /// For events that tell of the stream's status.
-    pub(crate) status: Duration,
-    /// For all others about the stream.
-    pub(crate) others: Duration,
-}
+/// How long a status event holds up later events, counted from its recording. It waits half as long for earlier events. It
+/// should be in its place even if the receiver was away for some minutes.
+pub(super) const STATUS_HOLDS_UP: Duration = Duration::from_secs(600);
+/// The same time for other events about the stream. A verification only shows that the stream works.
+pub(super) const OTHERS_HOLD_UP: Duration = Duration::from_secs(10);
 
 /// The earlier deliveries that a stream event waits for. It waits for earlier news of the stream's status in any case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +41,6 @@ pub(crate) async fn follows_stream_event(
     connection: &mut PgConnection,
     owner: &str,
     delivery: DeliveryId,
-    holds_up: HoldsUp,
 ) -> Result<bool, sqlx::Error> {
     sqlx::query_scalar(
         "select exists (
@@ -56,8 +52,8 @@ pub(crate) async fn follows_stream_event(
     )
     .bind(owner)
     .bind(delivery.as_uuid())
-    .bind(interval(holds_up.status))
-    .bind(interval(holds_up.others))
+    .bind(interval(STATUS_HOLDS_UP))
+    .bind(interval(OTHERS_HOLD_UP))
     .fetch_one(connection)
     .await
 }
