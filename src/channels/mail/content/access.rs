@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::facts::{Facts, Stated, sample_page, sample_time};
+use super::facts::{Facts, Stated, sample_page, sample_time, stated_change};
 use crate::identity::directory::SecuringStep;
 
 /// An account was secured. Goes to every verified address.
@@ -93,14 +93,4 @@ impl Stated for AccountRecovered {
     }
 }
 
-impl Stated for NewSignIn {
-    fn facts(&self) -> Facts {
-        let Self { handle, at, device, page } = self;
-        Facts::default().word("handle", handle).time("at", *at).word("device", device).link("page", page)
-    }
-
-    fn samples() -> Vec<Self> {
-        let device = "Firefox on Linux".into();
-        vec![Self { handle: "ada".into(), at: sample_time(), device, page: sample_page() }]
-    }
-}
+stated_change!(NewSignIn, device = "Firefox on Linux");

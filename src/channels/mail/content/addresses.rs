@@ -4,7 +4,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::facts::{Facts, Stated, sample_page, sample_time};
+use super::facts::{Facts, Stated, sample_page, sample_time, stated_change};
 
 /// An address was replaced by another. Goes to the old address.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,21 +39,6 @@ pub struct AddressAdded {
     pub page: String,
 }
 
-macro_rules! stated {
-    ($($content:ident),*) => {
-        $(
-            impl Stated for $content {
-                fn facts(&self) -> Facts {
-                    let Self { handle, at, page } = self;
-                    Facts::default().word("handle", handle).time("at", *at).link("page", page)
-                }
-
-                fn samples() -> Vec<Self> {
-                    vec![Self { handle: "ada".into(), at: sample_time(), page: sample_page() }]
-                }
-            }
-        )*
-    };
-}
-
-stated!(AddressReplaced, AddressRemoved, AddressAdded);
+stated_change!(AddressReplaced);
+stated_change!(AddressRemoved);
+stated_change!(AddressAdded);

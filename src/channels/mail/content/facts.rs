@@ -35,6 +35,24 @@ pub(super) trait Stated: Sized {
     fn samples() -> Vec<Self>;
 }
 
+/// Implements [`Stated`] for a content with a handle, a time and a page. It may have one more word, given with its sample.
+macro_rules! stated_change {
+    ($content:ident $(, $word:ident = $sample:literal)?) => {
+        impl Stated for $content {
+            fn facts(&self) -> Facts {
+                let Self { handle, at, page, $($word)? } = self;
+                let facts = Facts::default().word("handle", handle).time("at", *at);
+                facts $(.word(stringify!($word), $word))? .link("page", page)
+            }
+
+            fn samples() -> Vec<Self> {
+                vec![Self { handle: "ada".into(), at: sample_time(), page: sample_page(), $($word: $sample.into())? }]
+            }
+        }
+    };
+}
+pub(super) use stated_change;
+
 /// A fact. A content always has the same facts, whatever their values: a missing option is a fact without a value.
 pub(super) struct Fact {
     pub(super) name: &'static str,

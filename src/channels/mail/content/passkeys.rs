@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::facts::{Facts, Stated, sample_page, sample_time};
+use super::facts::{Facts, Stated, sample_page, sample_time, stated_change};
 
 /// A passkey was added.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,22 +31,5 @@ pub struct PasskeyRemoved {
     pub page: String,
 }
 
-macro_rules! stated {
-    ($($content:ident),*) => {
-        $(
-            impl Stated for $content {
-                fn facts(&self) -> Facts {
-                    let Self { handle, at, passkey, page } = self;
-                    Facts::default().word("handle", handle).time("at", *at).word("passkey", passkey).link("page", page)
-                }
-
-                fn samples() -> Vec<Self> {
-                    let passkey = "Ada’s phone".into();
-                    vec![Self { handle: "ada".into(), at: sample_time(), passkey, page: sample_page() }]
-                }
-            }
-        )*
-    };
-}
-
-stated!(PasskeyAdded, PasskeyRemoved);
+stated_change!(PasskeyAdded, passkey = "Ada’s phone");
+stated_change!(PasskeyRemoved, passkey = "Ada’s phone");
