@@ -55,7 +55,7 @@ pub async fn set_state(
     account: AccountId,
     state: AccountState,
 ) -> Result<bool, ActError> {
-    let before = lock(&mut *connection, account).await?;
+    let before = lock_any(&mut *connection, account).await?;
     statement::query("update postrider_identity.accounts set state = $2 where id = $1")
         .bind(account)
         .bind(state.as_str())
@@ -66,7 +66,7 @@ pub async fn set_state(
 
 /// Locks the account until the caller's transaction ends and returns its state. Callers lock the account before they
 /// change anything that belongs to it.
-async fn lock(connection: &mut PgConnection, account: AccountId) -> Result<String, ActError> {
+pub(super) async fn lock_any(connection: &mut PgConnection, account: AccountId) -> Result<String, ActError> {
     statement::query_scalar("select a.state from postrider_identity.accounts a where a.id = $1 for no key update")
         .bind(account)
         .fetch_optional(connection)
@@ -76,10 +76,9 @@ async fn lock(connection: &mut PgConnection, account: AccountId) -> Result<Strin
 
 /// Locks the account like [`lock`] and returns an error if it is not active.
 pub(super) async fn lock_active(connection: &mut PgConnection, account: AccountId) -> Result<(), ActError> {
-    if lock(connection, account).await? == AccountState::Active.as_str() { Ok(()) } else { Err(ActError::NotActive) }
-}
-
-/// Locks the account like [`lock`], whatever its state is.
-pub(super) async fn lock_any(connection: &mut PgConnection, account: AccountId) -> Result<(), ActError> {
-    lock(connection, account).await.map(|_| ())
+    if lock_any(connection, account).await? == AccountState::Active.as_str() {
+        Ok(())
+    } else {
+        Err(ActError::NotActive)
+    }
 }

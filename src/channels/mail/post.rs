@@ -74,18 +74,11 @@ pub(super) struct MailTransport {
 #[async_trait]
 impl Transport<Effect> for MailTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await
+        post(self, lease, None).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await
-    }
-}
-
-impl MailTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
-        let attempt = Attempt { lease, running, reads: &self.reads, mailer: &self.mailer, link_ends: None };
-        post(attempt, (self.prepare)(self, lease)).await
+        post(self, lease, Some(running)).await
     }
 }
 
@@ -149,13 +142,15 @@ pub(super) fn delay_of(reads: &Reads, lease: &Lease) -> Duration {
 }
 
 /// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent.
-async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Result<Prepared, QueueError>>) -> Attempted<Effect> {
-    let Attempt { lease, mailer, .. } = attempt;
+async fn post(transport: &MailTransport, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
+    let MailTransport { reads, mailer, prepare, .. } = transport;
+    let attempt = Attempt { lease, running, reads, mailer, link_ends: None };
     let channel = &lease.delivery.channel;
     let prepare = async {
-        let prepared = if mailer.has_relay() { prepare.await? } else { without_relay(&attempt).await? };
+        let prepared =
+            if mailer.has_relay() { prepare(transport, lease).await? } else { without_relay(&attempt).await? };
         if matches!(prepared, Prepared::Moot(_)) {
-            Box::pin(attempt.reads.require_visible(&[
+            Box::pin(reads.require_visible(&[
                 "accounts",
                 "announcements",
                 "email_addresses",
@@ -171,7 +166,7 @@ async fn post(attempt: Attempt<'_>, prepare: impl Future<Output = Result<Prepare
             let link_ends =
                 if let Content::RecoveryLink(link) = &letter.content { Some(link.expires_at) } else { None };
             let attempt = Attempt { link_ends, ..attempt };
-            let message = mailer.message_in(lease.delivery.id, delay_of(attempt.reads, lease), &letter, "");
+            let message = mailer.message_in(lease.delivery.id, delay_of(reads, lease), &letter, "");
             send(&attempt, message.map_err(NoMessage::from)).await
         }
         Ok(Prepared::Message(message)) => send(&attempt, message).await,

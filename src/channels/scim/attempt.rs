@@ -7,6 +7,7 @@ use postrider_actors::{Attempted, Lease, Outcome, QueueError, Reason};
 use uuid::Uuid;
 
 use super::arrival::refresh_groups;
+use super::body::Keep;
 use super::content::is_enabled;
 use super::destinations::{ChangeMethod, ScimDestination, with_method};
 use super::doubts::{Heeded, doubt_memberships};
@@ -190,7 +191,7 @@ impl Sending {
         };
         let removed = Outcome::Cancelled { reason: Reason::ReceiverRemoved };
         let (destination, _) = found.await.map_err(unreadable)?.ok_or(removed)?;
-        Ok(self.peer_of(&destination, lease)?.read_any_user().await?.outcome())
+        Ok(self.peer_of(&destination, lease)?.query(Subject::ANY_USER, "count=1", Keep::Nothing).await?.outcome())
     }
 
     /// Prepares the requests of an attempt. An operator can fix a missing secret, so the delivery waits for that; a

@@ -138,11 +138,6 @@ impl Peer<'_> {
         self.send(Method::GET, &path, Some(query), None, None, keep).await
     }
 
-    /// Unlike the service's configuration, a list of users needs authorization everywhere.
-    pub(super) async fn read_any_user(&self) -> Answered {
-        self.send(Method::GET, &["Users"], Some("count=1"), None, None, Keep::Nothing).await
-    }
-
     pub(super) async fn find(&self, subject: Subject, wanted: Wanted<'_>) -> Result<Option<Found>, Unanswered> {
         match self.search(subject, &filter(wanted.attribute, wanted.value), wanted).await? {
             Searched::Found(found) => Ok(Some(found)),

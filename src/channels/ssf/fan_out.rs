@@ -89,17 +89,6 @@ impl OfAccount {
             None
         }
     }
-
-    async fn recipients(
-        &self,
-        directory: &dyn StreamDirectory,
-        connection: &mut PgConnection,
-    ) -> Result<Vec<StreamRecipient>, sqlx::Error> {
-        match self.asked {
-            Asked::Type(asked) => directory.streams_for(connection, asked, self.account).await,
-            Asked::Risc(asked) => directory.streams_for_risc(connection, asked, self.account).await,
-        }
-    }
 }
 
 /// The tokens for an event, one for each stream whose receiver asked for it. `destination` chooses the streams: it returns
@@ -124,8 +113,12 @@ pub(crate) async fn told(
         Some(StreamMessage { stream: stream.id, account: None, destination, payload })
     };
     if let Some(happened) = OfAccount::of(event) {
+        let recipients = match happened.asked {
+            Asked::Type(asked) => directory.streams_for(connection, asked, happened.account).await?,
+            Asked::Risc(asked) => directory.streams_for_risc(connection, asked, happened.account).await?,
+        };
         let mut told = Vec::new();
-        for StreamRecipient { stream, sub, email } in happened.recipients(directory, connection).await? {
+        for StreamRecipient { stream, sub, email } in recipients {
             let subject = subject(stream.subject_format, sub.clone(), email, happened.session);
             if let Some(mut one) = tell(&stream, subject, happened.event.clone()) {
                 one.account = Some((happened.account, sub));
