@@ -55,7 +55,7 @@ pub async fn set_state(
     account: AccountId,
     state: AccountState,
 ) -> Result<bool, ActError> {
-    let before = lock_any(&mut *connection, account).await?;
+    let before = lock_any(connection, account).await?;
     statement::query("update postrider_identity.accounts set state = $2 where id = $1")
         .bind(account)
         .bind(state.as_str())

@@ -25,11 +25,11 @@ pub async fn remove_address(
     recorder: &Recorder,
     address: AddressId,
 ) -> Result<Acted<()>, ActError> {
-    let found = lock_address(&mut *connection, address).await?;
+    let found = lock_address(connection, address).await?;
     if found.is_primary {
         return Err(ActError::IsPrimary);
     }
-    end(&mut *connection, address).await?;
+    end(connection, address).await?;
     Ok(Acted::new((), tell(connection, recorder, &found, &Notice::AddressRemoved).await?))
 }
 
@@ -49,13 +49,13 @@ pub async fn replace_address(
     new: &str,
 ) -> Result<Acted<AddressId>, ActError> {
     let (_, new) = EmailAddress::parse_with_name(new)?;
-    let found = lock_address(&mut *connection, old).await?;
-    lock_active(&mut *connection, found.account_id).await?;
-    let new = insert(&mut *connection, found.account_id, &new).await?;
+    let found = lock_address(connection, old).await?;
+    lock_active(connection, found.account_id).await?;
+    let new = insert(connection, found.account_id, &new).await?;
     if found.is_primary {
-        cancel_open(&mut *connection, found.account_id).await?;
+        cancel_open(connection, found.account_id).await?;
     }
-    end(&mut *connection, old).await?;
+    end(connection, old).await?;
     statement::query("update postrider_identity.email_addresses set replaced_by = $2 where id = $1")
         .bind(old)
         .bind(new)

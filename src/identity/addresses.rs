@@ -49,9 +49,9 @@ pub async fn add_address(
     address: &str,
 ) -> Result<Acted<AddressId>, ActError> {
     let (_, address) = EmailAddress::parse_with_name(address)?;
-    lock_active(&mut *connection, account).await?;
-    let id = insert(&mut *connection, account, &address).await?;
-    let has_primary = primary(&mut *connection, account).await?.is_some();
+    lock_active(connection, account).await?;
+    let id = insert(connection, account, &address).await?;
+    let has_primary = primary(connection, account).await?.is_some();
     let recorded = match has_primary {
         true => notify::write(connection, recorder, account, &Notice::AddressAdded, To::Primary).await?.recorded,
         false => Vec::new(),
@@ -83,7 +83,7 @@ pub(super) async fn insert(
 /// # Errors
 /// The address does not exist or is not verified, or the database failed.
 pub async fn make_primary(connection: &mut PgConnection, address: AddressId) -> Result<(), ActError> {
-    let found = lock_address(&mut *connection, address).await?;
+    let found = lock_address(connection, address).await?;
     if found.verified_at.is_none() {
         return Err(ActError::NotVerified);
     }
@@ -100,7 +100,7 @@ pub(super) async fn set_primary(
     account: AccountId,
     address: AddressId,
 ) -> Result<(), sqlx::Error> {
-    cancel_open(&mut *connection, account).await?;
+    cancel_open(connection, account).await?;
     for statement in [
         "update postrider_identity.email_addresses set is_primary = false
           where account_id = $1 and is_primary and id <> $2",
@@ -147,7 +147,7 @@ pub(super) async fn lock_address(connection: &mut PgConnection, address: Address
     let account: Option<AccountId> =
         statement::query_scalar(find).bind(address).fetch_optional(&mut *connection).await?;
     let account = account.ok_or(ActError::NoSuch(Missing::Address))?;
-    lock_any(&mut *connection, account).await?;
+    lock_any(connection, account).await?;
     let found = addresses(connection, account).await?.into_iter().find(|found| found.id == address);
     found.ok_or(ActError::NoSuch(Missing::Address))
 }

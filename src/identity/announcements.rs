@@ -128,7 +128,7 @@ pub async fn send_announcement(
     let lock = "select an.essential, an.sent_at is not null from postrider_identity.announcements an
                  where an.id = $1 for update";
     let essential = unsent(statement::query_as(lock).bind(announcement).fetch_optional(&mut *connection).await?)?;
-    write_to_inboxes(&mut *connection, announcement).await?;
+    write_to_inboxes(connection, announcement).await?;
     let (subject, author): (String, String) = statement::query_as(
         "update postrider_identity.announcements set sent_at = pg_catalog.statement_timestamp() where id = $1
          returning subject, created_by",
@@ -142,7 +142,7 @@ pub async fn send_announcement(
         "announcement": announcement, "subject": subject, "recipients": reach.recipients, "by": author,
         "changes": { "e-mails": { "to": reach.mailed() }, "essential": { "to": essential } },
     });
-    note_event(&mut *connection, "announced", &act).await?;
+    note_event(connection, "announced", &act).await?;
     let recorded = recorder.record_reporting(connection, &AnnouncementSent { announcement }, progress).await?;
     Ok(Acted::new(reach, vec![recorded]))
 }

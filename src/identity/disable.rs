@@ -21,9 +21,9 @@ pub async fn disable_account(
     account: AccountId,
     reason: Option<AccountDisabledReason>,
 ) -> Result<Acted<bool>, ActError> {
-    let changed = set_state(&mut *connection, account, AccountState::Disabled).await?;
+    let changed = set_state(connection, account, AccountState::Disabled).await?;
     let which = Sessions::OfAccount(account);
-    let revoked = revoke_sessions(&mut *connection, recorder, which, RevokedBy::Administrator).await?;
+    let revoked = revoke_sessions(connection, recorder, which, RevokedBy::Administrator).await?;
     let mut recorded = revoked.into_recorded();
     if changed {
         recorded.push(recorder.record(connection, &AccountDisabled { account, reason }).await?);
@@ -41,10 +41,10 @@ pub async fn enable_account(
     recorder: &Recorder,
     account: AccountId,
 ) -> Result<Acted<bool>, ActError> {
-    let changed = set_state(&mut *connection, account, AccountState::Active).await?;
+    let changed = set_state(connection, account, AccountState::Active).await?;
     let mut recorded = Vec::new();
     if changed {
-        recorded.push(recorder.record(&mut *connection, &AccountEnabled { account }).await?);
+        recorded.push(recorder.record(connection, &AccountEnabled { account }).await?);
         recorded.push(recorder.record(connection, &AccountChanged { account }).await?);
     }
     Ok(Acted::new(changed, recorded))

@@ -66,7 +66,7 @@ pub async fn join_group(
     group: GroupId,
     account: AccountId,
 ) -> Result<Acted<bool>, ActError> {
-    super::accounts::lock_any(&mut *connection, account).await?;
+    super::accounts::lock_any(connection, account).await?;
     let exists = "select from postrider_identity.groups g where g.id = $1 for key share";
     if statement::query(exists).bind(group).fetch_optional(&mut *connection).await?.is_none() {
         return Err(ActError::NoSuch(Missing::Group));

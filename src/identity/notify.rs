@@ -70,8 +70,8 @@ pub(super) async fn write(
     if written.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Account));
     }
-    address(&mut *connection, account, notification, to).await?;
-    let mut recorded = vec![recorder.record(&mut *connection, &Notified { account, notification }).await?];
+    address(connection, account, notification, to).await?;
+    let mut recorded = vec![recorder.record(connection, &Notified { account, notification }).await?];
     if let Some(changed) = credentials::told_by(account, notice) {
         recorded.push(recorder.record(connection, &changed).await?);
     }

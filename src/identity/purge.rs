@@ -34,7 +34,7 @@ pub async fn delete_account(
         .await?
         .is_some();
     let which = Sessions::OfAccount(account);
-    let revoked = revoke_sessions(&mut *connection, recorder, which, RevokedBy::AccountDeleted).await?;
+    let revoked = revoke_sessions(connection, recorder, which, RevokedBy::AccountDeleted).await?;
     // The channel also sends large mail, such as a last export of the account's data. That stays.
     let announcements = "select postrider.erase_deliveries(array(
          select d.id from postrider.deliveries d
@@ -46,9 +46,9 @@ pub async fn delete_account(
     if !exists {
         return Ok(revoked);
     }
-    let groups = groups_of(&mut *connection, account).await?;
+    let groups = groups_of(connection, account).await?;
     // Recorded first, because a receiver of security events may know the account by its address.
-    let purged = recorder.record(&mut *connection, &AccountPurged { account, groups }).await?;
+    let purged = recorder.record(connection, &AccountPurged { account, groups }).await?;
     let delete = "delete from postrider_identity.accounts where id = $1";
     statement::query(delete).bind(account).execute(connection).await?;
     Ok(revoked.and(purged))

@@ -30,9 +30,9 @@ pub async fn request_recovery(
     keys: &LinkKeys,
     account: AccountId,
 ) -> Result<Acted<RecoveryId>, ActError> {
-    lock_active(&mut *connection, account).await?;
-    let address = primary(&mut *connection, account).await?.ok_or(ActError::NoPrimary)?;
-    cancel_open(&mut *connection, account).await?;
+    lock_active(connection, account).await?;
+    let address = primary(connection, account).await?.ok_or(ActError::NoPrimary)?;
+    cancel_open(connection, account).await?;
     let recovery = RecoveryId::generate();
     statement::query(
         "insert into postrider_identity.recoveries (id, account_id, address_id, token_digest) values ($1, $2, $3, $4)",
@@ -78,7 +78,7 @@ pub async fn use_recovery(
     let found: Option<(RecoveryId, AccountId)> =
         statement::query_as(find).bind(digest.0).fetch_optional(&mut *connection).await?;
     let (recovery, account) = found.ok_or(ActError::NoSuch(Missing::Link))?;
-    lock_active(&mut *connection, account).await?;
+    lock_active(connection, account).await?;
     let used = statement::query(
         "update postrider_identity.recoveries r
             set used_at = pg_catalog.statement_timestamp(), undo_until = pg_catalog.statement_timestamp() + $2
@@ -92,9 +92,9 @@ pub async fn use_recovery(
     if used.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Recovery));
     }
-    cancel_open(&mut *connection, account).await?;
+    cancel_open(connection, account).await?;
     let which = Sessions::OfAccount(account);
-    let revoked = revoke_sessions(&mut *connection, recorder, which, RevokedBy::Security).await?;
+    let revoked = revoke_sessions(connection, recorder, which, RevokedBy::Security).await?;
     let sessions = revoked.sessions();
     let mut recorded = revoked.into_recorded();
     let notice = Notice::AccountRecovered { undoable: undoable_for.map(|_| recovery) };
@@ -107,7 +107,7 @@ pub async fn use_recovery(
 /// # Errors
 /// The recovery does not exist, was used or cancelled, or has expired; or the database failed.
 pub async fn cancel_recovery(connection: &mut PgConnection, recovery: RecoveryId) -> Result<(), ActError> {
-    lock_account_of(&mut *connection, recovery).await?;
+    lock_account_of(connection, recovery).await?;
     let cancelled = statement::query(
         "update postrider_identity.recoveries set cancelled_at = pg_catalog.statement_timestamp()
           where id = $1 and used_at is null and cancelled_at is null and expires_at > pg_catalog.statement_timestamp()",
@@ -131,7 +131,7 @@ pub async fn undo_recovery(
     recorder: &Recorder,
     recovery: RecoveryId,
 ) -> Result<Acted<NotificationId>, ActError> {
-    let account = lock_account_of(&mut *connection, recovery).await?;
+    let account = lock_account_of(connection, recovery).await?;
     let undone = statement::query(
         "update postrider_identity.recoveries set undo_until = pg_catalog.statement_timestamp()
           where id = $1 and undo_until > pg_catalog.statement_timestamp()",

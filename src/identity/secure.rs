@@ -23,11 +23,11 @@ pub async fn secure_account(
     account: AccountId,
     more: &[SecuringStep],
 ) -> Result<Acted<NotificationId>, ActError> {
-    lock_any(&mut *connection, account).await?;
+    lock_any(connection, account).await?;
     let which = Sessions::OfAccount(account);
-    let revoked = revoke_sessions(&mut *connection, recorder, which, RevokedBy::Security).await?;
+    let revoked = revoke_sessions(connection, recorder, which, RevokedBy::Security).await?;
     let mut done = vec![SecuringStep::SessionsEnded];
-    if cancel_open(&mut *connection, account).await? > 0 {
+    if cancel_open(connection, account).await? > 0 {
         done.push(SecuringStep::RecoveriesCancelled);
     }
     done.extend(more.iter().filter(|step| !done.contains(step)).copied().collect::<Vec<_>>());

@@ -96,7 +96,7 @@ pub async fn revoke_sessions(
     let mut revoked = Revoked::default();
     for (session, account) in ended {
         let event = SessionRevoked { session, account, by };
-        revoked.sessions.push(recorder.record(&mut *connection, &event).await?);
+        revoked.sessions.push(recorder.record(connection, &event).await?);
     }
     Ok(revoked)
 }

@@ -22,8 +22,8 @@ pub async fn request_verification(
     keys: &LinkKeys,
     address: AddressId,
 ) -> Result<Acted<()>, ActError> {
-    let found = lock_address(&mut *connection, address).await?;
-    lock_active(&mut *connection, found.account_id).await?;
+    let found = lock_address(connection, address).await?;
+    lock_active(connection, found.account_id).await?;
     if found.verified_at.is_some() {
         return Err(ActError::AlreadyVerified);
     }
@@ -61,17 +61,17 @@ pub async fn verify_address(connection: &mut PgConnection, token: &str) -> Resul
     let address: Option<AddressId> =
         statement::query_scalar(find).bind(digest.0).fetch_optional(&mut *connection).await?;
     let address = address.ok_or(ActError::NoSuch(Missing::Link))?;
-    let found = lock_address(&mut *connection, address).await.map_err(|error| match error {
+    let found = lock_address(connection, address).await.map_err(|error| match error {
         ActError::NoSuch(_) => ActError::NoSuch(Missing::Link),
         other => other,
     })?;
     let account = found.account_id;
-    lock_active(&mut *connection, account).await?;
+    lock_active(connection, account).await?;
     if found.verified_at.is_some() {
         return Ok(Verified { account, address, made_primary: false, again: true });
     }
-    note_verified(&mut *connection, address).await?;
-    let made_primary = primary(&mut *connection, account).await?.is_none();
+    note_verified(connection, address).await?;
+    let made_primary = primary(connection, account).await?.is_none();
     if made_primary {
         set_primary(connection, account, address).await?;
     }

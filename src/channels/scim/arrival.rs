@@ -46,16 +46,16 @@ pub(super) async fn refresh_groups(
     let mut groups: Vec<Uuid> =
         sqlx::query_scalar(select).bind(id).bind(subject.id()).fetch_all(&mut *connection).await?;
     for remote_id in doubted {
-        groups.extend(groups_doubting(&mut *connection, id, remote_id).await?);
+        groups.extend(groups_doubting(connection, id, remote_id).await?);
     }
     let mut subjects: Vec<Subject> = Vec::new();
     if !lost.is_empty() {
         let lost: Vec<&str> = lost.iter().map(String::as_str).collect();
-        subjects.extend(owners_of(&mut *connection, id, "user", &lost).await?.into_values());
-        doubt_everything(&mut *connection, id, &subjects).await?;
+        subjects.extend(owners_of(connection, id, "user", &lost).await?.into_values());
+        doubt_everything(connection, id, &subjects).await?;
         // The destination may have her after all. With this doubt, her delivery sends her groups in that case too.
         for user in &subjects {
-            doubt(&mut *connection, id, *user, &[ACTIVE.to_owned()], &RemoteIds::default()).await?;
+            doubt(connection, id, *user, &[ACTIVE.to_owned()], &RemoteIds::default()).await?;
         }
     }
     subjects.extend(groups.into_iter().map(|group| Subject::of("group", group)));
@@ -86,7 +86,7 @@ async fn request(
     subjects.sort_unstable_by_key(|subject| subject.id());
     subjects.dedup();
     subjects.retain(|subject| !waiting.contains(&subject.id()));
-    let Some(destination) = destination(&mut *connection, id).await? else { return Ok(()) };
+    let Some(destination) = destination(connection, id).await? else { return Ok(()) };
     if subjects.is_empty() {
         return Ok(());
     }
@@ -97,7 +97,7 @@ async fn request(
     let event = SynchronisationRequested { destination: id, subjects };
     let payload = json_text("event", &event).map_err(|error| unfit(error.into()))?;
     let channel = names::named(names::SCIM);
-    let deliveries = new_deliveries(&mut *connection, &[destination], &event.subjects).await.map_err(unfit)?;
+    let deliveries = new_deliveries(connection, &[destination], &event.subjects).await.map_err(unfit)?;
     let deliveries: Vec<_> = deliveries.into_iter().map(|delivery| (channel.clone(), delivery)).collect();
     let event = NewEvent { kind: SynchronisationRequested::KIND, payload: &payload };
     insert(connection, Uuid::now_v7(), Some(&event), &deliveries).await.map(drop)

@@ -111,7 +111,7 @@ impl Channel for Scim {
         } else {
             return Ok(Vec::new());
         };
-        let mut destinations = destinations(&mut *connection).await?;
+        let mut destinations = destinations(connection).await?;
         destinations.retain(|destination| only.is_none_or(|only| only == destination.id));
         new_deliveries(connection, &destinations, &subjects).await
     }

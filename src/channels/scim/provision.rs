@@ -469,23 +469,23 @@ pub(super) async fn compare(
     subject: Subject,
 ) -> Result<Compared, sqlx::Error> {
     let content = match subject {
-        Subject::User(account) => match directory.user(&mut *connection, destination, account).await? {
+        Subject::User(account) => match directory.user(connection, destination, account).await? {
             Some(user) => {
-                let others = directory.user_attributes(&mut *connection, destination, account).await?;
+                let others = directory.user_attributes(connection, destination, account).await?;
                 Some(Content::of_user(subject, user, others))
             }
             None => None,
         },
-        Subject::Group(group) => match directory.group(&mut *connection, destination, group).await? {
+        Subject::Group(group) => match directory.group(connection, destination, group).await? {
             Some(group) => {
-                let members = members(&mut *connection, destination, &group.members).await?;
+                let members = members(connection, destination, &group.members).await?;
                 Some(Content::of_group(subject, group.name, members))
             }
             None => None,
         },
     };
     let content = match content {
-        Some(content) => Some(content.known_as(directory.external_id(&mut *connection, subject.id()).await?)),
+        Some(content) => Some(content.known_as(directory.external_id(connection, subject.id()).await?)),
         None => None,
     };
     Ok((content, link(connection, destination, subject).await?))

@@ -89,10 +89,10 @@ pub async fn resend(
 ) -> Result<Synchronised, SynchroniseError> {
     let mut after = Uuid::nil();
     loop {
-        let page = linked(&mut *connection, destination, after, PAGE).await?;
+        let page = linked(connection, destination, after, PAGE).await?;
         let Some(last) = page.last() else { break };
         after = last.id();
-        doubt_everything(&mut *connection, destination, &page).await?;
+        doubt_everything(connection, destination, &page).await?;
     }
     synchronise(connection, recorder, directory, destination, progress).await
 }
@@ -106,12 +106,12 @@ pub(super) async fn synchronise_others(
     mut equal: HashSet<Uuid>,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
-    super::require_visible(&mut *connection).await?;
+    super::require_visible(connection).await?;
     let channel = names::named(names::SCIM);
-    let mut before = unfinished_of_owner(&mut *connection, &channel, &destination.to_string()).await?;
+    let mut before = unfinished_of_owner(connection, &channel, &destination.to_string()).await?;
     if !equal.is_empty() {
         // These may have changed since, and their deliveries will be cancelled.
-        for subject in subjects_of(&mut *connection, &before).await? {
+        for subject in subjects_of(connection, &before).await? {
             equal.remove(&subject);
         }
     }
@@ -119,13 +119,13 @@ pub(super) async fn synchronise_others(
     for source in Source::ALL {
         let mut after = Uuid::nil();
         loop {
-            let page = source.page(&mut *connection, directory, destination, after).await?;
+            let page = source.page(connection, directory, destination, after).await?;
             let Some(last) = page.last() else { break };
             after = last.id();
             let mut subjects = Vec::new();
             for subject in page {
                 let differs = !equal.contains(&subject.id())
-                    && differs(&mut *connection, directory, destination, subject, source).await?;
+                    && differs(connection, directory, destination, subject, source).await?;
                 subjects.extend(differs.then_some(subject));
                 done.compared += u64::from(differs || source != Source::Gone);
             }
@@ -143,7 +143,7 @@ pub(super) async fn synchronise_others(
         }
     }
     // Nothing replaces the deletion of a resource whose id was never noted.
-    let unlinked = last_without_link(&mut *connection, destination, &before).await?;
+    let unlinked = last_without_link(connection, destination, &before).await?;
     let kept: HashSet<Uuid> =
         unlinked.into_iter().filter(|(_, subject)| !replaced.contains(subject)).map(|(id, _)| id).collect();
     before.retain(|id| !kept.contains(id));

@@ -44,8 +44,8 @@ impl Scim {
         progress: &mut (dyn FnMut(ComparisonProgress) + Send),
     ) -> Result<Comparison, CompareError> {
         let sending = self.sending.as_ref().ok_or(CompareError::CannotSend)?;
-        super::require_visible(&mut *connection).await?;
-        let found = destination(&mut *connection, id).await?.ok_or(CompareError::NoDestination)?;
+        super::require_visible(connection).await?;
+        let found = destination(connection, id).await?.ok_or(CompareError::NoDestination)?;
         let purpose = Purpose::Comparison(Pace::new(self.limits.owner_per_second));
         let peer = sending.peer(&found, purpose).map_err(|unusable| match unusable {
             Unusable::Url(error) => CompareError::Url(error),
