@@ -74,7 +74,7 @@ pub(super) async fn lock_any(connection: &mut PgConnection, account: AccountId) 
         .ok_or(ActError::NoSuch(Missing::Account))
 }
 
-/// Locks the account like [`lock`] and returns an error if it is not active.
+/// Locks the account like [`lock_any`] and returns an error if it is not active.
 pub(super) async fn lock_active(connection: &mut PgConnection, account: AccountId) -> Result<(), ActError> {
     if lock_any(connection, account).await? == AccountState::Active.as_str() {
         Ok(())

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use aws_lc_rs::hkdf::Prk;
 
-use super::link_key::{LinkKey, LinkKeyError, LinkKeyProblem, derive};
+use super::link_key::{LinkKey, LinkKeyError, LinkKeyProblem, expand};
 use super::sealing;
 use super::signing::CryptographyFailed;
 use crate::keys::hex;
@@ -41,7 +41,7 @@ impl SealKey {
     pub fn new(secret: &LinkKey) -> Result<Self, CryptographyFailed> {
         let key = secret.extract();
         // A shorter output of HKDF is the start of a longer one.
-        let id = *derive(&key, &[OF_ID]).first_chunk().ok_or(CryptographyFailed)?;
+        let id = *expand(&key, &[OF_ID]).first_chunk().ok_or(CryptographyFailed)?;
         Ok(Self { id, key })
     }
 

@@ -3,7 +3,7 @@
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hkdf::Prk;
 
-use super::link_key::derive;
+use super::link_key::expand;
 
 /// Returns nonce, ciphertext and tag. The result opens only with the same `purpose` and `binding`. `None` if the operating
 /// system provides no randomness.
@@ -22,5 +22,5 @@ pub(crate) fn open(key: &Prk, purpose: &[u8], binding: &[u8], mut sealed: Vec<u8
 }
 
 fn cipher(key: &Prk, purpose: &[u8]) -> Option<RandomizedNonceKey> {
-    RandomizedNonceKey::new(&AES_256_GCM, &derive(key, &[purpose])).ok()
+    RandomizedNonceKey::new(&AES_256_GCM, &expand(key, &[purpose])).ok()
 }

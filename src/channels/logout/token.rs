@@ -87,8 +87,6 @@ struct Claims<'a> {
     sid: Option<&'a str>,
 }
 
-/// An object that is written as `{}`.
-
 impl LogoutToken<'_> {
     /// Returns the token, signed by the first of `keys` that uses `algorithm`. Pass the algorithm that the client
     /// registered.

@@ -191,6 +191,7 @@ impl Sending {
         };
         let removed = Outcome::Cancelled { reason: Reason::ReceiverRemoved };
         let (destination, _) = found.await.map_err(unreadable)?.ok_or(removed)?;
+        // Unlike the service's configuration, a list of users needs authorization everywhere.
         Ok(self.peer_of(&destination, lease)?.query(Subject::ANY_USER, "count=1", Keep::Nothing).await?.outcome())
     }
 

@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use uuid::Uuid;
 
 use super::{EndpointId, EndpointSecret};
-use crate::keys::link_key::{LinkKey, LinkKeyError, derive, fingerprint};
+use crate::keys::link_key::{LinkKey, LinkKeyError, expand, fingerprint};
 use crate::keys::sealing;
 use crate::model::names;
 use crate::model::service::SharedSetting;
@@ -103,7 +103,7 @@ impl fmt::Debug for WebhookKey {
 
 /// It has 32 bytes. Standard Webhooks allows secrets of 24 to 64.
 fn secret(key: &Prk, endpoint: EndpointId, generation: i32) -> EndpointSecret {
-    EndpointSecret(derive(key, &[FOR_SECRETS, endpoint.0.as_bytes(), &generation.to_be_bytes()]).to_vec())
+    EndpointSecret(expand(key, &[FOR_SECRETS, endpoint.0.as_bytes(), &generation.to_be_bytes()]).to_vec())
 }
 
 /// No endpoint has the nil id, so the fingerprint is a part of no secret that is in use.

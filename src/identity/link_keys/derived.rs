@@ -4,7 +4,7 @@ use aws_lc_rs::aead::{AES_256_GCM_SIV, LessSafeKey, UnboundKey};
 use aws_lc_rs::hkdf::Prk;
 use aws_lc_rs::hmac;
 
-use crate::keys::link_key::{LinkKey, derive};
+use crate::keys::link_key::{LinkKey, expand};
 
 /// The keys that are derived from one secret, one for each purpose. They come from HKDF-SHA256 without salt (RFC 5869)
 /// with the purpose as `info`, so a token for one purpose is never valid for another.
@@ -17,7 +17,7 @@ pub(super) struct Derived {
 impl Derived {
     pub(super) fn of(key: &LinkKey) -> Self {
         let secret = key.extract();
-        let mac_key = |purpose: &str| hmac::Key::new(hmac::HMAC_SHA256, &derive(&secret, &[purpose.as_bytes()]));
+        let mac_key = |purpose: &str| hmac::Key::new(hmac::HMAC_SHA256, &expand(&secret, &[purpose.as_bytes()]));
         Self {
             verification: mac_key("postrider verification link"),
             recovery: mac_key("postrider recovery link"),

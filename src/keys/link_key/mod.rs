@@ -54,7 +54,7 @@ pub(crate) fn fingerprint(derived: &[u8]) -> String {
 
 /// Derives the key for the purpose that `info` names (RFC 5869 2.3).
 #[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3)
-pub(crate) fn derive(key: &Prk, info: &[&[u8]]) -> [u8; 32] {
+pub(crate) fn expand(key: &Prk, info: &[&[u8]]) -> [u8; 32] {
     let mut derived = [0; 32];
     let filled = key.expand(info, HKDF_SHA256).and_then(|okm| okm.fill(&mut derived));
     filled.expect("32 bytes are within HKDF's limit");

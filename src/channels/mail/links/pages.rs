@@ -234,7 +234,7 @@ impl Pages {
     }
 }
 
-/// Checks that the template gives a valid URL with any token or id, without further encoding.
+/// Joins `home` and `path`. The template must give a valid URL with any token or id, without further encoding.
 fn template(home: &str, page: Page, path: &str) -> Result<String, PagesError> {
     let template = format!("{}{path}", home.trim_end_matches('/'));
     let (link, placeholder) = match page.placeholder() {

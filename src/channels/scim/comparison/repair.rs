@@ -23,8 +23,8 @@ const BATCH: usize = 500;
 
 impl Scim {
     /// Makes the links that `comparison` has planned, records a takeover in the history, and then does all that
-    /// [`synchronise`](crate::channels::scim::synchronise()) does. Each difference gets a delivery, in its subject's order. `recorder` must
-    /// know this channel.
+    /// [`synchronise`](crate::channels::scim::synchronise()) does. Each difference gets a delivery, in its subject's
+    /// order. `recorder` must know this channel.
     ///
     /// It works in short transactions and sends no request. If it is interrupted, compare again. `progress` is called
     /// after each transaction and each page of the directory.
