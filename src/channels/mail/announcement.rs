@@ -151,18 +151,15 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
     let Some(Linking { directory, links }) = &transport.linking else {
         return Ok(Prepared::without_links());
     };
-    let mut reading = transport.reads.connection().await?;
-    let connection = reading.get()?;
-    let found = async {
+    let found = transport.reads.run(async |connection| {
         let mail = directory.announcement(&mut *connection, announcement, account).await?;
         let language = match transport.mailer.renderer.has_languages() {
             true => directory.language(connection, account).await?,
             false => None,
         };
         Ok(mail.map(|mail| (mail, language.unwrap_or_default())))
-    };
-    let found = found.await;
-    let Some((mail, language)) = reading.end(found)? else { return Ok(Prepared::Moot(&NOT_A_RECIPIENT)) };
+    });
+    let Some((mail, language)) = found.await? else { return Ok(Prepared::Moot(&NOT_A_RECIPIENT)) };
     let unsubscribe = (!mail.essential).then(|| {
         let token = links.keys.unsubscribe_token(account);
         links.pages.unsubscribe(&token)

@@ -216,7 +216,6 @@ async fn without_relay(Attempt { lease, reads, mailer, .. }: &Attempt<'_>) -> Re
     if mailer.always_drops {
         return Ok(Prepared::Dropped);
     }
-    let mut reading = reads.connection().await?;
-    let was_served = was_served(reading.get()?, lease.delivery.channel.as_str()).await;
-    Ok(if reading.end(was_served)? { Prepared::LeftToOthers } else { Prepared::Dropped })
+    let was_served = reads.run(async |connection| was_served(connection, lease.delivery.channel.as_str()).await);
+    Ok(if was_served.await? { Prepared::LeftToOthers } else { Prepared::Dropped })
 }

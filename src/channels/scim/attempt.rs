@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider_actors::{Attempted, Lease, Outcome, QueueError, Reason};
+use postrider_actors::{Attempted, Lease, Outcome, Reason};
+use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::arrival::refresh_groups;
@@ -58,12 +59,12 @@ impl Sending {
         StoredPayload { subject, external_id }: StoredPayload,
         linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
-        let (destination, method, compared) =
-            match reads.while_visible(super::TABLES, look(directory, reads, lease, subject)).await {
-                Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
-                Ok(Look::End(outcome)) => return outcome.into(),
-                Err(error) => return unreadable(error).into(),
-            };
+        let looked = reads.run(async |connection| look(connection, directory, lease, subject).await);
+        let (destination, method, compared) = match reads.while_visible(super::TABLES, looked).await {
+            Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
+            Ok(Look::End(outcome)) => return outcome.into(),
+            Err(error) => return unreadable(error).into(),
+        };
         let id = destination.id;
         let peer = match self.peer_of(&destination, lease) {
             Ok(peer) => peer,
@@ -157,24 +158,18 @@ impl Sending {
         if learnt.is_empty() && !concerns_groups {
             return ended(None);
         }
-        let written = async {
-            let mut reading = reads.connection().await?;
-            let connection = reading.get()?;
-            let written = async {
-                // This comes first, because her link no longer tells afterwards that she was lost or disabled.
-                for remote_id in &doubted {
-                    doubt_memberships(&mut *connection, id, remote_id).await?;
-                }
-                write_all(&mut *connection, lease, id, &learnt, heeded).await?;
-                doubted.extend(enabled.filter(|_| !may_be_disabled && lease.attempt > 1));
-                match concerns_groups {
-                    true => refresh_groups(connection, id, subject, &doubted, &left_out).await,
-                    false => Ok(None),
-                }
-            };
-            let written = written.await;
-            reading.end(written)
-        };
+        let written = reads.run(async |connection| {
+            // This comes first, because her link no longer tells afterwards that she was lost or disabled.
+            for remote_id in &doubted {
+                doubt_memberships(&mut *connection, id, remote_id).await?;
+            }
+            write_all(&mut *connection, lease, id, &learnt, heeded).await?;
+            doubted.extend(enabled.filter(|_| !may_be_disabled && lease.attempt > 1));
+            match concerns_groups {
+                true => refresh_groups(connection, id, subject, &doubted, &left_out).await,
+                false => Ok(None),
+            }
+        });
         match written.await {
             Ok(effect) => ended(effect),
             Err(error) => unreadable(error).into(),
@@ -183,12 +178,8 @@ impl Sending {
 
     /// Sends a test message, which shows whether the URL and the authorization work.
     pub(crate) async fn test(&self, reads: &Reads, lease: &Lease) -> Result<Outcome, Outcome> {
-        let found = async {
-            reads.require_visible(&["scim_destinations"]).await?;
-            let mut reading = reads.connection().await?;
-            let found = with_method(reading.get()?, owner(lease)).await;
-            reading.end(found)
-        };
+        reads.require_visible(&["scim_destinations"]).await.map_err(unreadable)?;
+        let found = reads.run(async |connection| with_method(connection, owner(lease)).await);
         let removed = Outcome::Cancelled { reason: Reason::ReceiverRemoved };
         let (destination, _) = found.await.map_err(unreadable)?.ok_or(removed)?;
         // Unlike the service's configuration, a list of users needs authorization everywhere.
@@ -249,29 +240,23 @@ enum Look {
     End(Outcome),
 }
 
-/// Decides whether to send now. No connection is held when it returns.
+/// Decides whether to send now.
 async fn look(
+    connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
-    reads: &Reads,
     lease: &Lease,
     subject: Subject,
-) -> Result<Look, QueueError> {
+) -> Result<Look, sqlx::Error> {
     let id = owner(lease);
-    let mut reading = reads.connection().await?;
-    let connection = reading.get()?;
-    let looked = async {
-        let Some((destination, method)) = with_method(&mut *connection, id).await? else {
-            return Ok(Look::End(Outcome::Cancelled { reason: Reason::ReceiverRemoved }));
-        };
-        // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
-        // changed the resource without noting it.
-        let compared = compare(&mut *connection, directory, id, subject).await?;
-        let may_be_superseded = lease.attempt == 1 && lease.age < LONGEST_SUPERSEDED && compared.1.is_some();
-        if may_be_superseded && newer_waits(connection, &lease.delivery).await? {
-            return Ok(Look::End(Outcome::Cancelled { reason: Reason::Superseded }));
-        }
-        Ok(Look::Send(destination, method, Box::new(compared)))
+    let Some((destination, method)) = with_method(&mut *connection, id).await? else {
+        return Ok(Look::End(Outcome::Cancelled { reason: Reason::ReceiverRemoved }));
     };
-    let looked = looked.await;
-    reading.end(looked)
+    // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
+    // changed the resource without noting it.
+    let compared = compare(&mut *connection, directory, id, subject).await?;
+    let may_be_superseded = lease.attempt == 1 && lease.age < LONGEST_SUPERSEDED && compared.1.is_some();
+    if may_be_superseded && newer_waits(connection, &lease.delivery).await? {
+        return Ok(Look::End(Outcome::Cancelled { reason: Reason::Superseded }));
+    }
+    Ok(Look::Send(destination, method, Box::new(compared)))
 }

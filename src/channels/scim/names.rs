@@ -129,16 +129,16 @@ impl Provisioner<'_> {
     /// Finds out whose resource `found` is, which has a value that `content` needs.
     async fn holder_of(&mut self, unique: Unique, content: &Content, found: Found) -> Step<Holder> {
         let subject = content.subject;
-        let mut reading = self.reads.connection().await.map_err(unreadable)?;
-        let connection = reading.get().map_err(unreadable)?;
-        let linked = owners_of(connection, self.destination.id, subject.kind(), &[found.id.as_str()]).await;
-        let linked = reading.end(linked).map_err(unreadable)?.remove(&found.id);
+        let linked = self.reads.run(async |connection| {
+            owners_of(connection, self.destination.id, subject.kind(), &[found.id.as_str()]).await
+        });
+        let linked = linked.await.map_err(unreadable)?.remove(&found.id);
         // The link of a resource that was created a moment ago may not be written yet.
         let named = match found.external_id.as_deref() {
             Some(external_id) if linked.is_none() => {
-                let mut reading = self.reads.connection().await.map_err(unreadable)?;
-                let named = named_by(reading.get().map_err(unreadable)?, self.directory, content, external_id).await;
-                reading.end(named).map_err(unreadable)?
+                let named =
+                    self.reads.run(async |connection| named_by(connection, self.directory, content, external_id).await);
+                named.await.map_err(unreadable)?
             }
             _ => None,
         };

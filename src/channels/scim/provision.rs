@@ -441,19 +441,16 @@ impl Provisioner<'_> {
         }
         let subjects: Vec<String> = subjects.iter().map(Uuid::to_string).collect();
         let (channel, owner) = (names::named(names::SCIM), self.destination.id.to_string());
-        let mut reading = self.reads.connection().await.map_err(unreadable)?;
-        let connection = reading.get().map_err(unreadable)?;
-        let found = under_way(connection, &channel, &owner, &subjects).await;
-        reading.end(found).map_err(unreadable)
+        self.reads
+            .run(async |connection| under_way(connection, &channel, &owner, &subjects).await)
+            .await
+            .map_err(unreadable)
     }
 
     /// Reads the wanted state and the link. No connection is held when it returns.
     pub(super) async fn read(&self, subject: Subject) -> Step<Compared> {
-        let read = async {
-            let mut reading = self.reads.connection().await?;
-            let read = compare(reading.get()?, self.directory, self.destination.id, subject).await;
-            reading.end(read)
-        };
+        let read =
+            self.reads.run(async |connection| compare(connection, self.directory, self.destination.id, subject).await);
         self.reads.while_visible(super::TABLES, read).await.map_err(unreadable)
     }
 }

@@ -170,9 +170,7 @@ impl PushTransport {
     async fn turn(&self, lease: &Lease, payload: &StoredSet) -> Result<Turn, QueueError> {
         let removed = || Turn::Not(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
         let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };
-        let mut reading = self.reads.connection().await?;
-        let connection = reading.get()?;
-        let turn = async {
+        let turn = self.reads.run(async |connection| {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
                 return Ok(removed());
             };
@@ -190,9 +188,8 @@ impl PushTransport {
                 return Ok(Turn::Not(Outcome::retry(Reason::Secret).into()));
             };
             Ok(Turn::Now(stream, Some(header)))
-        };
-        let turn = turn.await;
-        let turn = reading.end(turn)?;
+        });
+        let turn = turn.await?;
         if matches!(turn, Turn::Not(Attempted { outcome: Outcome::Cancelled { reason: Reason::ReceiverRemoved }, .. }))
         {
             self.reads.require_visible(&["event_streams"]).await?;

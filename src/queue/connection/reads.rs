@@ -47,6 +47,16 @@ impl Reads {
         self.lend(Purpose::urgent(DURING)).await
     }
 
+    /// Runs `work` on a [`connection`](Self::connection), and gives the connection back.
+    pub(crate) async fn run<T>(
+        &self,
+        work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, sqlx::Error>,
+    ) -> Result<T, QueueError> {
+        let mut reading = self.connection().await?;
+        let answer = work(reading.get()?).await;
+        reading.end(answer)
+    }
+
     /// Like [`connection`](Self::connection), for one statement. It saves the test for an open transaction afterwards.
     pub(crate) async fn for_one_statement(&self) -> Result<Reading, QueueError> {
         self.lend(Purpose::urgent(DURING).tidy()).await

@@ -94,23 +94,22 @@ impl Channel for Email {
 }
 
 async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, QueueError> {
-    let Ok(payload) = serde_json::from_str::<EmailPayload>(&lease.delivery.payload) else {
+    let Ok(EmailPayload { account, message }) = serde_json::from_str(&lease.delivery.payload) else {
         return custom::prepare(&transport.mailer, &transport.reads, lease).await;
     };
-    match (payload.message, &transport.linking) {
+    match (message, &transport.linking) {
         (EmailMessage::VerificationLink { address }, Some(Linking { directory, links })) => {
-            let mut reading = transport.reads.connection().await?;
-            let found = directory.verification(reading.get()?, payload.account, address).await;
-            let Some(to) = reading.end(found)? else { return Ok(Prepared::Moot(&VERIFICATION_ENDED)) };
+            let found =
+                transport.reads.run(async |connection| directory.verification(connection, account, address).await);
+            let Some(to) = found.await? else { return Ok(Prepared::Moot(&VERIFICATION_ENDED)) };
             let token = links.keys.verification_token_for(address, &to.token_digest);
             let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
             let link = links.pages.verification(&token);
             Ok(Prepared::letter(to.address, VerificationLink { handle: to.handle, link }))
         }
         (EmailMessage::RecoveryLink { recovery, address }, Some(Linking { directory, links })) => {
-            let mut reading = transport.reads.connection().await?;
-            let found = directory.recovery(reading.get()?, recovery, address).await;
-            let Some(found) = reading.end(found)? else { return Ok(Prepared::Moot(&RECOVERY_ENDED)) };
+            let found = transport.reads.run(async |connection| directory.recovery(connection, recovery, address).await);
+            let Some(found) = found.await? else { return Ok(Prepared::Moot(&RECOVERY_ENDED)) };
             let (to, expires_at) = (found.to, found.expires_at);
             let token = links.keys.recovery_token_for(recovery, &to.token_digest);
             let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
