@@ -1,4 +1,4 @@
--- Postrider 0.5.0. Run this in one transaction. It applies only what the database lacks.
+-- Postrider 0.6.0. Run this in one transaction. It applies only what the database lacks.
 
 -- A statement of its own, because statement_timeout is read when a statement begins.
 do $postrider$
@@ -5603,7 +5603,7 @@ begin
             'notice', notice || jsonb_build_object('content', send_email.template))),
         subject => coalesce(named, owner::text), traceparent => send_email.traceparent,
         metadata => case when send_email.delay > interval '0' -- as in send_mail
-                         then jsonb_build_object('delay_seconds', date_part('epoch', send_email.delay)::bigint) end,
+                         then jsonb_build_object('delay_seconds', date_part('epoch', least(send_email.delay, interval '3599 days'))::bigint) end,
         delay => case when send_email.delay > interval '3599 days' then interval '3599 days' else send_email.delay end);
 end
 $$;
