@@ -76,8 +76,12 @@ groups:
           runbook_url: docs/runbooks/channel-down.md
 
       # A hold is on purpose, so it gets time for a repair. It is critical only if it stops resets or logouts.
+      # A hold of all mail raises one alert.
       - alert: PostriderChannelHeld
-        expr: max by (database, channel) (postrider_channel_held) > 0
+        expr: |
+          max by (database, channel) (postrider_channel_held) > 0
+            unless on (database, channel)
+          (postrider_channel_held{channel="announcement"} and on (database) postrider_channel_held{channel="email"} > 0)
         for: 20m
         labels:
           severity: '{{ if match "^(email|backchannel_logout)$" $labels.channel }}critical{{ else }}warning{{ end }}'
