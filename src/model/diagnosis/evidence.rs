@@ -30,7 +30,11 @@ pub(crate) fn judge(outcomes: &mut Outcomes, findings: &mut [Finding], now: Date
     let is_of_many = distinct(&witnesses, |finding| Some(&finding.facts.owner)) > 1;
     for finding in findings.iter_mut().filter(|finding| finding.should_have_got_out()) {
         let is_current = finding.current() > 0;
-        let is_common = if finding.is_bounce() { outcomes.bounces_most() } else { outcomes.misses_many() };
+        let is_common = if finding.is_bounce() {
+            outcomes.bounces_most()
+        } else {
+            outcomes.misses_many() || outcomes.misses_most()
+        };
         // A backlog is the cause only if there is no other.
         let is_cause = finding.diagnosis.error.as_ref().map_or(errors.is_empty(), |error| errors.contains(error));
         let is_outage = flow == Flow::Down && !outcomes.is_stopped && is_cause && !finding.is_bounce();
@@ -171,7 +175,10 @@ impl Finding {
 
     /// Many people or receivers do not fail at once by themselves, so the next step changes too.
     fn raise_to(&mut self, severity: Severity, is_of_many: bool) {
+        let root = self.facts.root_fault();
+        let before_expiry = format!("the fault before that: {}", root.in_words(&self.facts.channel));
         let (party, step) = match self.diagnosis.party {
+            party if root.error != self.facts.fault.error => (party, Some(before_expiry.as_str())),
             Party::Person => (
                 if is_of_many { Party::Relay } else { Party::Person },
                 Some("look into the log of the mail relay, because a large share of all mail gets this answer"),

@@ -74,13 +74,17 @@ impl Outcomes {
             Flow::Idle
         } else if is_cut_off || is_stalled {
             Flow::Down
-        } else if self.has_warning || self.missing > self.got_out.count || self.misses_many() || self.bounces_most() {
+        } else if self.has_warning || self.misses_most() || self.misses_many() || self.bounces_most() {
             Flow::Troubled
         } else if self.got_out.count > 0 {
             Flow::Sending
         } else {
             Flow::Quiet
         }
+    }
+
+    pub(super) fn misses_most(&self) -> bool {
+        self.missing > self.got_out.count
     }
 
     pub(crate) fn misses_many(&self) -> bool {
