@@ -1,4 +1,4 @@
-//! What a call needs a connection for. That decides the settings of its session, and with which calls it takes turns.
+//! The purpose of a call that needs a connection. That decides the settings of its session, and with which calls it takes turns.
 
 use crate::queue::connection::plans::Plans;
 

@@ -33,7 +33,15 @@ macro_rules! has_fault {
     };
 }
 
-/// The statement for a `sample` of each channel `c`. [`read`] names the parameters.
+/// The columns of a delivery `d` that a sample has.
+macro_rules! columns {
+    () => {
+        "d.id, d.event_id, d.channel, d.owner, d.subject, d.ordering_key, d.status, d.status_since, d.created_at, d.due_at, d.claimable,
+         d.parked, d.claim_token, d.attempt, d.attempts_at_retry, d.last_error, d.history"
+    };
+}
+
+/// The statement for a `sample` of each channel `c`, which begins after `from`. [`read`] names the parameters.
 macro_rules! facts_of {
     ($sample:expr) => {
         concat! {
@@ -62,7 +70,7 @@ macro_rules! facts_of {
                                                   where o.channel = d.channel and o.ordering_key = d.ordering_key))
                                  filter (where f.is_head and d.ordering_key is not null and d.last_error is not null), 0)::bigint as blocked
                    from rows from (pg_catalog.unnest($5), pg_catalog.unnest($6), pg_catalog.unnest($7)) as c (name, last_success, counted_since)
-                  cross join lateral (", $sample, ") d
+                  cross join lateral (select ", columns!(), " from ", $sample, ") d
                   cross join lateral (
                         select d.ordering_key is null or d.claimable or d.parked or d.claim_token is not null as is_head,
                                case when d.status <> 'pending' then d.status_since
@@ -71,14 +79,16 @@ macro_rules! facts_of {
                                     else coalesce(pg_catalog.to_timestamp(pg_catalog.split_part(d.history[1], ' ', 2)::double precision / 1000),
                                                   d.status_since) end as since) f
                   group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16)
-             select a.*, head.has_failed as head_has_failed, coalesce(head.error, a.last_error, '') as error,
+             select a.id, a.channel, a.owner, a.status, a.first_fault, a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late,
+                    a.is_test, a.is_old, a.deliveries, a.since, a.latest, a.due_at, a.lately, a.after_success, a.first_after_success,
+                    a.event, a.subject, a.blocked, head.has_failed as head_has_failed, coalesce(head.error, a.last_error, '') as error,
                     case when head.error is null then a.last_cause else head.cause end as cause,
                     (select pg_catalog.jsonb_object_agg(c.name, c.errors) from postrider.channels c)
                         -> a.channel ->> coalesce(head.error, a.last_error) as meaning
                from alike a
                left join lateral (
                     select d.status = 'failed' as has_failed, d.last_error as error, ", cause!(), " as cause
-                      from (select d.* from postrider.deliveries d
+                      from (select ", columns!(), " from postrider.deliveries d
                              where a.status = 'pending' and not a.is_head
                                and d.channel = a.channel and d.ordering_key = a.ordering_key and d.status in ('pending', 'failed')
                              order by d.ordinal
@@ -88,12 +98,11 @@ macro_rules! facts_of {
     };
 }
 
-const BY_ID: &str = facts_of!(
-    "select d.* from postrider.deliveries d where d.id = any ($10) and pg_catalog.concat(d.channel) = c.name"
-);
+const BY_ID: &str =
+    facts_of!("postrider.deliveries d where d.id = any ($10) and pg_catalog.concat(d.channel) = c.name");
 
 const OF_OWNER: &str = facts_of!(
-    "select d.* from postrider.deliveries d
+    "postrider.deliveries d
       where d.channel = c.name and d.owner = $12 and d.status = $11 and d.status <> 'succeeded'
       limit (select $9)"
 );
@@ -101,21 +110,21 @@ const OF_OWNER: &str = facts_of!(
 // The planner must not read and sort a whole backlog that it takes for small. So `concat` rules out the partial indexes, which have
 // another order, and a limit that the planner cannot see makes it choose the plan that starts fastest.
 const LATEST: &str = facts_of!(
-    "select d.* from postrider.deliveries d
+    "postrider.deliveries d
       where d.channel = c.name and d.status = pg_catalog.concat($11)
       order by d.status_since desc
       limit (select $9)"
 );
 
 const OLDEST: &str = facts_of!(
-    "select d.* from postrider.deliveries d
+    "postrider.deliveries d
       where d.channel = c.name and d.status = pg_catalog.concat($11)
       order by d.status_since
       limit (select $9)"
 );
 
 const LONGEST_READY: &str = facts_of!(concat!(
-    "select d.* from postrider.deliveries d
+    "postrider.deliveries d
       where d.channel = c.name and d.status = 'pending' and d.claimable and d.ready_at < ",
     late_since!(),
     "
@@ -124,30 +133,34 @@ const LONGEST_READY: &str = facts_of!(concat!(
 ));
 
 const WITH_ERROR: &str = facts_of!(
-    "select d.* from postrider.deliveries d
+    "postrider.deliveries d
       where d.channel = c.name and d.status = $11 and d.last_error is not null
       order by d.last_error, d.owner
       limit (select $9)"
 );
 
 /// Jumps from owner to owner through the index, and after six of them to the next error.
-const SOME_OF_EACH_ERROR: &str = facts_of!(
-    "with recursive errors as not materialized (
-         select d.* from postrider.deliveries d where d.channel = c.name and d.status = $11 and d.last_error is not null),
-     step (error, owner, nth) as (
-         select '', '', 0
-          union all
-         select n.* from step s
-          cross join lateral (
-                (select e.last_error, e.owner, s.nth + 1 from errors e
-                  where s.nth < 6 and e.last_error = s.error and e.owner > s.owner order by e.owner limit 1)
-                 union all
-                (select e.last_error, e.owner, 1 from errors e where e.last_error > s.error order by e.last_error, e.owner limit 1)
-                 limit 1) n)
-     select d.* from step s
-      cross join lateral (select e.* from errors e where e.last_error = s.error and e.owner = s.owner limit 100) d
+const SOME_OF_EACH_ERROR: &str = facts_of!(concat! {
+    "(with recursive errors as not materialized (
+          select d.last_error as error, d.owner from postrider.deliveries d
+           where d.channel = c.name and d.status = $11 and d.last_error is not null),
+      step (error, owner, nth) as (
+          select '', '', 0
+           union all
+          select n.error, n.owner, n.nth from step s
+           cross join lateral (
+                 (select e.error, e.owner, s.nth + 1 as nth from errors e
+                   where s.nth < 6 and e.error = s.error and e.owner > s.owner order by e.owner limit 1)
+                  union all
+                 (select e.error, e.owner, 1 from errors e where e.error > s.error order by e.error, e.owner limit 1)
+                  limit 1) n)
+      select s.error, s.owner from step s) s
+      cross join lateral (
+            select ", columns!(), " from postrider.deliveries d
+             where d.channel = c.name and d.status = $11 and d.last_error = s.error and d.owner = s.owner
+             limit 100) d
       limit (select $9)"
-);
+});
 
 /// The parameters that choose a sample.
 #[derive(Clone, Copy, Default)]

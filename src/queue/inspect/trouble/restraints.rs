@@ -21,7 +21,7 @@ pub(super) async fn restraints(
         "with recursive errors (channel, status, error) as (
              select '', '', ''
               union all
-             select n.* from errors e
+             select n.channel, n.status, n.last_error from errors e
               cross join lateral (
                     select d.channel, d.status, d.last_error from postrider.deliveries d
                      where d.last_error is not null and d.status in ('pending', 'failed')

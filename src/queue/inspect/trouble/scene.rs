@@ -49,7 +49,8 @@ impl Scene {
     /// is judged only by its last day.
     pub(super) async fn read_successes(&mut self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
         let successes = sqlx::query_as(
-            "select s.* from pg_catalog.unnest($1) with ordinality as c (name, place)
+            "select s.counted_since, s.count, s.last_at, s.last_of_owner
+               from pg_catalog.unnest($1) with ordinality as c (name, place)
               cross join lateral (
                     select greatest(case when pg_catalog.count(*) = $2 then pg_catalog.min(d.at) end, $3 - interval '1 hour') as counted_since,
                            pg_catalog.count(*) filter (where d.was_sent and d.at > $3 - interval '1 hour') as count,
