@@ -95,7 +95,7 @@ async fn mod_auth_openidc_refuses_a_repeat_and_the_delivery_says_what_that_means
     let refused = world.becomes("answer-lost", "failed").await;
     assert_eq!((refused.attempts, refused.last_error.as_deref()), (2, Some("probably_logged_out")));
     let explained = explained(&world, &refused).await;
-    assert!(explained.contains("probably logged out already"), "{explained}");
+    assert!(explained.contains("Probably logged out already"), "{explained}");
     subsystem.shut_down().await;
     assert!(parties.iter().all(|party| !party.is_signed_in(session)));
 }

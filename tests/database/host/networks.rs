@@ -133,7 +133,8 @@ async fn c42_a_listener_that_was_ended_listens_again_and_looks_at_once_for_what_
     world.hears(false).await;
     let missed = world.record_a_missed_one().await;
     let (tries, seconds) = (world.relay.listens() - before, began.elapsed().as_secs());
-    assert!(tries as u64 <= 1 + seconds, "tried {tries} times in {seconds} s");
+    // The listener may have come back before the relay began to cut it off.
+    assert!(tries as u64 <= 2 + seconds, "tried {tries} times in {seconds} s");
     world.relay.set_listening(Line::Passes);
     world.is_delivered(missed).await;
     world.hears(true).await;

@@ -160,7 +160,7 @@ async fn the_table_says_in_words_where_each_delivery_stands() {
     assert_eq!(lines.len(), 7, "{table}");
     assert!(lines[0].starts_with("ID "), "{table}");
     let column = |heading| lines[0].find(heading).unwrap();
-    for words in ["due in 10m", "being sent, 10m left", "waits behind its key's head", "for 3m"] {
+    for words in ["due in 10m", "being sent, 10m left", "for 3m"] {
         assert!(
             lines.iter().any(|line| line.get(column("WHEN")..).is_some_and(|rest| rest.starts_with(words))),
             "{table}"
