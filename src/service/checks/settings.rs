@@ -181,7 +181,9 @@ async fn tried(smtp: &Smtp) -> Vec<Check> {
     let judged = |(relay, tried): (String, Result<(), (Reason, Option<Cause>)>)| match tried {
         Ok(()) => Check::pass(
             NAME,
-            format!("{relay} is reachable and accepts the login; `postrider test email` shows whether it relays"),
+            format!(
+                "{relay} is reachable and accepts the login; `postrider test email --to ADDRESS` shows whether it relays"
+            ),
         ),
         Err((reason, cause)) => {
             let advice = cause.map_or(mend(reason), Cause::words);

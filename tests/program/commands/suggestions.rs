@@ -265,6 +265,7 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     for help in ["--help", "migrate --help", "serve --help", "test logout --help", "test webhook --help"] {
         suggested.extend(commands(&operator.enter(help).await.ok()));
     }
+    let with_a_relay = suggested.take("test email --to ADDRESS").unwrap();
     let values = [("CHANNEL", "webhook"), ("OTHER", "email"), ("ID", &failed)];
     for plain in suggested.iter().filter(|command| !command.contains('{')) {
         operator.adapt(plain, &values).await;
@@ -272,6 +273,22 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     suggested.retain(|format| !operator.followed.iter().any(|command| is_filled_in(format, command)));
     assert_eq!(suggested, BTreeSet::new(), "provoke the messages that suggest these");
     serve.terminate().await;
+
+    let (mailbox, scratch) = (postrider::local::mailbox::Mailbox::start(None).await.unwrap(), Scratch::new());
+    let relay = format!("smtp+plain://{}", mailbox.address());
+    let mail = [
+        "--database-url",
+        &url,
+        "--name-server",
+        "127.0.0.1:9",
+        "--smtp-url",
+        &relay,
+        "--mail-from",
+        "post@mill.example",
+    ];
+    let _serve = Serve::start(&scratch, &mail).await;
+    operator.type_with_flag("deliveries release --all-mail").await;
+    operator.adapt(&with_a_relay, &[("ADDRESS", "kim@rcpt.example")]).await;
 }
 
 #[tokio::test]
