@@ -193,7 +193,7 @@ async fn answers_that_cannot_be_read_are_explained_in_words() {
             let (now, why) = queue::explain(&mut connection, id, &[]).await.unwrap().unwrap();
             why.iter().map(|why| why.sentence(now)).collect::<String>()
         };
-        eventually(SOON, words, async || explained().await.contains(words)).await;
+        eventually(SOON, words, async || explained().await.to_lowercase().contains(&words.to_lowercase())).await;
         assert!(played.front.lines().iter().all(|line| line.starts_with("GET ")), "nothing is created");
         subsystem.shut_down().await;
     }

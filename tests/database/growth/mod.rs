@@ -19,6 +19,7 @@ const MAY_GROW: &[(&str, &str, i64, &str)] = &[
     ("/deliveries", "select pg_catalog.count(*) from (select from", 20_000, "a list counts its matches, up to 10,000"),
     ("/", "order by d.id desc offset", 200, "a step of a search finds its end up to 10,000 ids back"),
     ("/deliveries?error=", "[c.nth]", 5_000, "a step of a search without an index reads up to 10,000 deliveries"),
+    ("", "as last_of_owner", 7_500, "the verdict reads up to 1,000 successes of each channel"),
     ("erase", "postrider.index_key", 1_500, BY_PERIOD),
     ("purge_account", "postrider.index_key", 500, BY_PERIOD),
     ("cleanup", "delete from postrider.deliveries where ctid", 500, "PostgreSQL 18 counts up to 6 for each of 40 rows"),

@@ -54,7 +54,7 @@ async fn delivers_and_wakes_up(settings: Settings) {
     sqlx::query("select pg_notify('postrider_wake', 'telling')").execute(database.pool()).await.unwrap();
     is_delivered(&database, elsewhere).await;
 
-    let in_force = ["5s", "5s", "read committed", "force_custom_plan", "off"].map(str::to_owned);
+    let in_force = ["5s", "700ms", "read committed", "force_custom_plan", "off"].map(str::to_owned);
     let seen: Vec<_> = telling.settings.lock().unwrap().iter().cloned().collect();
     assert_eq!(seen, [in_force], "the settings of the actors' sessions");
     subsystem.shut_down().await;

@@ -296,17 +296,22 @@ async fn counting_and_cleanup_go_through_an_index() {
     let channels = [channel().name, postrider_actors::laws::channel_named("other").name];
     let counts = large.queue.count_pending(&channels).await.unwrap();
     assert_eq!(counts.iter().map(|count| count.pending).sum::<u64>(), 42_500);
+    const SAMPLES: [&str; 3] = ["with alike", "as last_of_owner", "as has_rate"];
     let has = |plan: &Value, text: &str| plan["Query Text"].as_str().unwrap().contains(text);
     let of_deliveries = large.plans.take().into_iter().filter(|plan| has(plan, "postrider.deliveries"));
-    let (late, others): (Vec<_>, Vec<_>) = of_deliveries.partition(|plan| has(plan, " as is_cut"));
+    let (late, others): (Vec<_>, Vec<_>) = of_deliveries.partition(|plan| SAMPLES.iter().any(|part| has(plan, part)));
     walks_only_what_it_needs(&others);
-    // The counts of errors and of late deliveries may sort their samples.
-    assert!(["by_error", "unblocked"].iter().all(|part| late.iter().any(|plan| has(plan, part))));
+    // The look for problems may sort its samples.
+    assert!(
+        ["order by d.last_error, d.owner", "order by d.ready_at"]
+            .iter()
+            .all(|part| late.iter().any(|plan| has(plan, part)))
+    );
     for node in late.iter().flat_map(|plan| nodes(&plan["Plan"])).filter(|node| node["Relation Name"] == "deliveries") {
         let read = node["Actual Rows"].as_f64().unwrap() + node["Rows Removed by Filter"].as_f64().unwrap_or(0.0);
         assert!(read <= 10_001.0 && node["Node Type"] != "Seq Scan", "{node:#}");
     }
-    let counts_of_errors = late.iter().filter(|plan| has(plan, "by_error")).flat_map(|plan| nodes(&plan["Plan"]));
+    let counts_of_errors = late.iter().filter(|plan| has(plan, "d.status = $11")).flat_map(|plan| nodes(&plan["Plan"]));
     for node in counts_of_errors.filter(|node| node["Relation Name"] == "deliveries") {
         assert_eq!(node["Rows Removed by Filter"].as_f64().unwrap_or(0.0), 0.0, "{node:#}");
     }
