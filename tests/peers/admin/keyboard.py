@@ -62,7 +62,7 @@ def main(url, delivery, hostile, owner, folder):
         browser.tab_to("Retry now")
         browser.enter()
         # The page updates itself, without being loaded again.
-        browser.until("document.querySelector('.why').innerText.includes('Delivered')", "it succeeded")
+        browser.until("document.querySelector('.why').innerText.includes('It was delivered')", "it succeeded")
         browser.until("!document.body.innerText.includes('Cancel…')", "nothing is offered that can no longer be done")
         browser.picture(folder / "succeeded.png")
         fold_a_tree(browser, url)

@@ -29,6 +29,7 @@ const WORLD: &str = r#"
        set status = 'failed', last_error = '503', created_at = now() - interval '33 hours', status_since = now() - interval '9 hours',
            history = array['1 ' || (extract(epoch from now() - interval '9 hours') * 1000)::bigint || ' 84 failed 5e1f07ab 503']
      where subject = 'Acme-Bank' and metadata ->> 'reference' = 'invoice 7';
+    update postrider.deliveries set status_since = now() where subject = 'shop-295';
     insert into postrider.channel_activity (channel, began_at, succeeded, retried, failed, took)
     select 'webhook', date_bin('5 minutes', now(), '2000-01-01 00:00+00') - n * interval '5 minutes', 218 + n * 37 % 60,
            greatest(0, 40 - n * 9), case n when 4 then 12 else 0 end, array[0, 0, 0, 200, 70, 10, 0, 0, 0, 0, 0, 0]
