@@ -81,13 +81,18 @@ pub(in crate::queue) async fn complete_contended(connection: &mut PgConnection) 
     )
     .fetch_all(&mut *connection)
     .await?;
+    let mut busy = Vec::new();
     for key in keys {
+        if busy.contains(&key) {
+            continue;
+        }
         let mut transaction = connection.begin_with("begin; set local lock_timeout = '500ms'").await?;
         let lock = "select from postrider.delivery_orderings o where o.channel = $1 and o.ordering_key = $2 for update";
         match sqlx::query(lock).bind(&key.0).bind(&key.1).execute(&mut *transaction).await {
             // The lock timeout starts over for each host in the queue, so the statement may time out first.
             Err(error) if has_code(&error, &["55P03", "57014"]) => {
                 transaction.rollback().await?;
+                busy.push(key);
             }
             locked => {
                 locked?;
