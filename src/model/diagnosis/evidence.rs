@@ -11,6 +11,8 @@ use super::{Fault, Obstacle, Party, Severity, Situation, sentence};
 use crate::model::cause::Cause;
 use crate::model::names;
 
+/// With these answers, a receiver that works refuses one account.
+const OF_ONE_ACCOUNT: [&str; 4] = ["uniqueness", "invalid_value", "mutability", "probably_logged_out"];
 /// A fault that has lasted for this long has survived some retries.
 const LASTING: TimeDelta = TimeDelta::minutes(2);
 
@@ -58,18 +60,20 @@ struct Witness<'a> {
 fn witnesses<'a>(findings: &'a [Finding], got_out: &Successes) -> Vec<Witness<'a>> {
     // These receivers failed while another one worked. Dead endpoints build up, and may get all the events of a night.
     let has_failed_alone = |Finding { facts, restraint, .. }: &&Finding| {
-        let since = (facts.has_fault || (facts.status == "failed" && !facts.is_old))
-            .then_some(facts.counts.since)
-            .or(restraint.held_since);
+        let since = (facts.has_fault
+            || (facts.status == "failed" && facts.counts.latest > got_out.last_at - TimeDelta::days(1)))
+        .then_some(facts.counts.recorded)
+        .or(restraint.held_since);
         let own_success = got_out.last_of_owner.get(&facts.owner).copied();
         !got_out.last_of_owner.is_empty() && own_success < since && since < Some(got_out.last_at - LASTING)
     };
     let broken: HashSet<_> = findings.iter().filter(has_failed_alone).map(|one| &one.facts.owner).collect();
     let witness = |finding: &'a Finding| {
         let (facts, counts) = (&finding.facts, &finding.facts.counts);
-        // Bulk mail can wait, and a polled stream waits for its receiver.
-        let may_wait = matches!(facts.channel.as_str(), names::ANNOUNCEMENT | names::SSF_POLL);
-        let is_of_one_account = finding.is_bounce() || facts.fault.error == "uniqueness";
+        // Bulk mail can wait, and a polled stream waits for its receiver. An expiry without an attempt may come from a hold.
+        let may_wait = matches!(facts.channel.as_str(), names::ANNOUNCEMENT | names::SSF_POLL)
+            || facts.root_fault().error == "expired";
+        let is_of_one_account = finding.is_bounce() || OF_ONE_ACCOUNT.contains(&facts.fault.error.as_str());
         let is_of_relay = finding.party() == Party::Relay;
         if may_wait || !facts.is_head || is_of_one_account || (broken.contains(&facts.owner) && !is_of_relay) {
             return None;
@@ -126,7 +130,7 @@ impl Finding {
         }
     }
 
-    /// False for a wait that is ordinary or on purpose, and for a delivery that has expired in such a wait.
+    /// False for a wait that is ordinary or on purpose, and for a delivery that has expired in a paused stream.
     fn should_have_got_out(&self) -> bool {
         (self.diagnosis.severity < Severity::Notice || self.diagnosis.party == Party::Person)
             && !self.facts.root_fault().is_pause()
@@ -155,6 +159,9 @@ impl Finding {
             outcomes.bounced += counts.lately;
         } else if severity == Severity::Notice && self.facts.has_fault && now - counts.since < LASTING {
             outcomes.put_off += counts.deliveries;
+        } else if severity == Severity::Notice {
+            // A person who gets no mail asks for it again.
+            outcomes.missing += self.current().min(1);
         } else {
             outcomes.missing += self.current();
         }
@@ -181,7 +188,7 @@ impl Finding {
             party if root.error != self.facts.fault.error => (party, Some(before_expiry.as_str())),
             Party::Person => (
                 if is_of_many { Party::Relay } else { Party::Person },
-                Some("look into the log of the mail relay, because a large share of all mail gets this answer"),
+                Some("look into the log of the mail relay if other people get this answer too"),
             ),
             Party::Customer | Party::Receiver if is_of_many => (
                 Party::Service,

@@ -19,8 +19,8 @@ pub(crate) struct Facts {
     /// Their own fault, or that of the head that blocks their key.
     #[sqlx(flatten)]
     pub(crate) fault: Fault,
-    /// If they have expired: the error of the first attempt, and its cause.
-    first_fault: Option<Vec<String>>,
+    /// If they have expired: the error of the attempt before that, and its cause.
+    earlier_fault: Option<Vec<String>>,
     /// The last attempt did not succeed, and was no ordinary deferral.
     pub(crate) has_fault: bool,
     /// They wait behind no other delivery of their ordering key.
@@ -41,7 +41,7 @@ pub(crate) struct Facts {
 impl Facts {
     /// The fault that kept them from getting out. An expiry is only its result.
     pub(super) fn root_fault(&self) -> Fault {
-        let Some([error, cause @ ..]) = self.first_fault.as_deref() else { return self.fault.clone() };
+        let Some([error, cause @ ..]) = self.earlier_fault.as_deref() else { return self.fault.clone() };
         let cause = cause.first().map(|cause| cause.trim_end_matches(char::is_numeric).to_owned());
         Fault { cause, ..Fault::of(error) }
     }
@@ -56,6 +56,8 @@ pub(crate) struct Counts {
     pub(crate) is_cut: bool,
     /// The deliveries that wait behind these.
     pub(crate) blocked: i64,
+    /// When the first was recorded.
+    pub(crate) recorded: DateTime<Utc>,
     /// When the trouble of the first began.
     pub(crate) since: DateTime<Utc>,
     /// When the trouble of the last began.

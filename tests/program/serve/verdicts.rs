@@ -253,7 +253,14 @@ async fn the_ordinary_faults_of_a_quiet_night_wake_nobody() {
     let stage = Stage::new().await;
     let one_mail = each("a b c d", 30, "failed", "554 smtp_content").into_iter().map(|one| Message { event: 1, ..one });
     let long_dead = [each("a b", 600, "pending", "dns"), each("a b a b", 30, "pending", "dns")].concat();
+    let given_up = each("a b", 1_500, "failed", "dns").into_iter().map(|one| Message { ended: HOUR, ..one });
     for (what, channel, messages) in [
+        (
+            "endpoints that have been dead for a day",
+            "webhook",
+            given_up.chain(each("a b a", 30, "pending", "dns")).collect(),
+        ),
+        ("codes that expired during a hold", "email", each("a b c", 30, "expired", "")),
         ("mistyped addresses", "email", each("a b c d e f g h i j k", 30, "failed", "550")),
         ("mistyped domains", "email", each("a b c", 30, "pending", "450")),
         ("codes for full mailboxes", "email", each("a b c", 30, "expired", "mailbox_full")),

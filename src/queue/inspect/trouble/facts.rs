@@ -52,7 +52,8 @@ macro_rules! facts_of {
                               and d.id in (select p.delivery from postrider.postponed_cancels p) then 'replaced'
                              else d.status end as status,
                         d.last_error, ", cause!(), " as last_cause,
-                        case when d.last_error = 'expired' then (pg_catalog.string_to_array(d.history[1], ' '))[6:7] end as first_fault,
+                        case when d.last_error = 'expired'
+                             then (pg_catalog.string_to_array(d.history[greatest(pg_catalog.cardinality(d.history) - 1, 1)], ' '))[6:7] end as earlier_fault,
                         f.is_head, case when not f.is_head then d.ordering_key end as ordering_key,
                         f.is_head and ", has_fault!(), " as has_fault, d.claim_token is not null as is_claimed,
                         (", last_attempt!("4"), " = 'deferred') is true as is_deferred,
@@ -65,7 +66,7 @@ macro_rules! facts_of {
                         pg_catalog.min(d.due_at) as due_at, pg_catalog.count(*) filter (where f.since > c.counted_since) as lately,
                         pg_catalog.count(*) filter (where d.created_at > c.last_success) as after_success,
                         pg_catalog.min(d.created_at) filter (where d.created_at > c.last_success) as first_after_success,
-                        pg_catalog.min(d.event_id::text) as event, pg_catalog.min(d.subject) as subject,
+                        pg_catalog.min(d.event_id::text) as event, pg_catalog.min(d.subject) as subject, pg_catalog.min(d.created_at) as recorded,
                         coalesce(pg_catalog.sum((select ", unfinished!(), " - 1 from postrider.delivery_orderings o
                                                   where o.channel = d.channel and o.ordering_key = d.ordering_key))
                                  filter (where f.is_head and d.ordering_key is not null and d.last_error is not null), 0)::bigint as blocked
@@ -79,9 +80,9 @@ macro_rules! facts_of {
                                     else coalesce(pg_catalog.to_timestamp(pg_catalog.split_part(d.history[1], ' ', 2)::double precision / 1000),
                                                   d.status_since) end as since) f
                   group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16)
-             select a.id, a.channel, a.owner, a.status, a.first_fault, a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late,
+             select a.id, a.channel, a.owner, a.status, a.earlier_fault, a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late,
                     a.is_test, a.is_old, a.deliveries, a.since, a.latest, a.due_at, a.lately, a.after_success, a.first_after_success,
-                    a.event, a.subject, a.blocked, head.has_failed as head_has_failed, coalesce(head.error, a.last_error, '') as error,
+                    a.event, a.subject, a.recorded, a.blocked, head.has_failed as head_has_failed, coalesce(head.error, a.last_error, '') as error,
                     case when head.error is null then a.last_cause else head.cause end as cause,
                     (select pg_catalog.jsonb_object_agg(c.name, c.errors) from postrider.channels c)
                         -> a.channel ->> coalesce(head.error, a.last_error) as meaning
