@@ -213,7 +213,8 @@ class Support:
         self.browser.until("!document.querySelector('.partly, .behind')", "the part is updated")
         assert "scim" not in self.browser.js("document.querySelector('.wrong').innerText")
 
-        headline = self.browser.js("document.querySelector('h1').innerText")
+        headline = "The last e-mail got out"
+        self.sees(headline)
         self.click("button", "Pause updates", loads=False)
         self.sees("It is unknown whether resets and logouts are getting out")
         assert headline not in self.text()

@@ -71,6 +71,7 @@ async fn doctor_names_a_policy_only_if_it_hides_a_row_from_reading_or_changing()
     let names = dns.address().to_string();
     for (policy, is_named) in [
         ("for insert with check (true)", true),
+        ("for update using (true)", true),
         ("using (channel <> 'email')", true),
         ("using (channel <> 'sms')", false),
     ] {
