@@ -155,8 +155,9 @@ pub(crate) use self::owners::probes::put_first;
 use self::replicas::heartbeat::Membership;
 pub(crate) use self::replicas::heartbeat::was_served;
 #[cfg(feature = "http")]
-pub(crate) use self::replicas::report::{ActorReport, MOST_SILENT, ReplicaState};
-pub(crate) use self::replicas::report::{ChannelActors, ReplicaReport, replica_reports};
+pub(crate) use self::replicas::report::{
+    ActorReport, ChannelActors, MOST_SILENT, ReplicaReport, ReplicaState, replica_reports,
+};
 pub use self::replicas::report::{ReplicaTrouble, replicas_in_trouble};
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::{interval, interval_text};
