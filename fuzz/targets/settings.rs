@@ -3,6 +3,8 @@
 // The parser belongs to the program, so its files are compiled here again, with parts that this target does not call.
 #![allow(dead_code)]
 
+#[path = "../../src/bin/postrider/or_fail.rs"]
+mod or_fail;
 #[path = "../../src/bin/postrider/settings/mod.rs"]
 mod settings;
 #[path = "../../src/bin/postrider/systemd.rs"]
