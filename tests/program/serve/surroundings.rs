@@ -86,6 +86,8 @@ async fn an_address_is_found_and_erased_in_any_letter_case_under_a_turkish_local
         text(&database, record).await;
         let listed = program(&["deliveries", "list", "--to", "ida@mill.example", "--json"]).await.json();
         assert_eq!(listed.as_array().unwrap().len(), 3);
+        let of_domain = program(&["deliveries", "list", "--to", "@MILL.example", "--json"]).await.json();
+        assert!(listed.as_array().unwrap().iter().all(|one| of_domain.to_string().contains(&one["id"].to_string())));
         assert_eq!(program(&["erase", person, "--yes", "--json"]).await.json()["erased"], 3, "{person}");
         assert_eq!(text(&database, "select count(*)::text from postrider_identity.accounts").await, "0");
     }
