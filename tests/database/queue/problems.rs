@@ -236,7 +236,11 @@ async fn a_slow_count_is_no_unreachable_database() {
     sqlx::raw_sql("lock postrider.channel_activity").execute(&mut *lock).await.unwrap();
     let has_count = || subsystem.health().tree.channels[0].pending.is_some();
     support::eventually(MINUTE, "the first count", async || has_count()).await;
-    postgres.record(wishes(1, None)).await;
-    support::eventually(MINUTE, "a count is given up", async || !has_count()).await;
+    // A count without a new attempt would succeed again, and could do so between two looks.
+    support::eventually(MINUTE, "a count is given up", async || {
+        postgres.record(wishes(1, None)).await;
+        !has_count()
+    })
+    .await;
     assert!(subsystem.health().tree.is_well(), "{:?}", subsystem.health());
 }
