@@ -25,12 +25,12 @@ impl Use {
 pub(super) struct Setup {
     pub(super) plans: Plans,
     /// Recordings wait only 100 ms for a row that another session has locked: see [`locked`](crate::queue::outcome::locked).
-    pub(super) is_for_recordings: bool,
+    pub(super) limits_lock_waits: bool,
 }
 
 impl Setup {
     pub(super) fn statements(self) -> String {
-        format!("{}; set lock_timeout = {};", self.plans.settings(), if self.is_for_recordings { 100 } else { 0 })
+        format!("{}; set lock_timeout = {};", self.plans.settings(), if self.limits_lock_waits { 100 } else { 0 })
     }
 }
 
@@ -61,7 +61,9 @@ impl Purpose {
     }
 
     pub(in crate::queue) fn of_channel(of: Use, plans: Plans) -> Self {
-        Self { setup: Setup { plans, is_for_recordings: of != Use::Claims }, ..Self::urgent(of.during()).tidy() }
+        // The usual recording sets its own limit. Otherwise it would change the settings twice for each message of a trickle.
+        let limits_lock_waits = of != Use::Claims && plans == Plans::EachTime;
+        Self { setup: Setup { plans, limits_lock_waits }, ..Self::urgent(of.during()).tidy() }
     }
 
     pub(in crate::queue) fn tidy(self) -> Self {

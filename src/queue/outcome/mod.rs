@@ -195,7 +195,7 @@ async fn record_plain(
     Ok(written.successors)
 }
 
-/// Writes a group. Fails if a row stays locked for longer than the session's `lock_timeout` allows.
+/// Writes a group. Fails if a row stays locked for 100 ms.
 async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Result<Written, QueueError> {
     let Recording { queue, channel, over, lease } = recording;
     let mut held = queue.connection_of(&channel.name, over, Plans::Once).await?;
@@ -228,7 +228,7 @@ pub(in crate::queue) async fn write_free(
     channel: &ChannelPolicy,
     outcomes: &[&Ended<Effect>],
 ) -> Result<Written, sqlx::Error> {
-    // The timeout applies only to the table's own lock, which a migration may hold for a moment.
+    // A migration may hold the table's own lock for a moment. The write lowers the limit for the statements after it.
     let mut transaction = connection.begin_with("begin; set local lock_timeout = '2s'").await?;
     let locked = lock_free(&mut transaction, outcomes).await?;
     let free: Vec<&Ended<Effect>> =

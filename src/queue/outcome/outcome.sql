@@ -29,4 +29,7 @@ update postrider.deliveries d
                as e (id, token, outcome, wait, error, took, code)) o
  where d.id = any (array[o.id])
    and d.claim_token = o.token -- the fence
+   -- The limit on waits for rows, which locked.rs explains. It is set here and not in the session, so that claims can use the same
+   -- connection. The table's own lock is taken earlier, and waits up to the call's deadline.
+   and (select pg_catalog.set_config('lock_timeout', '100ms', true)) is not null
 returning o.token, d.status, d.ordering_key, d.attempts_at_retry > 0 as retried, d.ordinal, d.owner, d.due_at

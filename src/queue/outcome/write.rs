@@ -70,7 +70,7 @@ impl Written {
     }
 }
 
-/// Fails if a delivery stays locked for longer than the session's `lock_timeout` allows.
+/// Fails if a delivery stays locked for 100 ms. That limit lasts until the transaction ends.
 pub(super) async fn write(
     connection: &mut PgConnection,
     channel: &ChannelPolicy,

@@ -83,6 +83,22 @@ async fn the_actors_sessions_limit_a_silent_transaction_to_less_than_a_second() 
 }
 
 #[tokio::test]
+async fn claims_and_recordings_share_a_connection_without_changing_its_settings() {
+    let postgres = postgres().await;
+    // Each claim notes the session's setting, and leaves a value that any change of the settings would replace.
+    let note = "new.subject := current_setting('lock_timeout'); set lock_timeout = '7s'";
+    on_update(&postgres, "new.claim_token is not null", note).await;
+    let queue = postrider::queue::PgQueue::new(postrider::queue::pool(&postgres.database.options().into(), SOON, 2));
+    postgres.record(wishes(2, None)).await;
+    for _ in 0..2 {
+        let leases = queue.claim(&channel().name, 1.try_into().unwrap(), SOON, Search::All).await.unwrap();
+        queue.record(&channel(), &[leases[0].ended(Verdict::Succeeded)]).await.unwrap();
+    }
+    let noted = sqlx::query_scalar::<_, String>("select subject from postrider.deliveries order by 1");
+    assert_eq!(noted.fetch_all(postgres.database.pool()).await.unwrap(), ["0", "7s"]);
+}
+
+#[tokio::test]
 async fn a_recording_with_many_slow_effects_returns_those_that_it_has_committed() {
     let postgres = postgres().await;
     let queue = postrider::queue::PgQueue::new(postrider::queue::pool(
