@@ -13,7 +13,7 @@ pub(crate) const LARGE: usize = 1024 * 1024;
 const FRESH: Duration = Duration::from_secs(2);
 const RECENT: Duration = Duration::from_secs(15);
 /// The shortest and the longest wait of a mail that has met a relay's limit.
-const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));
+pub(super) const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));
 /// No throttle holds back a mail that has less time left, and no relay gets less for its answer.
 const LAST_CHANCE: Duration = Duration::from_secs(15);
 

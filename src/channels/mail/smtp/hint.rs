@@ -77,10 +77,11 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
     not_sent::NOT_A_RECIPIENT,
 ];
 
-/// The words of Postfix, Exim, Sendmail, Exchange and Amazon SES, for replies whose codes say too little.
+/// The words of Postfix, Exim, Sendmail, Stalwart, Exchange and Amazon SES, for replies whose codes say too little.
 const PHRASES: &[(&str, Hint)] = &[
     ("relay access denied", Hint::RelayingDenied),
     ("relay not permitted", Hint::RelayingDenied),
+    ("relay not allowed", Hint::RelayingDenied),
     ("remote domains not supported", Hint::RelayingDenied),
     ("relaying denied", Hint::RelayingDenied),
     ("unable to relay", Hint::RelayingDenied),

@@ -45,6 +45,8 @@ pub(super) struct Refused {
     pub(super) cause: Option<Cause>,
     /// The session ended before the message. A kept connection may only have been idle for too long, or have carried enough.
     pub(super) is_stale: bool,
+    /// The relay has just refused other mail in this way too.
+    pub(super) is_common: bool,
 }
 
 /// What the refusals of other mail say about a refusal.
@@ -92,7 +94,7 @@ impl Refused {
             (Step::Login | Step::Mail | Step::Rcpt | Step::Data, Reason::Timeout) => Some(Cause::SlowAnswer),
             _ => None,
         };
-        Self { step, reason, hint, cause, is_stale: false }
+        Self { step, reason, hint, cause, is_stale: false, is_common: false }
     }
 
     pub(super) fn limit(&self) -> Option<Limit> {
@@ -105,7 +107,7 @@ impl Refused {
             None => false,
             Some(Limit::Rate) => true,
             Some(Limit::UnknownRate) => self.step <= Step::Mail,
-            Some(_) => self.step != Step::Rcpt,
+            Some(_) => self.step != Step::Rcpt || self.is_common,
         }
     }
 

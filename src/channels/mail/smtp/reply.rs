@@ -76,7 +76,10 @@ impl ReplyReader {
         if *self.code.get_or_insert(code) != code || self.lines > MAX_REPLY_LINES {
             return Err(Malformed);
         }
-        self.status = self.status.or_else(|| EnhancedStatus::read(code, &line.text));
+        // Stalwart refuses to relay with the status of a domain that does not exist.
+        if !line.text.starts_with(b"5.1.2 Relay not allowed") {
+            self.status = self.status.or_else(|| EnhancedStatus::read(code, &line.text));
+        }
         if code >= 400 {
             // The last line decides: Exim explains a refused sender with the words for a dead address first.
             self.by_words = Hint::named_in(&line.text).or(self.by_words);

@@ -9,7 +9,7 @@ use postrider_actors::{Outcome, Reason};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-use super::attempt::{AttemptContext, FixedTime, Pace};
+use super::attempt::{AT_A_LIMIT, AttemptContext, FixedTime, Pace};
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::connection::Opener;
 use super::hint::NO_STARTTLS;
@@ -136,11 +136,12 @@ impl Smtp {
             !self.relay_order.has_failed(**relay)
                 && !self.sharing.budgets[**relay].admission().is_stopped(&mail, Instant::now())
         };
-        let mut all = Vec::new();
+        let (mut all, mut refusing_spare) = (Vec::new(), usize::MAX);
         for (nth, &relay) in order.iter().enumerate() {
             // Mail that only waits for its turn comes back often, and would ask a failing relay each time.
-            if all.iter().any(Tried::waits_for_turn) && self.relay_order.is_tried_last(relay) {
-                break;
+            let comes_back_soon = all.iter().filter_map(Tried::wait_for_turn).any(|wait| wait <= AT_A_LIMIT.1);
+            if relay > refusing_spare || (comes_back_soon && self.relay_order.is_tried_last(relay)) {
+                continue;
             }
             let ready = order[nth + 1..].iter().filter(is_ready).count();
             // With a fixed time, even a relay that has failed needs a part of it.
@@ -165,7 +166,10 @@ impl Smtp {
             .await
             {
                 // A spare that is set up wrongly refuses every mail, and an earlier relay may still accept this one.
-                Tried::Refused(why, Ruling::Bounce) if is_standing_in && !why.names_mailbox() => {
+                Tried::Refused(why, Ruling::Bounce | Ruling::Retry)
+                    if is_standing_in && why.code().is_some() && !why.names_mailbox() =>
+                {
+                    refusing_spare = relay;
                     all.push(Tried::Refused(why, Ruling::Retry));
                 }
                 tried

@@ -20,8 +20,7 @@ impl Connection {
     pub(super) async fn transact(&mut self, message: &Message, limits: Limits, term: &Term<'_>) -> Result<(), Refused> {
         let encoded = self.lacks_for(message).and_then(|_| message.seven_bit());
         let message = encoded.as_ref().unwrap_or(message);
-        let unfit =
-            |reason| Refused { step: Step::Mail, reason, hint: Some(Hint::Unfit), cause: None, is_stale: false };
+        let unfit = |reason| Refused { hint: Some(Hint::Unfit), ..Refused::new(Step::Mail, reason, None) };
         let mail = format!("MAIL FROM:<{}>{}\r\n", message.from(), self.parameters(message).map_err(unfit)?);
         let rcpt = format!("RCPT TO:<{}>\r\n", message.to());
         self.send_envelope(&mail, &rcpt, limits).await?;

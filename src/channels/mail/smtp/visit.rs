@@ -58,9 +58,12 @@ pub(super) enum Tried {
 }
 
 impl Tried {
-    /// Whether the relay works, and is only at a limit.
-    pub(super) fn waits_for_turn(&self) -> bool {
-        matches!(self, Self::Waits(reason, None, _) if *reason != Reason::Timeout)
+    /// The wait, if the relay works and is only at a limit.
+    pub(super) fn wait_for_turn(&self) -> Option<Duration> {
+        match *self {
+            Self::Waits(reason, None, wait) if reason != Reason::Timeout => Some(wait),
+            _ => None,
+        }
     }
 
     /// If no relay has taken the message, the result with the least rank is that of the attempt.
@@ -70,7 +73,7 @@ impl Tried {
             // Without a backoff, this relay would be offered the mail as often as another defers it.
             Self::Refused(why, _) if why.step >= Step::Mail => (0, Duration::ZERO),
             // A spare that is down must not put mail into a backoff while it waits for its turn at a relay that works.
-            Self::Waits(.., wait) => (if self.waits_for_turn() { 1 } else { 4 }, wait),
+            Self::Waits(.., wait) => (if self.wait_for_turn().is_some() { 1 } else { 4 }, wait),
             Self::Refused(why, _) => (if why.wants_mending() { 2 } else { 3 }, Duration::ZERO),
         }
     }
@@ -214,12 +217,13 @@ impl Visit<'_> {
     }
 
     fn refused(&self, place: &Place<'_>, mut refused: Refused) -> Offered {
+        let blame = place.budget.refusals().refused(&refused, &self.mail, Instant::now());
+        refused.is_common = blame != Blame::Mail;
         let idle = self.smtp.sharing.pool.idle(self.relay);
         let advice = place.budget.change(|admission, now| admission.refused(&place.ticket, refused, idle, now));
         if advice == Advice::StayInLine {
             return Offered::NeedsKeptConnection;
         }
-        let blame = place.budget.refusals().refused(&refused, &self.mail, Instant::now());
         if blame == Blame::Relay && matches!(refused.hint, None | Some(Hint::RelayFault)) {
             refused.cause.get_or_insert(Cause::RefusesAll);
         } else if refused.step == Step::Dot && refused.is_final() && refused.hint.is_none() {

@@ -109,6 +109,7 @@ async fn a_refusal_that_is_the_relays_sends_the_message_to_the_next_one() {
         (Point::Mail, "452 4.3.1 Insufficient system storage"),
         (Point::Rcpt, "454 4.7.1 <ida@rcpt.example>: Relay access denied"),
         (Point::Rcpt, "550 relay not permitted"),
+        (Point::Rcpt, "550 5.1.2 Relay not allowed."),
         (Point::Rcpt, "550 5.7.54 SMTP; Unable to relay recipient in non-accepted domain"),
         (Point::Rcpt, "550-Unrouteable address\r\n550 Sender verify failed"),
         (Point::DataEnd, "421 busy"),

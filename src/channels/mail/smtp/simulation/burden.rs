@@ -7,7 +7,7 @@ use postrider_actors::Outcome;
 
 use super::queue::Run;
 use super::relays::Transaction;
-use super::world::{Act, Fate, Kind, World};
+use super::world::{Act, Fate, Kind, Step, World};
 
 /// Probes at growing intervals are so many in a fault of 15 minutes, the longest.
 const PROBES: usize = 20;
@@ -46,10 +46,12 @@ impl World {
                 Some("a mail is offered more often than its backoff allows")
             }
             Fate::Unwanted(_, reply) if reply.contains("5.1.1") && bounces > 1 => Some("a hard bounce is tried again"),
-            _ if !is_sound || self.seemed_to_refuse_all(&ours.logs[0]) => None,
+            _ if !is_sound || self.seemed_to_refuse_all(&ours.logs[0], |mail| self.call_of(mail)) => None,
             _ if was_refused && self.relays.len() > 1 && tries(1).next().is_some() => {
                 Some("the spare gets mail that a working relay has refused")
             }
+            // The relay has seen no content, so three recipients of one call look like a refusal of all mail too.
+            Fate::Unwanted(Step::Rcpt, _) if self.seemed_to_refuse_all(&ours.logs[0], |mail| mail) => None,
             Fate::Unwanted(_, reply) if reply.starts_with('5') => {
                 let has_newsletter =
                     self.mails.iter().any(|other| other.kind == Kind::Newsletter && other.fate == mail.fate);
@@ -61,8 +63,8 @@ impl World {
         }
     }
 
-    /// Whether a relay ever refused three calls or 16 mails in a row, without naming the mailbox. A 5xx of bulk mail shows nothing.
-    fn seemed_to_refuse_all(&self, log: &[Transaction]) -> bool {
+    /// Whether a relay ever refused three witnesses or 16 mails in a row, without naming the mailbox. A 5xx of bulk mail shows nothing.
+    fn seemed_to_refuse_all(&self, log: &[Transaction], witness_of: impl Fn(usize) -> usize) -> bool {
         let mut in_a_row = Vec::<&Transaction>::new();
         log.iter().any(|one| {
             match one.act {
@@ -71,8 +73,8 @@ impl World {
                 Act::Refuse(_) => in_a_row.push(one),
                 _ => in_a_row.retain(|refused| one.at - refused.at < UNDER_WAY),
             }
-            let calls: BTreeSet<_> = in_a_row.iter().map(|refused| self.call_of(refused.mail)).collect();
-            calls.len() >= 3
+            let witnesses: BTreeSet<_> = in_a_row.iter().map(|refused| witness_of(refused.mail)).collect();
+            witnesses.len() >= 3
                 || in_a_row.iter().filter(|one| self.mails[one.mail].kind == Kind::Newsletter).count() >= 16
         })
     }

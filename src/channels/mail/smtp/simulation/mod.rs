@@ -317,6 +317,24 @@ fn the_retries_of_three_bad_addresses_do_not_blame_the_relay() {
 }
 
 #[test]
+fn a_quota_that_is_named_for_one_recipient_after_another_sends_a_newsletter_to_the_spare() {
+    let news = Mail { kind: Kind::Newsletter, shares_call: true, ..code(0) };
+    let faults = vec![refusing(0..9999, Step::Rcpt, "550 5.4.5 Daily sending quota exceeded")];
+    let relays = vec![Relay { faults, ..Relay::default() }, Relay::default()];
+    let ours = queue::run(&World { seed: 0, relays, mails: vec![news; 100] }, false);
+    let soon = ours.seen.iter().filter(|seen| seen.arrived.is_some_and(|at| at < Duration::from_secs(60)));
+    assert_eq!(soon.count(), 98);
+}
+
+#[test]
+fn a_spare_that_puts_a_code_off_does_not_keep_it_from_the_first_relay() {
+    let faults = [refusing(0..1, Step::Greeting, "421 Restarting"), refusing(0..9999, Step::Rcpt, "451 Not now")];
+    let relays = faults.map(|fault| Relay { faults: vec![fault], ..Relay::default() }).to_vec();
+    let ours = queue::run(&World { seed: 0, relays, mails: vec![code(0), code(5)] }, false);
+    assert_eq!(ours.attempts[1].len(), 1, "{:?}", ours.attempts[1]);
+}
+
+#[test]
 fn a_newsletter_outlasts_an_hourly_limit_in_unknown_words() {
     let news = Mail { kind: Kind::Newsletter, shares_call: true, ..code(0) };
     assert_eq!(lost(vec![vec![refusing(0..60, Step::Dot, "554 That is enough")]], vec![news; 20]), 2);

@@ -14,8 +14,13 @@ pub(super) const KNOWN: [&str; 2] =
     ["450 4.7.1 Error: too much mail from 127.0.0.1", "454 Daily message quota exceeded"];
 /// Stalwart says this of a sender, and of one mailbox too.
 pub(super) const VAGUE: &str = "452 4.4.5 Rate limit exceeded";
-/// The refusals to relay of Postfix, Exim and OpenSMTPD.
-const NO_RELAYING: [&str; 3] = ["454 4.7.1 Relay access denied", "550 relay not permitted", "550 Invalid recipient"];
+/// The refusals to relay of Postfix, Exim, OpenSMTPD and Stalwart.
+const NO_RELAYING: [&str; 4] = [
+    "454 4.7.1 Relay access denied",
+    "550 relay not permitted",
+    "550 Invalid recipient",
+    "550 5.1.2 Relay not allowed.",
+];
 /// How Stalwart, OpenSMTPD and Exim end the messages of a session.
 const SESSION_ENDS: [(Step, &str); 3] = [
     (Step::Data, "452 4.4.5 This session has carried enough"),
