@@ -120,6 +120,11 @@ pub fn end_waits_before(running: &RunningAttempt, expires: Instant) {
     let _ = running.0.expires.set(expires);
 }
 
+/// The time at which the sender drops the attempt.
+pub fn time_limit(running: &RunningAttempt) -> Instant {
+    running.deadline()
+}
+
 /// The end of a delivery's life that is too short for a wait, a poll and an attempt.
 pub const LAST_SECONDS: Duration = Duration::from_secs(2);
 

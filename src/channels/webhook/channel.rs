@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use postrider_actors::internal::time_limit;
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, RunningAttempt, Transport};
 use sqlx::PgConnection;
+use tokio::time::{Instant, timeout};
 
 use super::credentials::Unopened;
 use crate::channels::webhook::{Failures, Target, Targets, WebhookKey};
@@ -102,6 +104,9 @@ impl Channel for Webhook {
     }
 }
 
+/// A request ends this long before its sender would end it.
+const BEFORE_THE_SENDER: Duration = Duration::from_millis(5);
+
 struct WebhookTransport {
     sending: Sending,
     targets: Targets,
@@ -111,23 +116,27 @@ struct WebhookTransport {
 #[async_trait]
 impl Transport<Effect> for WebhookTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, Duration::MAX).await
+        self.send(lease, Duration::MAX, Duration::MAX).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, running.longest_backoff()).await
+        self.send(lease, running.longest_backoff(), time_limit(running) - Instant::now()).await
     }
 }
 
 impl WebhookTransport {
-    async fn send(&self, lease: &Lease, longest_backoff: Duration) -> Attempted<Effect> {
+    async fn send(&self, lease: &Lease, longest_backoff: Duration, time: Duration) -> Attempted<Effect> {
+        let began = Instant::now();
         match self.targets.of(lease).await {
             Ok(Some(target)) => {
                 // A missing key is not the endpoint's failure, so it does not lead to a hold.
                 let Ok(headers) = self.sending.headers(lease, &target) else {
                     return Outcome::retry(Reason::declared(&WEBHOOK_KEY)).into();
                 };
-                let outcome = self.sending.post(lease, &target, headers).await;
+                // The sender's limit began before the read. If it ended the attempt, a silent endpoint would never be held.
+                let time = time.saturating_sub(began.elapsed() + BEFORE_THE_SENDER);
+                let outcome = timeout(time, self.sending.post(lease, &target, headers)).await;
+                let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
                 let effect = self.failures.change(
                     &self.targets,
                     &target,

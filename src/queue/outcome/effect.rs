@@ -144,7 +144,8 @@ pub(super) fn effect_of(ended: &Ended<Effect>) -> Option<&Effect> {
 
 /// What an attempt says about its receiver.
 pub(in crate::queue) fn answer_of(ended: &Ended<Effect>) -> Answer {
-    // An attempt that its sender has ended at the time limit has noted nothing. A connect would have given up sooner.
+    // An attempt that its sender has ended at the time limit has noted nothing. A connect would have given up sooner,
+    // so the receiver was reached.
     let was_cut_short = matches!(ended.verdict, Verdict::Retry { reason: Reason::Timeout, .. });
     Answer::of(&ended.verdict, ended.effect.as_ref().map_or(was_cut_short, |effect| effect.last.was_sent))
 }

@@ -425,6 +425,19 @@ async fn all_endpoints_that_begin_to_fail_together_are_noted() {
 }
 
 #[tokio::test]
+async fn a_silent_endpoint_is_noted_as_failing_at_its_first_timeout() {
+    let site = Site::new(vec![Step::AwaitClose]).await;
+    site.add("acme", &[]).await;
+    site.send("acme", "invoice.paid", json!({})).await;
+    let _serve = site.serve_with("webhook=1h..1h", &["--send-timeout", "2s"]).await;
+    let noted = "select e.failing_since is not null from postrider.webhook_endpoints e, postrider.deliveries d
+                  where d.last_error = 'timeout'";
+    let noted = async || sqlx::query_scalar(noted).fetch_optional(site.database.pool()).await.unwrap();
+    eventually(PATIENCE, "the attempt ends", async || noted().await.is_some()).await;
+    assert_eq!(noted().await, Some(true));
+}
+
+#[tokio::test]
 async fn webhooks_whose_endpoints_recover_together_share_transactions() {
     const ENDPOINTS: i64 = 40;
     let site = Site::new(accepted()).await;
