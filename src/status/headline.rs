@@ -42,6 +42,9 @@ impl Headline {
                 Flow::Held => (Severity::Critical, format!("{all} are not getting out, because they are held")),
                 Flow::Down => (Severity::Critical, format!("{all} are not getting out")),
             });
+            if let (Flow::Down, Some(fault)) = (verdict.flow, &outcomes.fault_of_ended_link) {
+                clauses.push((Severity::Critical, format!("a reset link has ended unsent, because {fault}")));
+            }
         }
         if !scene.has_replicas() {
             clauses.extend(scene.why_unserved(names::EMAIL).map(|why| (Severity::Warning, why)));

@@ -26,6 +26,8 @@ pub(crate) fn judge(outcomes: &mut Outcomes, findings: &mut [Finding], now: Date
         || witnesses.iter().any(|one| one.finding.is_of_the_session());
     let is_stalled = are_several(&witnesses, |party| party != Party::Person) || mails(&witnesses) >= MANY_PEOPLE;
     outcomes.stalled_since = witnesses.iter().map(|one| one.due_since).min().filter(|_| is_stalled);
+    let ended_link = witnesses.iter().find(|one| one.finding.is_ended_link());
+    outcomes.fault_of_ended_link = ended_link.map(|one| one.finding.facts.root_fault().in_words(names::EMAIL));
     let flow = outcomes.flow(now);
 
     let errors: HashSet<_> = witnesses.iter().filter_map(|one| one.finding.diagnosis.error.clone()).collect();
@@ -94,7 +96,7 @@ fn witnesses<'a>(findings: &'a [Finding], got_out: &Successes) -> Vec<Witness<'a
         };
         Some(Witness { finding, deliveries, due_since })
     };
-    findings.iter().filter(|finding| finding.should_have_got_out()).filter_map(witness).collect()
+    findings.iter().filter(|one| one.should_have_got_out() || one.is_ended_link()).filter_map(witness).collect()
 }
 
 /// Whether the witnesses of some parties' faults are enough, and independent of each other.
@@ -125,9 +127,13 @@ fn distinct(witnesses: &[Witness<'_>], key: fn(&Finding) -> Option<&String>) -> 
 impl Finding {
     fn party(&self) -> Party {
         match self.situation {
-            Situation::Failed(_) => self.facts.root_fault().read(&self.facts.channel).party,
+            Situation::Failed(_) | Situation::NotNeeded(_) => self.facts.root_fault().read(&self.facts.channel).party,
             _ => self.diagnosis.party,
         }
+    }
+
+    fn is_ended_link(&self) -> bool {
+        matches!(self.situation, Situation::NotNeeded(_))
     }
 
     /// False for a wait that is ordinary or on purpose, and for a delivery that has expired in a paused stream.
@@ -144,7 +150,7 @@ impl Finding {
     /// The deliveries that still wait, or have failed lately.
     fn current(&self) -> i64 {
         match self.situation {
-            Situation::Failed(_) | Situation::Held { .. } => self.facts.counts.lately,
+            Situation::Failed(_) | Situation::NotNeeded(_) | Situation::Held { .. } => self.facts.counts.lately,
             _ => self.facts.counts.deliveries,
         }
     }
@@ -155,9 +161,11 @@ impl Finding {
             outcomes.put_off += self.current();
             return;
         }
+        // A mistyped domain is put off for a day, but successes count only for an hour.
+        let is_new_or_old = now - counts.since < LASTING || now - counts.latest > TimeDelta::hours(1);
         if self.is_bounce() {
             outcomes.bounced += counts.lately;
-        } else if severity == Severity::Notice && self.facts.has_fault && now - counts.since < LASTING {
+        } else if severity == Severity::Notice && self.facts.has_fault && is_new_or_old {
             outcomes.put_off += counts.deliveries;
         } else if severity == Severity::Notice {
             // A person who gets no mail asks for it again.

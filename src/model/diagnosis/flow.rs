@@ -52,12 +52,14 @@ pub(crate) struct Outcomes {
     /// Deliveries that have failed, have expired or are stuck, whoever is to blame. Bounces are counted apart.
     pub(crate) missing: i64,
     pub(crate) bounced: i64,
-    /// Deliveries that wait on purpose, or were put off only a moment ago.
+    /// Deliveries that wait on purpose, or were put off a moment ago or before the last hour.
     pub(crate) put_off: i64,
     /// A delivery is missing for a reason that needs an operator.
     pub(crate) has_warning: bool,
     /// Since the last success, a delivery has met a fault that is known to concern all of them.
     pub(crate) has_common_fault: bool,
+    /// The fault that a reset link has met since the last success, if the link has ended. No list of problems has that delivery.
+    pub(crate) fault_of_ended_link: Option<String>,
     /// Several deliveries have been due since this time, and nothing has got out.
     pub(crate) stalled_since: Option<DateTime<Utc>>,
 }

@@ -19,7 +19,7 @@ pub(crate) struct Facts {
     /// Their own fault, or that of the head that blocks their key.
     #[sqlx(flatten)]
     pub(crate) fault: Fault,
-    /// If they have expired: the error of the attempt before that, and its cause.
+    /// If they or their links have expired: the error of the attempt before that, and its cause.
     earlier_fault: Option<Vec<String>>,
     /// The last attempt did not succeed, and was no ordinary deferral.
     pub(crate) has_fault: bool,

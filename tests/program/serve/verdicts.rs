@@ -71,12 +71,14 @@ impl Stage {
             sql += &format!(
                 "insert into postrider.deliveries (id, event_id, channel, owner, subject, destination, payload, status, created_at,
                                                    status_since, due_at, attempt, last_error, history)
-                 select gen_random_uuid(), md5(event)::uuid, '{channel}', owner, owner, 'd', '{{}}', replace(status, 'expired', 'failed'),
+                 select gen_random_uuid(), md5(event)::uuid, '{channel}', owner, owner, 'd', '{{}}',
+                        case status when 'expired' then 'failed' when 'recovery_ended' then 'succeeded' else status end,
                         now() - recorded, now() - ended, now() + '1 min', 1,
-                        case when status = 'expired' then status when status <> 'succeeded' then split_part(error, ' ', 1) end,
+                        case when status in ('expired', 'recovery_ended') then status when status <> 'succeeded' then split_part(error, ' ', 1) end,
                         case when error <> '' then
                             array[concat_ws(' ', 1, (extract(epoch from now() - recorded) * 1000)::bigint, 5, 'retried a', error)]
-                            || case when status = 'expired' then array['2 1 0 failed a expired'] end end
+                            || case status when 'expired' then array['2 1 0 failed a expired']
+                                           when 'recovery_ended' then array['2 1 0 succeeded a recovery_ended'] end end
                    from (values {}) m (owner, event, recorded, error, status, ended)",
                 messages.iter().map(row).collect::<Vec<_>>().join(", ")
             );
@@ -148,7 +150,8 @@ impl World {
                 _ if fault.is_final => new("failed", fault.error),
                 Some(ended) => Message { ended, ..new("succeeded", fault.error) },
                 None if recorded > max_age => {
-                    Message { ended: recorded - max_age, ..new(one_of(dice, &["failed", "expired"]), fault.error) }
+                    let ends = &["failed", "expired", "recovery_ended"][..if channel == LOGOUT { 2 } else { 3 }];
+                    Message { ended: recorded - max_age, ..new(one_of(dice, ends), fault.error) }
                 }
                 None => new("pending", fault.error),
             }
@@ -192,6 +195,8 @@ impl World {
             Some("not green, although all have arrived")
         } else if is_critical && since_then().count() == 0 {
             Some("critical, although the latest has arrived")
+        } else if is_critical && since_then().count() < 3 && self.faults.iter().all(|fault| fault.percent < 100) {
+            Some("critical for one or two messages")
         } else if !is_critical && since_then().filter(is_outage).filter(|one| one.recorded > 6 * MINUTE).count() >= 10 {
             Some("not critical, although nothing arrives")
         } else {
@@ -224,13 +229,17 @@ async fn a_critical_alert_fires_exactly_in_the_worlds_with_a_critical_headline()
         let world = World::of(seed);
         stage.recorder = PrometheusBuilder::new().build_recorder();
         stage.set(world.channel, world.is_held, &world.messages).await;
+        let severity = stage.headline().await.severity;
         let gauges = stage.gauges().await + "postrider_build_info 1";
+        // The clock runs, so a world may pass a threshold between two looks.
+        if stage.headline().await.severity != severity {
+            continue;
+        }
         let samples =
             gauges.lines().filter(|line| line.starts_with("postrider_")).filter_map(|line| line.rsplit_once(' '));
         let series: Value =
             samples.map(|(series, value)| json!({ "series": series, "values": format!("{value}x30") })).collect();
-        let firing =
-            (stage.headline().await.severity == Severity::Critical).then(|| json!({ "labels": "{}", "value": 1 }));
+        let firing = (severity == Severity::Critical).then(|| json!({ "labels": "{}", "value": 1 }));
         let expr = r#"count(ALERTS{alertstate="firing", severity="critical"})"#;
         let test = json!({ "expr": expr, "eval_time": "29m", "exp_samples": Vec::from_iter(firing) });
         tests.push(json!({ "name": format!("seed {seed}"), "interval": "1m", "input_series": series, "promql_expr_test": [test] }));
@@ -293,6 +302,24 @@ async fn an_outage_lasts_until_something_gets_out_or_an_operator_cancels() {
         let cancelled: Vec<_> = messages.into_iter().map(|one| Message { status: "cancelled", ..one }).collect();
         assert!(!stage.is_down(channel, &cancelled).await);
     }
+}
+
+#[tokio::test]
+async fn an_outage_outlasts_the_reset_links_that_met_it() {
+    let stage = Stage::new().await;
+    let link = Message { ended: HOUR, ..Message::new("a", 2 * HOUR, "recovery_ended", "535 smtp_login") };
+    assert!(stage.is_down("email", std::slice::from_ref(&link)).await);
+    let text = stage.headline().await.text;
+    assert!(text.contains("A reset link has ended unsent, because the mail relay refuses the login"), "{text}");
+    // The person has asked again, and that mail got out before the first link ended.
+    assert!(!stage.is_down("email", &[link, Message::new("a", 90 * MINUTE, "succeeded", "")]).await);
+}
+
+#[tokio::test]
+async fn mistyped_domains_of_earlier_hours_leave_the_headline_green() {
+    let stage = Stage::new().await;
+    stage.set("email", false, &[each("a b c", 300, "pending", "450"), each("y z", 5, "succeeded", "")].concat()).await;
+    assert_eq!(stage.headline().await.severity, Severity::Notice);
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::TEST_SUBJECT;
 use super::scene::Scene;
 use crate::model::diagnosis::{BUILT_IN, Facts, ORDINARY_DEFERRALS};
+use crate::model::names;
 use crate::queue::inspect::bounded_count::COUNTED;
 use crate::queue::sql::{cause, last_attempt, unfinished, was_cancelled_by_postrider};
 
@@ -52,7 +53,7 @@ macro_rules! facts_of {
                               and d.id in (select p.delivery from postrider.postponed_cancels p) then 'replaced'
                              else d.status end as status,
                         d.last_error, ", cause!(), " as last_cause,
-                        case when d.last_error = 'expired'
+                        case when d.last_error in ('expired', 'recovery_ended')
                              then (pg_catalog.string_to_array(d.history[greatest(pg_catalog.cardinality(d.history) - 1, 1)], ' '))[6:7] end as earlier_fault,
                         f.is_head, case when not f.is_head then d.ordering_key end as ordering_key,
                         f.is_head and ", has_fault!(), " as has_fault, d.claim_token is not null as is_claimed,
@@ -121,6 +122,14 @@ const OLDEST: &str = facts_of!(
     "postrider.deliveries d
       where d.channel = c.name and d.status = pg_catalog.concat($11)
       order by d.status_since
+      limit (select $9)"
+);
+
+/// A reset link that ends before it gets out counts as a success, but the fault that it met still shows an outage.
+const ENDED_LINKS: &str = facts_of!(
+    "postrider.deliveries d
+      where d.channel = c.name and d.status = 'succeeded' and d.status_since > c.last_success
+        and d.last_error = 'recovery_ended' and d.history[2] is not null
       limit (select $9)"
 );
 
@@ -200,7 +209,8 @@ pub(super) async fn in_trouble(connection: &mut PgConnection, scene: &Scene) -> 
     let key = |one: &Facts| {
         (one.channel.clone(), one.owner.clone(), one.fault.error.clone(), one.is_head, one.is_late || one.has_fault)
     };
-    let mut all = Vec::new();
+    let email = Vec::from_iter(scene.channels.iter().find(|channel| *channel == names::EMAIL).cloned());
+    let mut all = read(connection, scene, ENDED_LINKS, &email, Wanted { is_small: true, ..Wanted::default() }).await?;
     for (status, first, further) in [
         ("pending", OLDEST, &[WITH_ERROR, SOME_OF_EACH_ERROR, LONGEST_READY][..]),
         ("failed", LATEST, &[SOME_OF_EACH_ERROR]),

@@ -91,7 +91,7 @@ impl Look {
             None => facts::in_trouble(connection, &scene).await?,
         };
         // The sender of a test message sees its result.
-        facts.retain(|one| if one.has_fault || one.status == "failed" { !one.is_test } else { one.is_late });
+        facts.retain(|one| if one.has_fault || one.status != "pending" { !one.is_test } else { one.is_late });
         let mut findings = scene.findings(connection, facts).await?;
 
         let mut verdicts = BTreeMap::new();

@@ -54,7 +54,8 @@ impl Scene {
               cross join lateral (
                     select greatest(case when pg_catalog.count(*) = $2 then pg_catalog.min(d.at) end, $3 - interval '1 hour') as counted_since,
                            pg_catalog.count(*) filter (where d.was_sent and d.at > $3 - interval '1 hour') as count,
-                           coalesce(pg_catalog.max(d.at) filter (where d.was_sent), greatest(pg_catalog.min(d.at), $4)) as last_at,
+                           coalesce(pg_catalog.max(d.at) filter (where d.was_sent),
+                                    greatest(case when pg_catalog.count(*) = $2 then pg_catalog.min(d.at) end, $4)) as last_at,
                            coalesce(pg_catalog.jsonb_object_agg(d.owner, d.at order by d.at) filter (where d.was_sent), '{}') as last_of_owner
                       from (select d.status_since as at, d.owner, d.last_error is null as was_sent
                               from postrider.deliveries d
