@@ -201,13 +201,13 @@ pub struct PgQueue {
 impl PgQueue {
     /// Creates a queue over `pool`. The database must be migrated, and nothing else may use the pool.
     pub fn new(pool: PgPool) -> Self {
-        Self::over(Pool::new(pool, None, usize::MAX))
+        Self::over(Pool::new(pool, None, usize::MAX, 0))
     }
 
     /// A queue that follows `primary`, as `pool` must. It keeps to the pool's size, of which the listener needs one connection.
-    pub(crate) fn following(pool: PgPool, primary: Primary) -> Self {
+    pub(crate) fn following(pool: PgPool, primary: Primary, channels: usize) -> Self {
         let most = pool.options().get_max_connections() as usize - 1;
-        Self::over(Pool::new(pool, Some(primary), most))
+        Self::over(Pool::new(pool, Some(primary), most, channels))
     }
 
     fn over(pool: Pool) -> Self {
@@ -446,6 +446,13 @@ impl Queue for PgQueue {
             let mut held = self.connection("counting").await?;
             let connection = held.get()?;
             let answer = async {
+                // The look is bounded and the count is not, so a huge backlog must not cost the critical alert its gauge.
+                match self.watch.look(connection, channels, no_problems).await {
+                    Err(error @ sqlx::Error::Database(_)) => {
+                        tracing::warn!(error = %error, "cannot look for receivers that do not accept deliveries")
+                    }
+                    looked => looked?,
+                }
                 let counts = inspect::pending::count_pending(&mut *connection, channels).await?;
                 match self.unregistered.look(connection, channels).await {
                     // The server refused this query but is reachable, so the counts above are valid.
@@ -455,12 +462,6 @@ impl Queue for PgQueue {
                     looked => looked?,
                 }
                 self.note_activity(&mut *connection).await;
-                match self.watch.look(connection, channels, no_problems).await {
-                    Err(error @ sqlx::Error::Database(_)) => {
-                        tracing::warn!(error = %error, "cannot look for receivers that do not accept deliveries")
-                    }
-                    looked => looked?,
-                }
                 Ok(counts)
             };
             let answer = answer.await;

@@ -222,7 +222,7 @@ impl Subsystem {
         let pool = pool(&primary, channels.len(), &config, keep_events.is_some()).await?;
         crate::telemetry::metrics::describe(&channels.policies());
 
-        let queue = PgQueue::following(pool.clone(), primary.clone()).keeping_events(keep_events);
+        let queue = PgQueue::following(pool.clone(), primary.clone(), channels.len()).keeping_events(keep_events);
         let queue = slots::schedule(queue, &channels, config.engine.slots_per_sender);
         // Only operators' tools read it, so a failure delays no delivery.
         if let Err(error) = in_time(queue.declare(&channels.declared())).await {

@@ -28,7 +28,7 @@ use crate::queue::queue_error;
 pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(8);
 /// A connection is closed at this age, because the server's session grows with use.
 const LONGEST: Duration = Duration::from_secs(30 * 60);
-/// The places of the calls that belong to no channel: upkeep, notifications, and the reads of transports.
+/// The least places of the calls that belong to no channel: upkeep, notifications, and the reads of transports.
 pub(crate) const SHARED_PLACES: u32 = 5;
 
 /// A call waits no longer for its turn, because the calls before it may hang.
@@ -80,15 +80,16 @@ pub(in crate::queue) struct Session {
 }
 
 impl Pool {
-    /// A pool that lends `most` connections at once.
-    pub(in crate::queue) fn new(opener: PgPool, primary: Option<Primary>, most: usize) -> Self {
+    /// A pool that lends `most` connections at once. The calls of no channel may have all that the `channels` leave.
+    pub(in crate::queue) fn new(opener: PgPool, primary: Option<Primary>, most: usize, channels: usize) -> Self {
+        let most = most.min(Semaphore::MAX_PERMITS);
         Self {
             opener,
             primary,
             idle: Mutex::default(),
             changed: Notify::new(),
-            limit: Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS))),
-            shared_places: Arc::new(Semaphore::new(SHARED_PLACES as usize)),
+            limit: Arc::new(Semaphore::new(most)),
+            shared_places: Arc::new(Semaphore::new(most.saturating_sub(2 * channels).max(SHARED_PLACES as usize))),
             turn_of_claims: Arc::new(Semaphore::new(1)),
             turn_of_upkeep: Arc::new(Semaphore::new(1)),
             open: Arc::default(),
@@ -116,13 +117,16 @@ impl Pool {
     ) -> Result<ConnectionGuard, QueueError> {
         let mut has_place = false;
         let lending = async {
+            // A channel whose last claim still hangs must not keep the other channels' turn meanwhile.
+            let own_place = if let Some(place) = place { take(place).await } else { None };
             let wait_for = |turn| timeout(FOR_A_TURN.min(self.deadline() / 5), take(turn));
             let turn = match purpose.hurry {
                 Hurry::Urgent => None,
                 Hurry::IdleClaim => wait_for(&self.turn_of_claims).await.unwrap_or_default(),
                 Hurry::Upkeep => wait_for(&self.turn_of_upkeep).await.unwrap_or_default(),
             };
-            let places = [take(place.unwrap_or(&self.shared_places)).await, take(&self.limit).await];
+            let place = if own_place.is_some() { own_place } else { take(&self.shared_places).await };
+            let places = [place, take(&self.limit).await];
             has_place = true;
             loop {
                 let mut session = self.next_session(purpose).await?;
@@ -212,9 +216,9 @@ impl Pool {
         is_kept
     }
 
-    /// Whether the server has answered a call so lately that it cannot be gone.
+    /// Whether the server has answered a call so lately that it cannot be gone. By default, each heartbeat comes in that time.
     pub(in crate::queue) fn has_fresh_answer(&self) -> bool {
-        self.answered_at.locked().is_some_and(|at| at.elapsed() < self.deadline() / 2)
+        self.answered_at.locked().is_some_and(|at| at.elapsed() < self.deadline() * 4 / 5)
     }
 
     /// Whether it waits for the server to accept its only connection.
@@ -275,4 +279,19 @@ impl Session {
 /// Never `None`, because no semaphore here is closed.
 async fn take(places: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
     Arc::clone(places).acquire_owned().await.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use sqlx::postgres::PgConnectOptions;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_pool_above_the_default_size_gives_the_rest_to_the_calls_of_no_channel() {
+        for (most, shared) in [(3, 5), (9, 5), (39, 35)] {
+            let pool = Pool::new(PgPool::connect_lazy_with(PgConnectOptions::new()), None, most, 2);
+            assert_eq!(pool.shared_places.available_permits(), shared);
+        }
+    }
 }
