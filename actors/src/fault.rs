@@ -67,7 +67,7 @@ impl DatabaseFault {
         Self { sqlstate: Some(one_line(code)), ..self }
     }
 
-    /// Marks a fault of this process that it cannot fix by itself.
+    /// Marks a fault of this process that it cannot fix by itself. Postrider itself neither sets nor reads the mark.
     #[must_use]
     pub fn needing_restart(self) -> Self {
         Self { needs_restart: true, ..self }

@@ -11,7 +11,7 @@ use crate::queue::rows::interval;
 use crate::queue::scheduler::RowFacts;
 
 impl Reads {
-    /// When a delivery to a person expires, or `ends` if that is sooner, and the other facts of its claim.
+    /// When a delivery expires, or `ends` if that is sooner, and the other facts of its claim.
     pub(crate) fn prospects(
         &self,
         lease: &Lease,
