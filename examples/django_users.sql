@@ -5,6 +5,9 @@
 --
 -- Postrider takes the address as verified, and links accounts at a SCIM destination by it. If your users can set
 -- auth_user.email without a verification, pass the verified address from your own table instead. See docs/scim.md.
+--
+-- The triggers lock the user's account. If a transaction changes both a user and her groups, save the user first, or lock her with
+-- select_for_update(). Otherwise it can deadlock with another transaction that saves her.
 create function postrider_put_user(u auth_user) returns boolean language sql as $$
     select postrider.put_account(u.id::text, u.username, postrider.mail_address(u.email), u.first_name, u.last_name, u.is_active)
 $$;
