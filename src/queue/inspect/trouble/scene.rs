@@ -60,7 +60,8 @@ impl Scene {
                       from (select d.status_since as at, d.owner, d.last_error is null as was_sent
                               from postrider.deliveries d
                              where d.channel = c.name and d.status = 'succeeded'
-                               -- Further back lie the rows that cleanup has deleted, which stay while an older snapshot is open.
+                               -- Further back lie the rows that cleanup has deleted, which stay while an older snapshot is open. If
+                               -- successes are kept for less than a day, this reads the deleted ones of that day.
                                and d.status_since > (select pg_catalog.max(l.status_since) - interval '1 day' from postrider.deliveries l
                                                       where l.channel = c.name and l.status = 'succeeded')
                              order by d.status_since desc

@@ -127,7 +127,8 @@ impl World {
             Some("a first attempt is late")
         } else if run.expired[id] && plain.and(by).is_some() && self.was_left_waiting(id, run) {
             Some("a message is lost")
-        } else if !run.expired[id] && attempts.last().is_some_and(|last| asked(last) > MAX_AGE && left(last) > NOTICED)
+        } else if !run.expired[id]
+            && attempts.last().is_some_and(|last| asked(last) > left(last) && left(last) > NOTICED)
         {
             Some("a wait outlasts its message")
         } else if attempts

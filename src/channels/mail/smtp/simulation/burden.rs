@@ -25,11 +25,12 @@ impl World {
             }
         }
         // The plain rule gives a mail up at a 5xx. If Postrider doubts that 5xx, `burden_of_mail` bounds the tries.
-        let is_compared =
-            |one: &&Transaction| !matches!(plain.attempts[one.mail].last().unwrap().outcome, Outcome::Failed { .. });
-        let tries = |log: &Vec<Transaction>| log.iter().filter(is_compared).count();
-        let (most, of_plain) =
-            (ours.logs.iter().map(tries).max().unwrap(), plain.logs.iter().map(tries).sum::<usize>());
+        let is_compared = |mail: usize| !matches!(plain.attempts[mail].last().unwrap().outcome, Outcome::Failed { .. });
+        let tries = |log: &Vec<Transaction>| log.iter().filter(|one| is_compared(one.mail)).count();
+        let most = ours.logs.iter().map(tries).max().unwrap();
+        // Each attempt of the plain rule connects, so it is a try even if the relay refuses its login.
+        let of_plain: usize =
+            (0..self.mails.len()).filter(|mail| is_compared(*mail)).map(|mail| plain.attempts[mail].len()).sum();
         (most > 2 * of_plain + PROBES).then(|| ("a relay gets too many tries", format!("{most} against {of_plain}")))
     }
 
@@ -41,8 +42,11 @@ impl World {
         let first = &self.relays[0];
         let is_sound = first.faults.is_empty() && first.rate.is_none() && first.greets_after.is_zero();
         let was_refused = mail.fate != Fate::Welcome && tries(0).next().is_some();
+        // A kept connection that ends may only have been idle, so that offer uses no attempt.
+        let answered = tries(0).filter(|one| one.act != Act::HangUp).count();
+        let is_too_often = answered > 2 * (counted + 1) || tries(0).count() > 2 * (ours.attempts[index].len() + 1);
         match mail.fate {
-            _ if mail.kind != Kind::Newsletter && tries(0).count() > 2 * (counted + 1) => {
+            _ if mail.kind != Kind::Newsletter && is_too_often => {
                 Some("a mail is offered more often than its backoff allows")
             }
             Fate::Unwanted(_, reply) if reply.contains("5.1.1") && bounces > 1 => Some("a hard bounce is tried again"),
@@ -64,7 +68,7 @@ impl World {
     }
 
     /// Whether a relay ever refused three witnesses or 16 mails in a row, without naming the mailbox. A 5xx of bulk mail shows nothing.
-    fn seemed_to_refuse_all(&self, log: &[Transaction], witness_of: impl Fn(usize) -> usize) -> bool {
+    pub(super) fn seemed_to_refuse_all(&self, log: &[Transaction], witness_of: impl Fn(usize) -> usize) -> bool {
         let mut in_a_row = Vec::<&Transaction>::new();
         log.iter().any(|one| {
             match one.act {

@@ -16,7 +16,7 @@ use postrider_actors::Outcome;
 
 use self::queue::{Run, Tried};
 pub(super) use self::relays::connect;
-use self::world::{Act, Fate, Fault, Kind, Mail, Relay, Step, World};
+use self::world::{Act, Fate, Fault, KNOWN, Kind, Mail, Relay, Step, World};
 use crate::model::dice::Dice;
 
 /// A reset may arrive so much later than under the plain rule.
@@ -35,9 +35,12 @@ impl World {
 
     /// Whether the plain rule could have failed at this time too.
     fn hindered(&self, tried: &Tried) -> bool {
-        let for_all = self.relays.iter().any(|relay| relay.rate.is_some_and(|(_, step, _)| step == Step::Mail));
+        // A limit that names the sender concerns all mail, at whichever step it comes.
+        let is_of_all = |step, act| step <= Step::Mail || KNOWN.iter().any(|reply| act == Act::Refuse(reply));
+        let mut rates = self.relays.iter().filter_map(|relay| relay.rate);
+        let for_all = rates.any(|(_, step, reply)| is_of_all(step, Act::Refuse(reply)));
         tried.was_hindered
-            || self.has_fault(tried.began.saturating_sub(SHARED), tried.ended, |fault| fault.step <= Step::Mail)
+            || self.has_fault(tried.began.saturating_sub(SHARED), tried.ended, |fault| is_of_all(fault.step, fault.act))
             || (for_all && tried.outcome != Outcome::Succeeded)
     }
 
@@ -95,9 +98,10 @@ impl World {
                 _ if mail.fate != Fate::Welcome || !self.is_free(mail.recorded, at) => None,
                 Kind::Batch => Some("a burst is slowed although the relay would accept it"),
                 Kind::Newsletter => {
-                    // After the dot, a limit that most recipients meet looks like the relay's. Bulk mail may wait for its end.
-                    let limits =
-                        self.relays.iter().flat_map(|relay| &relay.for_some).filter(|limit| limit.step == Step::Dot);
+                    // After the dot, or 16 times in a row, a limit of some recipients looks like the relay's. Bulk mail may wait for its end.
+                    let was_stopped = ours.logs.iter().any(|log| self.seemed_to_refuse_all(log, |_| 0));
+                    let limits = self.relays.iter().flat_map(|relay| &relay.for_some);
+                    let limits = limits.filter(|limit| limit.step == Step::Dot || was_stopped);
                     let pauses = limits.map(|limit| limit.during.end + 6 * SHARED).max().unwrap_or(SHARED);
                     (at > plain + pauses + LATER).then_some("a newsletter is slowed although the relay would accept it")
                 }
@@ -133,6 +137,8 @@ impl World {
 fn check(worlds: impl Iterator<Item = World>) {
     let mut broken = BTreeMap::<&str, (Vec<u64>, String)>::new();
     let (mut mails, mut missed, mut unlucky) = (0, [0, 0], 0);
+    // Chance excuses a single late reset, but not their number.
+    let (mut later, mut sooner) = (0, 0);
     for world in worlds {
         let (ours, plain) = (queue::run(&world, false), queue::run(&world, true));
         let mut note = |promise, example: &dyn Fn() -> String| {
@@ -145,6 +151,10 @@ fn check(worlds: impl Iterator<Item = World>) {
                 let attempts: String =
                     ours.attempts[index].iter().take(30).map(|tried| format!("{tried:?}\n")).collect();
                 note(promise, &|| format!("{:?}\n{mail:?} arrived {arrived:?}\n{attempts}", world.relays));
+            }
+            if let (Kind::Reset, [Some(ours), Some(plain)]) = (mail.kind, arrived) {
+                later += u32::from(ours > plain + LATER);
+                sooner += u32::from(plain > ours + LATER);
             }
             if !matches!(mail.fate, Fate::Unwanted(..)) {
                 mails += 1;
@@ -164,11 +174,13 @@ fn check(worlds: impl Iterator<Item = World>) {
         "Of {mails} mails, the plain rule missed {} and Postrider {}; {unlucky} only Postrider.",
         missed[1], missed[0]
     );
+    println!("{later} resets came over 5 s later than under the plain rule, and {sooner} over 5 s sooner.");
     let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
-        format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(12)])
+        format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(40)])
     };
     assert!(broken.is_empty(), "{}", broken.iter().map(told).collect::<String>());
     assert!(missed[0] <= missed[1] && unlucky * 500 <= mails, "that is more than chance");
+    assert!(later <= sooner + 10, "resets are late more often than chance explains");
 }
 
 #[test]
