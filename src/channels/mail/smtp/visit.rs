@@ -218,7 +218,8 @@ impl Visit<'_> {
 
     fn refused(&self, place: &Place<'_>, mut refused: Refused) -> Offered {
         let blame = place.budget.refusals().refused(&refused, &self.mail, Instant::now());
-        refused.is_common = blame != Blame::Mail;
+        // The retries of one mail come in a row by themselves.
+        refused.is_common = blame == Blame::Relay || (blame == Blame::Unclear && !self.mail.is_retry);
         let idle = self.smtp.sharing.pool.idle(self.relay);
         let advice = place.budget.change(|admission, now| admission.refused(&place.ticket, refused, idle, now));
         if advice == Advice::StayInLine {

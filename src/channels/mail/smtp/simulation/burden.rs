@@ -55,7 +55,11 @@ impl World {
                 Some("the spare gets mail that a working relay has refused")
             }
             // The relay has seen no content, so three recipients of one call look like a refusal of all mail too.
-            Fate::Unwanted(Step::Rcpt, _) if self.seemed_to_refuse_all(&ours.logs[0], |mail| mail) => None,
+            Fate::Unwanted(Step::Rcpt, _)
+                if mail.kind != Kind::Newsletter && self.seemed_to_refuse_all(&ours.logs[0], |mail| mail) =>
+            {
+                None
+            }
             Fate::Unwanted(_, reply) if reply.starts_with('5') => {
                 let has_newsletter =
                     self.mails.iter().any(|other| other.kind == Kind::Newsletter && other.fate == mail.fate);

@@ -138,7 +138,7 @@ fn check(worlds: impl Iterator<Item = World>) {
     let mut broken = BTreeMap::<&str, (Vec<u64>, String)>::new();
     let (mut mails, mut missed, mut unlucky) = (0, [0, 0], 0);
     // Chance excuses a single late reset, but not their number.
-    let (mut later, mut sooner) = (0, 0);
+    let (mut resets, mut later, mut sooner) = (0, 0, 0);
     for world in worlds {
         let (ours, plain) = (queue::run(&world, false), queue::run(&world, true));
         let mut note = |promise, example: &dyn Fn() -> String| {
@@ -153,6 +153,7 @@ fn check(worlds: impl Iterator<Item = World>) {
                 note(promise, &|| format!("{:?}\n{mail:?} arrived {arrived:?}\n{attempts}", world.relays));
             }
             if let (Kind::Reset, [Some(ours), Some(plain)]) = (mail.kind, arrived) {
+                resets += 1;
                 later += u32::from(ours > plain + LATER);
                 sooner += u32::from(plain > ours + LATER);
             }
@@ -174,7 +175,9 @@ fn check(worlds: impl Iterator<Item = World>) {
         "Of {mails} mails, the plain rule missed {} and Postrider {}; {unlucky} only Postrider.",
         missed[1], missed[0]
     );
-    println!("{later} resets came over 5 s later than under the plain rule, and {sooner} over 5 s sooner.");
+    println!(
+        "Of {resets} resets, {later} came over 5 s later than under the plain rule, and {sooner} over 5 s sooner."
+    );
     let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
         format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(40)])
     };
@@ -344,6 +347,12 @@ fn a_spare_that_puts_a_code_off_does_not_keep_it_from_the_first_relay() {
     let relays = faults.map(|fault| Relay { faults: vec![fault], ..Relay::default() }).to_vec();
     let ours = queue::run(&World { seed: 0, relays, mails: vec![code(0), code(5)] }, false);
     assert_eq!(ours.attempts[1].len(), 1, "{:?}", ours.attempts[1]);
+}
+
+#[test]
+fn the_retries_of_one_mailbox_with_a_quota_do_not_blame_the_relay() {
+    let full = Mail { fate: Fate::Unwanted(Step::Rcpt, "452 This mailbox has reached its daily quota"), ..code(0) };
+    assert_eq!(beside_a_spare(vec![full]).1, 0);
 }
 
 #[test]
