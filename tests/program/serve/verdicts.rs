@@ -320,6 +320,8 @@ async fn mistyped_domains_of_earlier_hours_leave_the_headline_green() {
     let stage = Stage::new().await;
     stage.set("email", false, &[each("a b c", 300, "pending", "450"), each("y z", 5, "succeeded", "")].concat()).await;
     assert_eq!(stage.headline().await.severity, Severity::Notice);
+    stage.set("email", false, &each("a b", 300, "pending", "450")).await;
+    assert_eq!(stage.headline().await.severity, Severity::Warning, "nothing has got out since");
 }
 
 #[tokio::test]
