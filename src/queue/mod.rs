@@ -207,7 +207,7 @@ impl PgQueue {
     /// A queue that follows `primary`, as `pool` must. It keeps to the pool's size, of which the listener needs one connection.
     pub(crate) fn following(pool: PgPool, primary: Primary, channels: usize) -> Self {
         let most = pool.options().get_max_connections() as usize - 1;
-        Self::over(Pool::new(pool, Some(primary), most, channels))
+        Self::over(Pool::new(pool, Some(primary), most, most.saturating_sub(2 * channels)))
     }
 
     fn over(pool: Pool) -> Self {

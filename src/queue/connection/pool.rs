@@ -80,16 +80,15 @@ pub(in crate::queue) struct Session {
 }
 
 impl Pool {
-    /// A pool that lends `most` connections at once. The calls of no channel may have all that the `channels` leave.
-    pub(in crate::queue) fn new(opener: PgPool, primary: Option<Primary>, most: usize, channels: usize) -> Self {
-        let most = most.min(Semaphore::MAX_PERMITS);
+    /// A pool that lends `most` connections at once. The calls of no channel get the places that the channels leave `over`.
+    pub(in crate::queue) fn new(opener: PgPool, primary: Option<Primary>, most: usize, over: usize) -> Self {
         Self {
             opener,
             primary,
             idle: Mutex::default(),
             changed: Notify::new(),
-            limit: Arc::new(Semaphore::new(most)),
-            shared_places: Arc::new(Semaphore::new(most.saturating_sub(2 * channels).max(SHARED_PLACES as usize))),
+            limit: Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS))),
+            shared_places: Arc::new(Semaphore::new(over.max(SHARED_PLACES as usize))),
             turn_of_claims: Arc::new(Semaphore::new(1)),
             turn_of_upkeep: Arc::new(Semaphore::new(1)),
             open: Arc::default(),
@@ -283,15 +282,16 @@ async fn take(places: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
 
 #[cfg(test)]
 mod tests {
-    use sqlx::postgres::PgConnectOptions;
+    use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 
-    use super::*;
+    use crate::queue::PgQueue;
 
     #[tokio::test]
     async fn a_pool_above_the_default_size_gives_the_rest_to_the_calls_of_no_channel() {
-        for (most, shared) in [(3, 5), (9, 5), (39, 35)] {
-            let pool = Pool::new(PgPool::connect_lazy_with(PgConnectOptions::new()), None, most, 2);
-            assert_eq!(pool.shared_places.available_permits(), shared);
+        for (size, shared) in [(4, 5), (10, 5), (40, 35)] {
+            let opener = PgPoolOptions::new().max_connections(size).connect_lazy_with(PgConnectOptions::new());
+            let queue = PgQueue::following(opener, PgConnectOptions::new().into(), 2);
+            assert_eq!(queue.pool.shared_places.available_permits(), shared);
         }
     }
 }
