@@ -198,7 +198,7 @@ async def connections(site: Site) -> None:
     async with asyncio.timeout(PATIENCE):
         while await site.ask(ALL_RECORDED) != "t":
             await watch("burst", 1)
-    await watch("afterwards", 6)
+    await watch("afterwards", 10)
 
 
 async def main(program: str) -> None:
