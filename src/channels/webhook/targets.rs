@@ -83,6 +83,8 @@ impl Targets {
         if let Some(target) = self.kept(id, asked_at, age) {
             return Ok(Some(target));
         }
+        // The other attempts of the same claim are about to start, and can share this read.
+        tokio::task::yield_now().await;
         let mut reading = self.reads.for_one_statement().await?;
         let (wanted, now): (Vec<_>, _) = (self.known.locked().wanted.drain().map(|id| id.0).collect(), Instant::now());
         let targets = read(reading.get()?, &wanted).await;

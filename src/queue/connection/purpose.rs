@@ -70,6 +70,10 @@ impl Purpose {
         Self { is_tidy: true, ..self }
     }
 
+    pub(super) fn planned(self, plans: Plans) -> Self {
+        Self { setup: Setup { plans, ..self.setup }, ..self }
+    }
+
     pub(in crate::queue) fn with(self, hurry: Hurry) -> Self {
         Self { hurry, ..self }
     }

@@ -8,6 +8,7 @@ use sqlx::{PgConnection, PgPool};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::queue::connection::guard::ConnectionGuard;
+use crate::queue::connection::plans::Plans;
 use crate::queue::connection::purpose::Purpose;
 use crate::queue::{PgQueue, queue_error};
 
@@ -57,9 +58,10 @@ impl Reads {
         reading.end(answer)
     }
 
-    /// Like [`connection`](Self::connection), for one statement. It saves the test for an open transaction afterwards.
+    /// Like [`connection`](Self::connection), for one statement that finds its rows by their key. The plan is kept, as those of claims are, and
+    /// the connection needs no test for an open transaction afterwards.
     pub(crate) async fn for_one_statement(&self) -> Result<Reading, QueueError> {
-        self.lend(Purpose::urgent(DURING).tidy()).await
+        self.lend(Purpose::urgent(DURING).tidy().planned(Plans::Once)).await
     }
 
     pub(in crate::queue) async fn lend(&self, purpose: Purpose) -> Result<Reading, QueueError> {
