@@ -162,7 +162,7 @@ impl Finding {
             return;
         }
         // A mistyped domain is put off for a day, but successes count only for an hour.
-        let is_overtaken = outcomes.got_out.last_at - counts.latest > TimeDelta::hours(1);
+        let is_overtaken = outcomes.got_out.last_at > counts.latest && now - counts.latest > TimeDelta::hours(1);
         if self.is_bounce() {
             outcomes.bounced += counts.lately;
         } else if severity == Severity::Notice && self.facts.has_fault && (now - counts.since < LASTING || is_overtaken)

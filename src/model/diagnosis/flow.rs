@@ -52,7 +52,7 @@ pub(crate) struct Outcomes {
     /// Deliveries that have failed, have expired or are stuck, whoever is to blame. Bounces are counted apart.
     pub(crate) missing: i64,
     pub(crate) bounced: i64,
-    /// Deliveries that wait on purpose, or were put off a moment ago or long before the last success.
+    /// Deliveries that wait on purpose, were put off a moment ago, or were put off over an hour ago and overtaken since.
     pub(crate) put_off: i64,
     /// A delivery is missing for a reason that needs an operator.
     pub(crate) has_warning: bool,

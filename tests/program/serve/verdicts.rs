@@ -318,8 +318,11 @@ async fn an_outage_outlasts_the_reset_links_that_met_it() {
 #[tokio::test]
 async fn mistyped_domains_of_earlier_hours_leave_the_headline_green() {
     let stage = Stage::new().await;
-    stage.set("email", false, &[each("a b c", 300, "pending", "450"), each("y z", 5, "succeeded", "")].concat()).await;
-    assert_eq!(stage.headline().await.severity, Severity::Notice);
+    for success in [5, 280] {
+        let all = [each("a b c", 300, "pending", "450"), each("y z", success, "succeeded", "")].concat();
+        stage.set("email", false, &all).await;
+        assert_eq!(stage.headline().await.severity, Severity::Notice, "{success}");
+    }
     stage.set("email", false, &each("a b", 300, "pending", "450")).await;
     assert_eq!(stage.headline().await.severity, Severity::Warning, "nothing has got out since");
 }
