@@ -9,7 +9,6 @@ use uuid::Uuid;
 use super::TEST_SUBJECT;
 use super::scene::Scene;
 use crate::model::diagnosis::{BUILT_IN, Facts, ORDINARY_DEFERRALS};
-use crate::model::names;
 use crate::queue::inspect::bounded_count::COUNTED;
 use crate::queue::sql::{cause, last_attempt, unfinished, was_cancelled_by_postrider};
 
@@ -211,8 +210,8 @@ pub(super) async fn in_trouble(connection: &mut PgConnection, scene: &Scene) -> 
     let key = |one: &Facts| {
         (one.channel.clone(), one.owner.clone(), one.fault.error.clone(), one.is_head, one.is_late || one.has_fault)
     };
-    let email = Vec::from_iter(scene.channels.iter().find(|channel| *channel == names::EMAIL).cloned());
-    let mut all = read(connection, scene, ENDED_LINKS, &email, Wanted { is_small: true, ..Wanted::default() }).await?;
+    let mut all =
+        read(connection, scene, ENDED_LINKS, &scene.channels, Wanted { is_small: true, ..Wanted::default() }).await?;
     for (status, first, further) in [
         ("pending", OLDEST, &[WITH_ERROR, SOME_OF_EACH_ERROR, LONGEST_READY][..]),
         ("failed", LATEST, &[SOME_OF_EACH_ERROR]),
