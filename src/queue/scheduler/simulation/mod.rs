@@ -43,9 +43,10 @@ impl World {
             let (mut due, mut since) =
                 (message.after.map_or(Some(Duration::ZERO), |before| arrivals[before]), message.recorded);
             let attempts = (1..).map_while(|number| {
-                let mut at = due?.max(message.committed).max(begins(id));
-                if held.contains(&at) {
-                    (at, since) = (held.end, held.end);
+                let ready = due?.max(message.committed);
+                let mut at = ready.max(begins(id));
+                if ready < held.end && held.start <= at {
+                    (at, since) = (at.max(held.end), held.end);
                 }
                 let (outcome, took) = self.attempt(message, number, at);
                 due = Some(at + took + Backoff::default().wait(number, dice.fraction()));
@@ -113,6 +114,8 @@ impl World {
         let leases = LEASE * self.deaths.iter().filter(|death| death.is_process).count() as u32;
         let began = attempts.first().map_or(Duration::MAX, |sent| sent.began);
         let left = |sent: &Sent| (message.recorded + MAX_AGE).saturating_sub(sent.ended);
+        // The release of a hold starts the maximum age again.
+        let outlasts = |sent: &Sent| sent.ended + asked(sent) > message.recorded.max(held.end) + MAX_AGE + SECOND;
         let has_died_in_claim = |by: Duration| {
             began <= by + leases && self.deaths.iter().any(|death| began.abs_diff(death.at + LEASE) < NOTICED * 4)
         };
@@ -127,9 +130,7 @@ impl World {
             Some("a first attempt is late")
         } else if run.expired[id] && plain.and(by).is_some() && self.was_left_waiting(id, run) {
             Some("a message is lost")
-        } else if !run.expired[id]
-            && attempts.last().is_some_and(|last| asked(last) > left(last) && left(last) > NOTICED)
-        {
+        } else if !run.expired[id] && attempts.last().is_some_and(|last| outlasts(last) && left(last) > NOTICED) {
             Some("a wait outlasts its message")
         } else if attempts
             .windows(2)
@@ -242,7 +243,7 @@ fn no_world_starves_an_owner_or_loses_a_message() {
     // Here the second replica has locked the lane whenever a probe succeeds.
     broken.extend(check(223..224, None));
     let told = |(promise, (seeds, example)): (&&str, &(Vec<u64>, String))| {
-        format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(12)])
+        format!("{promise} in {} worlds: {:?}\n{example}\n", seeds.len(), &seeds[..seeds.len().min(40)])
     };
     assert!(broken.is_empty(), "{}", broken.iter().map(told).collect::<String>());
 }
