@@ -126,13 +126,13 @@ const OLDEST: &str = facts_of!(
 
 /// A reset link that ends before it gets out counts as a success, but the fault that it met still shows an outage. Inside the limit,
 /// the rare error would make the planner scan the table.
-const ENDED_LINKS: &str = facts_of!(
-    "(select * from postrider.deliveries d
+const ENDED_LINKS: &str = facts_of!(concat! {
+    "(select ", columns!(), " from postrider.deliveries d
        where d.channel = c.name and d.status = 'succeeded' and d.status_since > c.last_success
        order by d.status_since desc
        limit (select $9)) d
       where d.last_error = 'recovery_ended' and d.history[2] is not null"
-);
+});
 
 const LONGEST_READY: &str = facts_of!(concat!(
     "postrider.deliveries d
