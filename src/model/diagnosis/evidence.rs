@@ -34,11 +34,8 @@ pub(crate) fn judge(outcomes: &mut Outcomes, findings: &mut [Finding], now: Date
     let is_of_many = distinct(&witnesses, |finding| Some(&finding.facts.owner)) > 1;
     for finding in findings.iter_mut().filter(|finding| finding.should_have_got_out()) {
         let is_current = finding.current() > 0;
-        let is_common = if finding.is_bounce() {
-            outcomes.bounces_most()
-        } else {
-            outcomes.misses_many() || outcomes.misses_most()
-        };
+        let misses_many = outcomes.misses_many() || outcomes.misses_most();
+        let is_common = outcomes.bounces_most() || (misses_many && !finding.is_bounce());
         // A backlog is the cause only if there is no other.
         let is_cause = finding.diagnosis.error.as_ref().map_or(errors.is_empty(), |error| errors.contains(error));
         let is_outage = flow == Flow::Down && !outcomes.is_stopped && is_cause && !finding.is_bounce();
@@ -161,12 +158,13 @@ impl Finding {
             outcomes.put_off += self.current();
             return;
         }
-        // A mistyped domain is put off for a day, but successes count only for an hour.
-        let is_overtaken = outcomes.got_out.last_at > counts.latest && now - counts.latest > TimeDelta::hours(1);
+        let is_put_off = severity == Severity::Notice && self.facts.has_fault;
         if self.is_bounce() {
             outcomes.bounced += counts.lately;
-        } else if severity == Severity::Notice && self.facts.has_fault && (now - counts.since < LASTING || is_overtaken)
-        {
+        } else if is_put_off && outcomes.got_out.last_at > counts.latest && now - counts.latest > TimeDelta::hours(1) {
+            // A mistyped domain is put off for a day, but successes count only for an hour. So only many of these are trouble.
+            outcomes.bounced += 1;
+        } else if is_put_off && now - counts.since < LASTING {
             outcomes.put_off += counts.deliveries;
         } else if severity == Severity::Notice {
             // A person who gets no mail asks for it again.

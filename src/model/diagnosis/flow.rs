@@ -51,8 +51,9 @@ pub(crate) struct Outcomes {
     pub(crate) got_out: Successes,
     /// Deliveries that have failed, have expired or are stuck, whoever is to blame. Bounces are counted apart.
     pub(crate) missing: i64,
+    /// Also the people whose mail was put off over an hour ago, if other mail has got out since.
     pub(crate) bounced: i64,
-    /// Deliveries that wait on purpose, were put off a moment ago, or were put off over an hour ago and overtaken since.
+    /// Deliveries that wait on purpose, or were put off only a moment ago.
     pub(crate) put_off: i64,
     /// A delivery is missing for a reason that needs an operator.
     pub(crate) has_warning: bool,

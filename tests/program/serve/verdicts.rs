@@ -323,6 +323,9 @@ async fn mistyped_domains_of_earlier_hours_leave_the_headline_green() {
         stage.set("email", false, &all).await;
         assert_eq!(stage.headline().await.severity, Severity::Notice, "{success}");
     }
+    let many = [each("a b c d e f g h i j", 300, "pending", "450"), each("z", 280, "succeeded", "")].concat();
+    stage.set("email", false, &many).await;
+    assert_eq!(stage.headline().await.severity, Severity::Warning, "most are stuck");
     stage.set("email", false, &each("a b", 300, "pending", "450")).await;
     assert_eq!(stage.headline().await.severity, Severity::Warning, "nothing has got out since");
 }
