@@ -115,7 +115,9 @@ impl World {
         let began = attempts.first().map_or(Duration::MAX, |sent| sent.began);
         let left = |sent: &Sent| (message.recorded + MAX_AGE).saturating_sub(sent.ended);
         // The release of a hold starts the maximum age again.
-        let outlasts = |sent: &Sent| sent.ended + asked(sent) > message.recorded.max(held.end) + MAX_AGE + SECOND;
+        let aged_from =
+            |sent: &Sent| if sent.began >= held.end { message.recorded.max(held.end) } else { message.recorded };
+        let outlasts = |sent: &Sent| sent.ended + asked(sent) > aged_from(sent) + MAX_AGE + SECOND;
         let has_died_in_claim = |by: Duration| {
             began <= by + leases && self.deaths.iter().any(|death| began.abs_diff(death.at + LEASE) < NOTICED * 4)
         };
