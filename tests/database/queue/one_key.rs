@@ -9,7 +9,7 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{DeliveryId, Lease, Queue, Reason, Search, Settled, Status, Verdict};
 
 use crate::queue::harness::{Postgres, let_pass, operator, postgres};
-use support::sized;
+use support::{eventually, sized};
 
 const LEASE: Duration = Duration::from_secs(60);
 const SOON: Duration = Duration::from_secs(60);
@@ -113,7 +113,12 @@ async fn c40_twelve_workers_send_one_key_one_at_a_time_in_commit_order_whoever_d
             }
         })
     });
-    for task in workers.chain(hosts).collect::<Vec<_>>() {
+    let tasks: Vec<_> = workers.chain(hosts).collect();
+    // The sends follow each other, so their total time depends on the machine.
+    for sent in 1..=rows() {
+        eventually(SOON, "the next one is sent", async || receipts.done.load(Ordering::SeqCst) >= sent).await;
+    }
+    for task in tasks {
         tokio::time::timeout(SOON, task).await.expect("in time").unwrap();
     }
     let log = receipts.log.lock().unwrap().clone();
