@@ -204,7 +204,7 @@ impl PgQueue {
         Self::over(Pool::new(pool, None, usize::MAX, 0))
     }
 
-    /// A queue that follows `primary`, as `pool` must. It keeps to the pool's size, of which the listener needs one connection.
+    /// A queue that follows `primary`, as `pool` must. It keeps to the pool's size, and leaves one connection to the listener.
     pub(crate) fn following(pool: PgPool, primary: Primary, channels: usize) -> Self {
         let most = pool.options().get_max_connections() as usize - 1;
         Self::over(Pool::new(pool, Some(primary), most, most.saturating_sub(2 * channels)))

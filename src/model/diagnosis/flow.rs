@@ -1,4 +1,4 @@
-//! Judges a channel by what got out and what did not. The headline, `summary`, the API and the gauges all read this verdict.
+//! Judges a channel by the outcomes of its deliveries. The headline, `summary`, the API and the gauges all read this verdict.
 
 use std::collections::HashMap;
 

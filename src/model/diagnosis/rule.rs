@@ -16,7 +16,7 @@ pub(crate) struct Facts {
     pub(crate) owner: String,
     /// Also `ended` for a cancel by Postrider, and `replaced` for one that is not written yet.
     pub(crate) status: String,
-    /// Their own fault, or that of the head that blocks their key.
+    /// The fault of these deliveries, or of the head that blocks their key.
     #[sqlx(flatten)]
     pub(crate) fault: Fault,
     /// If they or their links have expired: the error of the attempt before that, and its cause.

@@ -20,7 +20,7 @@ impl Use {
     }
 }
 
-/// The settings in which the actors' sessions differ. A new session has the default.
+/// The settings that differ between the actors' sessions. A new session has the default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Setup {
     pub(super) plans: Plans,

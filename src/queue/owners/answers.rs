@@ -107,7 +107,7 @@ async fn pause(connection: &mut PgConnection, channel: &ChannelName, owners: &[&
     ).bind(channel.as_str()).bind(owners).bind(interval(BETWEEN_PROBES)).bind(FAILURES.cast_signed()).execute(connection).await.map(drop)
 }
 
-/// Owners whose lanes another session has locked. Their failures are skipped, because a later answer says the same again.
+/// Owners whose lanes another session has locked. The failures of these owners are skipped, because a later answer says the same again.
 async fn locked(
     connection: &mut PgConnection,
     channel: &ChannelName,

@@ -51,7 +51,7 @@ pub(crate) struct Candidate {
     pub(super) priority: Priority,
     /// A hash of the address.
     pub(super) recipient: u64,
-    /// The same for all recipients of one call.
+    /// All recipients of one call share this id.
     pub(super) call: Uuid,
     /// `None` outside a channel.
     pub(super) recorded: Option<Instant>,

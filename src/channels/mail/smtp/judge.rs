@@ -49,7 +49,7 @@ pub(super) struct Refused {
     pub(super) is_common: bool,
 }
 
-/// What the refusals of other mail say about a refusal.
+/// The party that a refusal concerns, judged by the refusals of other mail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Blame {
     /// Nothing shows that it concerns other mail.
