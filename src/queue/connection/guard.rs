@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use postrider_actors::QueueError;
-use sqlx::{ConnectOptions, Connection, PgConnection};
+use sqlx::pool::PoolConnection;
+use sqlx::{ConnectOptions, Connection, PgConnection, Postgres};
 use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
@@ -32,7 +33,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// open transaction or half an answer.
 #[derive(Debug)]
 pub(in crate::queue) struct ConnectionGuard {
-    session: Option<Session>,
+    held: Option<Held>,
     pub(in crate::queue) backend: Backend,
     places: Places,
     _turn: Option<OwnedSemaphorePermit>,
@@ -40,33 +41,58 @@ pub(in crate::queue) struct ConnectionGuard {
     pool: Arc<Pool>,
 }
 
+#[derive(Debug)]
+pub(super) enum Held {
+    Own(Session),
+    Borrowed(PoolConnection<Postgres>),
+}
+
+impl Held {
+    fn connection(&mut self) -> &mut PgConnection {
+        match self {
+            Self::Own(session) => &mut session.connection,
+            Self::Borrowed(connection) => connection,
+        }
+    }
+
+    async fn close(self) -> Result<(), sqlx::Error> {
+        match self {
+            Self::Own(session) => session.connection.close().await,
+            Self::Borrowed(connection) => connection.close().await,
+        }
+    }
+}
+
 /// A call's place among those of its kind, and within the limit of all.
 type Places = [Option<OwnedSemaphorePermit>; 2];
 
 impl ConnectionGuard {
     pub(super) fn new(
-        session: Session,
+        held: Held,
+        backend: Backend,
         places: Places,
         _turn: Option<OwnedSemaphorePermit>,
         purpose: Purpose,
-        pool: Arc<Pool>,
+        pool: &Arc<Pool>,
     ) -> Self {
-        Self { backend: session.backend, session: Some(session), places, _turn, purpose, pool }
+        Self { held: Some(held), backend, places, _turn, purpose, pool: Arc::clone(pool) }
     }
 
     pub(in crate::queue) fn get(&mut self) -> Result<&mut PgConnection, QueueError> {
-        let session = self.session.as_mut().ok_or_else(|| queue_error(self.purpose.during, sqlx::Error::PoolClosed))?;
-        session.used = Instant::now();
-        Ok(&mut session.connection)
+        let held = self.held.as_mut().ok_or_else(|| queue_error(self.purpose.during, sqlx::Error::PoolClosed))?;
+        if let Held::Own(session) = held {
+            session.used = Instant::now();
+        }
+        Ok(held.connection())
     }
 
     /// Ends the call. The connection is used again if `answer` is no error.
     pub(in crate::queue) fn end<T>(mut self, answer: Result<T, sqlx::Error>) -> Result<T, QueueError> {
         let during = self.purpose.during;
-        match self.session.take() {
-            Some(session) if answer.is_ok() => self.give_back(session),
-            Some(session) => _ = tokio::spawn(timeout(ASKING_TIMEOUT, session.connection.close())),
-            None => {}
+        match self.held.take() {
+            Some(held) if answer.is_err() => _ = tokio::spawn(timeout(ASKING_TIMEOUT, held.close())),
+            Some(Held::Own(session)) => self.give_back(session),
+            Some(Held::Borrowed(_)) | None => {}
         }
         answer.map_err(|error| queue_error(during, error))
     }
@@ -91,16 +117,16 @@ impl ConnectionGuard {
 
 impl Drop for ConnectionGuard {
     fn drop(&mut self) {
-        if let (Some(session), Ok(runtime)) = (self.session.take(), Handle::try_current()) {
-            runtime.spawn(close_when_ended(session, std::mem::take(&mut self.places), Arc::clone(&self.pool)));
+        if let (Some(held), Ok(runtime)) = (self.held.take(), Handle::try_current()) {
+            let places = std::mem::take(&mut self.places);
+            runtime.spawn(close_when_ended(held, self.backend, places, Arc::clone(&self.pool)));
         }
     }
 }
 
 /// Closes the connection when the server has ended its call, as the connection's answer or the server's list of
 /// sessions shows, and after [`LONGEST_WAIT`] at the latest.
-async fn close_when_ended(mut session: Session, _places: Places, pool: Arc<Pool>) {
-    let backend = session.backend;
+async fn close_when_ended(mut held: Held, backend: Backend, _places: Places, pool: Arc<Pool>) {
     let is_gone = async {
         let mut pause = sleep(UNTIL_ASKED);
         loop {
@@ -114,12 +140,15 @@ async fn close_when_ended(mut session: Session, _places: Places, pool: Arc<Pool>
     };
     let ended = async {
         tokio::select! {
-            _ = session.connection.ping() => {}
+            _ = held.connection().ping() => {}
             () = is_gone => {}
         }
     };
     if timeout(LONGEST_WAIT, ended).await.is_err() {
         tracing::debug!(?backend, "the server has not ended a call that was given up; closing its connection");
+    }
+    if let Held::Borrowed(connection) = held {
+        drop(connection.detach());
     }
 }
 

@@ -19,7 +19,7 @@ use crate::model::mutex::IgnorePoison;
 use crate::primary::{FRESH, PING_TIMEOUT, Primary, Server, answers, drop_idle};
 use crate::queue::connection::acquire::acquire;
 use crate::queue::connection::backend::Backend;
-use crate::queue::connection::guard::ConnectionGuard;
+use crate::queue::connection::guard::{ConnectionGuard, Held};
 use crate::queue::connection::plans::REPLAN_AFTER;
 use crate::queue::connection::purpose::{Hurry, Purpose, Setup};
 use crate::queue::queue_error;
@@ -48,6 +48,8 @@ pub struct Connections {
 #[derive(Debug)]
 pub(in crate::queue) struct Pool {
     pub(in crate::queue) opener: PgPool,
+    /// The opener is a host's pool, so each call borrows a connection from it, with the settings that it has.
+    pub(super) borrows: bool,
     /// The primary that the opener follows.
     primary: Option<Primary>,
     /// The one that was used last is at the end.
@@ -69,7 +71,7 @@ pub(in crate::queue) struct Pool {
 #[derive(Debug)]
 pub(in crate::queue) struct Session {
     pub(in crate::queue) connection: PgConnection,
-    pub(super) backend: Backend,
+    backend: Backend,
     setup: Setup,
     /// The time that calls have spent with the present plans.
     spent: Duration,
@@ -84,6 +86,7 @@ impl Pool {
     pub(in crate::queue) fn new(opener: PgPool, primary: Option<Primary>, most: usize, over: usize) -> Self {
         Self {
             opener,
+            borrows: false,
             primary,
             idle: Mutex::default(),
             changed: Notify::new(),
@@ -127,10 +130,16 @@ impl Pool {
             let place = if own_place.is_some() { own_place } else { take(&self.shared_places).await };
             let places = [place, take(&self.limit).await];
             has_place = true;
+            if self.borrows {
+                let mut connection = acquire(self).await?;
+                let backend = Backend::of(&mut connection).await?;
+                return Ok(ConnectionGuard::new(Held::Borrowed(connection), backend, places, turn, purpose, self));
+            }
             loop {
                 let mut session = self.next_session(purpose).await?;
                 if session.prepare(purpose.setup).await {
-                    return Ok(ConnectionGuard::new(session, places, turn, purpose, Arc::clone(self)));
+                    let backend = session.backend;
+                    return Ok(ConnectionGuard::new(Held::Own(session), backend, places, turn, purpose, self));
                 }
                 // The others have been idle for longer, and each could cost another second.
                 self.idle.locked().retain(|other| other.used > session.used);

@@ -9,6 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::queue::connection::guard::ConnectionGuard;
 use crate::queue::connection::plans::Plans;
+use crate::queue::connection::pool::Pool;
 use crate::queue::connection::purpose::Purpose;
 use crate::queue::{PgQueue, queue_error};
 
@@ -30,9 +31,11 @@ pub struct Reads {
 }
 
 impl Reads {
-    /// Creates reads over `pool`, which lend two connections at once. They take these out of the pool, and keep them for the next reads.
+    /// Creates reads over `pool`, which hold at most two of its connections at once.
     pub fn new(pool: PgPool) -> Self {
-        Self::of(&PgQueue::new(pool))
+        let mut pool = Pool::new(pool, None, usize::MAX, 0);
+        pool.borrows = true;
+        Self::of(&PgQueue::over(pool))
     }
 
     /// Creates reads over the pool of `queue`.

@@ -1,6 +1,7 @@
 //! Postrider under common settings of roles, databases and servers. It either does all of its work, or refuses to start
 //! and names the setting.
 
+mod borrowed;
 mod callers;
 mod faultless;
 mod given_up;
