@@ -109,6 +109,17 @@ macro_rules! unfinished {
 }
 pub(super) use unfinished;
 
+/// The clauses `from` and `where` that select the pending and failed deliveries `d` of the key in the row `$key`.
+macro_rules! from_key {
+    ($key:literal) => {
+        concat! {
+            " from postrider.deliveries d
+             where d.channel = ", $key, ".channel and d.ordering_key = ", $key, ".ordering_key and d.status in ('pending', 'failed')"
+        }
+    };
+}
+pub(super) use from_key;
+
 /// A field of the last attempt in the history of a delivery `d`.
 macro_rules! last_attempt {
     ($field:literal) => {

@@ -6,7 +6,7 @@ use sqlx::{Connection, PgConnection};
 use crate::queue::operate::act::note_event;
 use crate::queue::operate::single::Operator;
 use crate::queue::ordering::unblock::{Key, make_heads_claimable};
-use crate::queue::sql::postponed_ends;
+use crate::queue::sql::{from_key, postponed_ends};
 
 /// A host that records to the key waits behind this lock, and this lock waits for such a host.
 const BEGIN: &str = "begin; set local lock_timeout = '500ms'";
@@ -18,9 +18,8 @@ macro_rules! truth {
             "select pg_catalog.count(*) + ",
             postponed_ends!(),
             ",
-                greatest(o.last_ordinal, pg_catalog.max(d.ordinal))
-           from postrider.deliveries d
-          where d.channel = o.channel and d.ordering_key = o.ordering_key and d.status in ('pending', 'failed')"
+                greatest(o.last_ordinal, pg_catalog.max(d.ordinal))",
+            from_key!("o")
         )
     };
 }
@@ -40,11 +39,9 @@ pub async fn repair_keys(connection: &mut PgConnection, by: &Operator) -> Result
         ")
              or (select d.status = 'pending' and not (d.claimable or d.parked)
                         and not exists (select from postrider.delivery_releases r
-                                         where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity')
-                   from postrider.deliveries d
-                  where d.channel = o.channel and d.ordering_key = o.ordering_key and d.status in ('pending', 'failed')
-                  order by d.ordinal
-                  limit 1)"
+                                         where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity')",
+        from_key!("o"),
+        " order by d.ordinal limit 1)"
     ))
     .fetch_all(&mut *connection)
     .await?;

@@ -4,15 +4,15 @@ use postrider_actors::AuditPolicy;
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
-use crate::queue::sql::postponed_ends;
+use crate::queue::sql::{from_key, postponed_ends};
 use crate::queue::upkeep::audit::{EXAMPLES, Group};
 
 /// How many deliveries of each key are counted. A key with more is compared only up to this number.
 const COUNTED: i64 = 100;
 
 /// Checks the first unfinished delivery of each key. It steps from key to key through an index.
-pub(super) const HEADS: &str = "
-    with recursive step (channel, ordering_key) as (
+pub(super) const HEADS: &str = concat!(
+    "with recursive step (channel, ordering_key) as (
         select c.name, (select d.ordering_key from postrider.deliveries d
                          where d.channel = c.name and d.ordering_key is not null
                            and d.status in ('pending', 'failed')
@@ -37,15 +37,11 @@ pub(super) const HEADS: &str = "
           from (select step.channel, step.ordering_key from step
                  where step.ordering_key is not null limit $2) k
          cross join lateral (
-               select d.id, d.status, d.claimable, d.parked
-                 from postrider.deliveries d
-                where d.channel = k.channel and d.ordering_key = k.ordering_key
-                  and d.status in ('pending', 'failed')
-                order by d.ordinal
-                limit 1) head)
+               select d.id, d.status, d.claimable, d.parked", from_key!("k"), " order by d.ordinal limit 1) head)
     select judged.channel, judged.kind, pg_catalog.count(*) as found, (pg_catalog.array_agg(judged.id))[1:$3] as examples
       from judged
-     group by judged.channel, judged.kind";
+     group by judged.channel, judged.kind"
+);
 
 /// Checks that each key's counter and last ordinal agree with its unfinished deliveries.
 pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy) -> Result<Vec<Group>, sqlx::Error> {
@@ -65,19 +61,13 @@ pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy
                   cross join lateral (
                         select pg_catalog.count(*) as found, pg_catalog.count(distinct d.ordinal) as ordinals,
                                (pg_catalog.array_agg(d.id order by d.ordinal))[1] as id
-                          from (select d.id, d.ordinal
-                                  from postrider.deliveries d
-                                 where d.channel = o.channel and d.ordering_key = o.ordering_key
-                                   and d.status in ('pending', 'failed')
-                                 order by d.ordinal
-                                 limit $2) d) first
+                          from (select d.id, d.ordinal",
+        from_key!("o"),
+        " order by d.ordinal limit $2) d) first
                    left join lateral (
-                        select d.ordinal
-                          from postrider.deliveries d
-                         where d.channel = o.channel and d.ordering_key = o.ordering_key
-                           and d.status in ('pending', 'failed')
-                         order by d.ordinal desc
-                         limit 1) last on true) judged
+                        select d.ordinal",
+        from_key!("o"),
+        " order by d.ordinal desc limit 1) last on true) judged
           group by judged.channel, judged.kind"
     ))
     .bind(i64::from(policy.rows.get()))
@@ -89,7 +79,7 @@ pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy
 
 /// Finds keys that have long been waiting to be unblocked, and the delivery that waits in each.
 pub(super) async fn releases(connection: &mut PgConnection, policy: &AuditPolicy) -> Result<Vec<Group>, sqlx::Error> {
-    sqlx::query_as(
+    sqlx::query_as(concat!(
         "select r.channel, r.kind, pg_catalog.count(*) as found,
                 coalesce((pg_catalog.array_agg(r.waiting) filter (where r.waiting is not null))[1:$3], '{}') as examples
            from (select r.channel, head.id as waiting,
@@ -98,14 +88,9 @@ pub(super) async fn releases(connection: &mut PgConnection, policy: &AuditPolicy
                            from postrider.delivery_releases r
                           order by r.due_at, r.id limit $2) r
                    left join lateral (
-                        select d.id, not (d.claimable or d.parked) as is_blocked
-                          from postrider.deliveries d
-                         where d.channel = r.channel and d.ordering_key = r.ordering_key
-                           and d.status in ('pending', 'failed')
-                         order by d.ordinal
-                         limit 1) head on true) r
-          group by r.channel, r.kind",
-    )
+                        select d.id, not (d.claimable or d.parked) as is_blocked", from_key!("r"), " order by d.ordinal limit 1) head on true) r
+          group by r.channel, r.kind"
+    ))
     .bind(interval(policy.older_than))
     .bind(i64::from(policy.rows.get()))
     .bind(EXAMPLES as i32)
