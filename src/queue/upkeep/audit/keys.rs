@@ -5,13 +5,13 @@ use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
 use crate::queue::sql::{from_key, postponed_ends};
-use crate::queue::upkeep::audit::{EXAMPLES, Group};
+use crate::queue::upkeep::audit::{EXAMPLES, Group, grouped};
 
 /// How many deliveries of each key are counted. A key with more is compared only up to this number.
 const COUNTED: i64 = 100;
 
 /// Checks the first unfinished delivery of each key. It steps from key to key through an index.
-pub(super) const HEADS: &str = concat!(
+pub(super) const HEADS: &str = grouped!(
     "with recursive step (channel, ordering_key) as (
         select c.name, (select d.ordering_key from postrider.deliveries d
                          where d.channel = c.name and d.ordering_key is not null
@@ -23,8 +23,7 @@ pub(super) const HEADS: &str = concat!(
                                where d.channel = step.channel and d.ordering_key > step.ordering_key
                                  and d.ordering_key is not null and d.status in ('pending', 'failed')
                                order by d.ordering_key limit 1)
-          from step where step.ordering_key is not null),
-    judged as (
+          from step where step.ordering_key is not null)
         select k.channel, head.id,
                case when not exists (select from postrider.delivery_orderings o
                                       where o.channel = k.channel and o.ordering_key = k.ordering_key)
@@ -37,38 +36,34 @@ pub(super) const HEADS: &str = concat!(
           from (select step.channel, step.ordering_key from step
                  where step.ordering_key is not null limit $2) k
          cross join lateral (
-               select d.id, d.status, d.claimable, d.parked", from_key!("k"), " order by d.ordinal limit 1) head)
-    select judged.channel, judged.kind, pg_catalog.count(*) as found, (pg_catalog.array_agg(judged.id))[1:$3] as examples
-      from judged
-     group by judged.channel, judged.kind"
+               select d.id, d.status, d.claimable, d.parked",
+    from_key!("k"),
+    " order by d.ordinal limit 1) head"
 );
 
 /// Checks that each key's counter and last ordinal agree with its unfinished deliveries.
 pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy) -> Result<Vec<Group>, sqlx::Error> {
-    sqlx::query_as(concat!(
-        "select judged.channel, judged.kind, pg_catalog.count(*) as found,
-                coalesce((pg_catalog.array_agg(judged.id) filter (where judged.id is not null))[1:$3], '{}') as examples
-           from (select o.channel, first.id,
-                        case when first.ordinals < first.found then 'duplicate_ordinal'
-                             when last.ordinal > o.last_ordinal then 'key_miscounted'
-                             when least(o.unfinished, $2) = first.found then null
-                             when least(o.unfinished, $2) <> least(first.found + ",
+    sqlx::query_as(grouped!(
+        "select o.channel, first.id,
+                case when first.ordinals < first.found then 'duplicate_ordinal'
+                     when last.ordinal > o.last_ordinal then 'key_miscounted'
+                     when least(o.unfinished, $2) = first.found then null
+                     when least(o.unfinished, $2) <> least(first.found + ",
         postponed_ends!(),
         ", $2)
-                             then 'key_miscounted' end as kind
-                   from (select o.channel, o.ordering_key, o.last_ordinal, o.unfinished
-                           from postrider.delivery_orderings o order by o.channel, o.ordering_key limit $1) o
-                  cross join lateral (
-                        select pg_catalog.count(*) as found, pg_catalog.count(distinct d.ordinal) as ordinals,
-                               (pg_catalog.array_agg(d.id order by d.ordinal))[1] as id
-                          from (select d.id, d.ordinal",
+                     then 'key_miscounted' end as kind
+           from (select o.channel, o.ordering_key, o.last_ordinal, o.unfinished
+                   from postrider.delivery_orderings o order by o.channel, o.ordering_key limit $1) o
+          cross join lateral (
+                select pg_catalog.count(*) as found, pg_catalog.count(distinct d.ordinal) as ordinals,
+                       (pg_catalog.array_agg(d.id order by d.ordinal))[1] as id
+                  from (select d.id, d.ordinal",
         from_key!("o"),
         " order by d.ordinal limit $2) d) first
-                   left join lateral (
-                        select d.ordinal",
+           left join lateral (
+                select d.ordinal",
         from_key!("o"),
-        " order by d.ordinal desc limit 1) last on true) judged
-          group by judged.channel, judged.kind"
+        " order by d.ordinal desc limit 1) last on true"
     ))
     .bind(i64::from(policy.rows.get()))
     .bind(COUNTED)
@@ -79,17 +74,14 @@ pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy
 
 /// Finds keys that have long been waiting to be unblocked, and the delivery that waits in each.
 pub(super) async fn releases(connection: &mut PgConnection, policy: &AuditPolicy) -> Result<Vec<Group>, sqlx::Error> {
-    sqlx::query_as(concat!(
-        "select r.channel, r.kind, pg_catalog.count(*) as found,
-                coalesce((pg_catalog.array_agg(r.waiting) filter (where r.waiting is not null))[1:$3], '{}') as examples
-           from (select r.channel, head.id as waiting,
-                        case when r.postponed_at < pg_catalog.now() - $1 and head.is_blocked then 'release_postponed' end as kind
-                   from (select r.channel, r.ordering_key, r.postponed_at
-                           from postrider.delivery_releases r
-                          order by r.due_at, r.id limit $2) r
-                   left join lateral (
-                        select d.id, not (d.claimable or d.parked) as is_blocked", from_key!("r"), " order by d.ordinal limit 1) head on true) r
-          group by r.channel, r.kind"
+    sqlx::query_as(grouped!(
+        "select r.channel, head.id,
+                case when r.postponed_at < pg_catalog.now() - $1 and head.is_blocked then 'release_postponed' end as kind
+           from (select r.channel, r.ordering_key, r.postponed_at
+                   from postrider.delivery_releases r
+                  order by r.due_at, r.id limit $2) r
+           left join lateral (
+                select d.id, not (d.claimable or d.parked) as is_blocked", from_key!("r"), " order by d.ordinal limit 1) head on true"
     ))
     .bind(interval(policy.older_than))
     .bind(i64::from(policy.rows.get()))
