@@ -120,6 +120,18 @@ macro_rules! from_key {
 }
 pub(super) use from_key;
 
+/// Counts the deliveries `d` that meet a condition, up to `$2`.
+macro_rules! count_where {
+    ($condition:literal) => {
+        concat!(
+            "(select pg_catalog.count(*) from (select from postrider.deliveries d where ",
+            $condition,
+            " limit $2) w)"
+        )
+    };
+}
+pub(super) use count_where;
+
 /// A field of the last attempt in the history of a delivery `d`.
 macro_rules! last_attempt {
     ($field:literal) => {
