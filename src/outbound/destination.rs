@@ -117,11 +117,7 @@ impl Destination {
         let port = url.port_or_known_default().ok_or(DestinationError::Port)?;
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         let target = format!("{}{query}", url.path());
-        let normal = normal_form(is_plain, &host, port, &target);
-        if normal.len() > MAX_URL_BYTES {
-            return Err(DestinationError::TooLong);
-        }
-        let target = PathAndQuery::try_from(target).map_err(|_| DestinationError::BadSyntax)?;
+        let (normal, target) = normal_form(is_plain, &host, port, target)?;
         let server_name = server_name(&host).ok_or(DestinationError::BadHost)?;
         Ok(Self { normal, is_plain, host, port, target, server_name, base: None, may_be_private: true })
     }
@@ -149,11 +145,7 @@ impl Destination {
         if let Some(query) = query {
             target.extend(["?", query]);
         }
-        let normal = normal_form(self.is_plain, &self.host, self.port, &target);
-        if normal.len() > MAX_URL_BYTES {
-            return Err(DestinationError::TooLong);
-        }
-        let target = PathAndQuery::try_from(target).map_err(|_| DestinationError::BadSyntax)?;
+        let (normal, target) = normal_form(self.is_plain, &self.host, self.port, target)?;
         let base = Some(self.base.clone().unwrap_or_else(|| self.normal.as_str().into()));
         Ok(Self { normal, target, base, ..self.clone() })
     }
@@ -217,8 +209,17 @@ pub(crate) fn origin_of(url: &str) -> Option<String> {
 /// Every character except those that RFC 3986 2.3 calls unreserved.
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-fn normal_form(is_plain: bool, host: &Host<String>, port: u16, target: &str) -> String {
-    format!("{}://{}{target}", if is_plain { "http" } else { "https" }, authority(is_plain, host, port))
+fn normal_form(
+    is_plain: bool,
+    host: &Host<String>,
+    port: u16,
+    target: String,
+) -> Result<(String, PathAndQuery), DestinationError> {
+    let normal = format!("{}://{}{target}", if is_plain { "http" } else { "https" }, authority(is_plain, host, port));
+    if normal.len() > MAX_URL_BYTES {
+        return Err(DestinationError::TooLong);
+    }
+    Ok((normal, PathAndQuery::try_from(target).map_err(|_| DestinationError::BadSyntax)?))
 }
 
 fn authority(is_plain: bool, host: &Host<String>, port: u16) -> String {
