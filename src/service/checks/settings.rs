@@ -83,8 +83,8 @@ pub(crate) fn unsealed_mail(settings: &Settings) -> Option<Check> {
             "seal keys",
             "there is no seal key, so whoever reads the database or a backup can read the links and codes in your own \
              mail, also for days after it was sent",
-            "create a key with `postrider keys generate-secret FILE`, set --seal-key (POSTRIDER_SEAL_KEYS), and seal \
-             mail with the same key in each other program that records it",
+            "create a key with `postrider keys generate-secret FILE`, set --seal-key (POSTRIDER_SEAL_KEYS) to that \
+             file, and seal mail with the same key in each other program that records it",
         )
     })
 }
