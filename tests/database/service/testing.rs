@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use postrider::channels::mail::Attachment;
 use postrider::host::testing::all_mail_sent;
+use postrider::local::mailbox::Mailbox;
 use postrider::{Mail, Postrider};
 
-use super::with_relay;
+use super::{no_channel, with_relay};
 
 type Done = Result<(), Box<dyn std::error::Error>>;
 
@@ -23,6 +24,27 @@ async fn the_test_in_the_guide_reads_its_link() -> Done {
     let mail = &relay.received_by("ada@example.com")[0];
     assert_eq!(mail.subject().unwrap(), "Confirm your address");
     assert_eq!(mail.links(), ["https://shop.example/confirm?token=Zq71"]);
+    post.shut_down().await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_test_in_the_guide_finds_its_mail_before_the_commit() -> Done {
+    let database = support::database().await;
+    let (pool, (mut settings, _dns)) = (database.pool().clone(), no_channel().await);
+    let relay = Mailbox::start(None).await?;
+    settings.mail_from = Some("no-reply@shop.example".into());
+    settings.smtp_urls = vec![format!("smtp+plain://{}", relay.address())];
+    let post = Postrider::builder(settings).database_of(&pool).start().await?;
+
+    use postrider::host::testing::Expected;
+
+    let mut transaction = pool.begin().await?;
+    post.send(&mut transaction, Mail::new("Welcome", "Hello.").to("ada@example.com")).await?; // your code
+    assert_eq!(Expected::in_channel("email").recorded(&mut transaction).await?.len(), 1);
+    transaction.rollback().await?;
+
+    assert!(Expected::in_channel("email").recorded(&mut database.connect().await).await.is_err());
     post.shut_down().await;
     Ok(())
 }

@@ -54,7 +54,7 @@ async fn sign_out(connection: &mut PgConnection, recorder: &Recorder, session: S
 }
 
 #[tokio::test]
-async fn the_test_of_a_sign_out_in_the_guide_finds_the_delivery() -> Anything<()> {
+async fn a_sign_out_is_found_as_the_guide_says() -> Anything<()> {
     let database = support::granted_database().await;
     let pool = database.pool();
     let session = session_with_the_shop(&mut database.connect().await).await?;
