@@ -92,7 +92,14 @@ impl ConnectionGuard {
         match self.held.take() {
             Some(held) if answer.is_err() => _ = tokio::spawn(timeout(ASKING_TIMEOUT, held.close())),
             Some(Held::Own(session)) => self.give_back(session),
-            Some(Held::Borrowed(_)) | None => {}
+            Some(Held::Borrowed(mut connection)) => {
+                tokio::spawn(async move {
+                    if timeout(ASKING_TIMEOUT, is_outside_a_transaction(&mut connection)).await != Ok(true) {
+                        connection.close_on_drop();
+                    }
+                });
+            }
+            None => {}
         }
         answer.map_err(|error| queue_error(during, error))
     }
@@ -147,8 +154,8 @@ async fn close_when_ended(mut held: Held, backend: Backend, _places: Places, poo
     if timeout(LONGEST_WAIT, ended).await.is_err() {
         tracing::debug!(?backend, "the server has not ended a call that was given up; closing its connection");
     }
-    if let Held::Borrowed(connection) = held {
-        drop(connection.detach());
+    if let Held::Borrowed(connection) = &mut held {
+        connection.close_on_drop();
     }
 }
 

@@ -61,8 +61,8 @@ impl Reads {
         reading.end(answer)
     }
 
-    /// Like [`connection`](Self::connection), for one statement that finds its rows by their key. The plan is kept, as those of claims are, and
-    /// the connection needs no test for an open transaction afterwards.
+    /// Like [`connection`](Self::connection), for one statement that finds its rows by their key. A connection of the actors keeps the plan, and
+    /// needs no test for an open transaction afterwards.
     pub(crate) async fn for_one_statement(&self) -> Result<Reading, QueueError> {
         self.lend(Purpose::urgent(DURING).tidy().planned(Plans::Once)).await
     }

@@ -9,7 +9,7 @@ async fn session(connection: &mut PgConnection) -> Result<i32, sqlx::Error> {
 }
 
 #[tokio::test]
-async fn a_read_gives_its_connection_back_to_the_hosts_pool_unless_it_is_dropped() {
+async fn a_read_gives_its_connection_back_to_the_hosts_pool_but_never_inside_a_transaction() {
     let database = support::empty_database().await;
     let pool = PgPoolOptions::new().max_connections(1).connect_lazy_with(database.options());
     let reads = Reads::new(pool.clone());
@@ -20,8 +20,15 @@ async fn a_read_gives_its_connection_back_to_the_hosts_pool_unless_it_is_dropped
     let first = reading.end(answer).unwrap();
     assert_eq!(of_the_host().await, first);
 
-    let mut reading = reads.connection().await.unwrap();
-    sqlx::raw_sql("begin").execute(reading.get().unwrap()).await.unwrap();
-    drop(reading);
-    assert_ne!(of_the_host().await, first, "the host got an open transaction");
+    for is_ended in [false, true] {
+        let before = of_the_host().await;
+        let mut reading = reads.connection().await.unwrap();
+        let begun = sqlx::raw_sql("begin").execute(reading.get().unwrap()).await;
+        if is_ended {
+            reading.end(begun).unwrap();
+        } else {
+            drop(reading);
+        }
+        assert_ne!(of_the_host().await, before, "the host got an open transaction; ended: {is_ended}");
+    }
 }
