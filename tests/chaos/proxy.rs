@@ -223,9 +223,9 @@ impl Proxy {
         self.answer_new_connections();
     }
 
-    /// How many open connections have a session on the server.
-    pub fn sessions(&self) -> u64 {
-        self.shared.links().iter().filter(|link| link.backend() != 0).count() as u64
+    /// The process ids of the open connections. A stalled connection can stay open after its session has ended.
+    pub fn backends(&self) -> Vec<i32> {
+        self.shared.links().iter().map(|link| link.backend()).collect()
     }
 
     /// How many silent connections have a session on the server.

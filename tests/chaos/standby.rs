@@ -25,7 +25,8 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Serialize)]
 pub struct Excess {
     pub place: usize,
-    pub backends: u64,
+    /// The state and statement of each backend.
+    pub backends: Vec<String>,
     pub allowed: u64,
     pub at: Duration,
 }
@@ -53,15 +54,15 @@ pub async fn lose_the_standby(world: &World, dice: &mut Dice) {
         // The lock waits for the end of a restart, if there is one. The setting outlives that.
         let mut connection = world.cluster.lock().await.connect().await;
         let Ok(sessions) = sessions(&mut connection).await else { continue };
-        commits_waited |= sessions.iter().any(|one| one.waits > 0);
+        commits_waited |= sessions.iter().any(|one| one.waits);
         for place in &mut places {
-            let name = role(place.place);
-            let count = match world.size.hosting {
-                Hosting::Near => sessions.iter().find(|one| one.role == name).map_or(0, |one| one.count.unsigned_abs()),
+            let (name, proxied) = (role(place.place), world.fleet.proxies[place.place].backends());
+            let own = sessions.iter().filter(|one| match world.size.hosting {
+                Hosting::Near => one.role == name,
                 // All replicas share a role, so only their proxies tell them apart.
-                Hosting::Distant => world.fleet.proxies[place.place].sessions(),
-            };
-            place.look(world, count).await;
+                Hosting::Distant => proxied.contains(&one.pid),
+            });
+            place.look(world, own.map(|one| one.activity.clone()).collect()).await;
         }
     }
     wait_for(world, "").await;
@@ -78,19 +79,21 @@ async fn wait_for(world: &World, standby: &str) {
 }
 
 #[derive(sqlx::FromRow)]
-struct Sessions {
+struct Session {
+    pid: i32,
     role: String,
-    count: i64,
-    /// Sessions that wait for the standby.
-    waits: i64,
+    /// It waits for the standby.
+    waits: bool,
+    activity: String,
 }
 
-async fn sessions(connection: &mut PgConnection) -> Result<Vec<Sessions>, sqlx::Error> {
+async fn sessions(connection: &mut PgConnection) -> Result<Vec<Session>, sqlx::Error> {
     sqlx::query_as(
-        "select usename::text as role, count(*) as count, count(*) filter (where wait_event = 'SyncRep') as waits
+        "select pid, usename::text as role, wait_event is not distinct from 'SyncRep' as waits,
+                format('%s old, %s for %s (%s): %s', now() - backend_start, state, now() - state_change, wait_event,
+                       left(query, 80)) as activity
            from pg_stat_activity
-          where application_name = 'postrider'
-          group by usename",
+          where application_name = 'postrider'",
     )
     .fetch_all(connection)
     .await
@@ -113,17 +116,20 @@ impl Place {
         Self { place, replicas, cut_before, exceeds_since: None, reported: false }
     }
 
-    async fn look(&mut self, world: &World, backends: u64) {
+    async fn look(&mut self, world: &World, backends: Vec<String>) {
         self.replicas.insert(world.fleet.replica(self.place).await);
         // A session whose connection was cut or is silent may also go on, because the server sees no end of it.
         let proxy = &world.fleet.proxies[self.place];
         let cut = proxy.connections_cut() - self.cut_before + proxy.connections_silent();
+        // A watched replica has no pool size. Its limit on calls leaves out the queue's own, such as the commit for the standby.
+        let is_watched = Fleet::is_watched(self.place);
+        let pool_size = world.size.hosting.pool_size().filter(|_| !is_watched);
         // A small pool is often full, and a call that hangs is ended over one more connection.
-        let most =
-            world.size.hosting.pool_size().map_or_else(|| connections(Fleet::is_watched(self.place)), |size| size + 1);
+        let most = pool_size.map_or_else(|| connections(is_watched), |size| size + 1);
         let allowed = u64::from(most) * self.replicas.len() as u64 + cut;
-        world.log.backends_seen(backends);
-        if backends <= allowed {
+        let count = backends.len() as u64;
+        world.log.backends_seen(count);
+        if count <= allowed {
             self.exceeds_since = None;
             return;
         }
