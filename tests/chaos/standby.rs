@@ -121,7 +121,7 @@ impl Place {
         // A session whose connection was cut or is silent may also go on, because the server sees no end of it.
         let proxy = &world.fleet.proxies[self.place];
         let cut = proxy.connections_cut() - self.cut_before + proxy.connections_silent();
-        // A watched replica has no pool size. Its limit on calls leaves out the queue's own, such as the commit for the standby.
+        // A watched replica has no pool size. The limit on calls leaves out those that the queue makes, such as the commit for the standby.
         let is_watched = Fleet::is_watched(self.place);
         let pool_size = world.size.hosting.pool_size().filter(|_| !is_watched);
         // A small pool is often full, and a call that hangs is ended over one more connection.
