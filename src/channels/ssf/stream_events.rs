@@ -22,7 +22,7 @@ const ROWS: i64 = 2000;
 /// How long a status event holds up later events, counted from its recording. It waits half as long for earlier events. It
 /// should be in its place even if the receiver was away for some minutes.
 pub(super) const STATUS_HOLDS_UP: Duration = Duration::from_secs(600);
-/// The same time for other events about the stream. A verification only shows that the stream works.
+/// How long any other event about the stream holds up later events. A verification only shows that the stream works.
 pub(super) const OTHERS_HOLD_UP: Duration = Duration::from_secs(10);
 
 /// The earlier deliveries that a stream event waits for. It waits for earlier news of the stream's status in any case.

@@ -63,7 +63,7 @@ pub(crate) struct Counts {
     /// When the trouble of the last began.
     pub(crate) latest: DateTime<Utc>,
     pub(crate) due_at: DateTime<Utc>,
-    /// Those whose trouble began in the period in which the channel's successes are counted.
+    /// The number of deliveries whose trouble began lately. The channel's successes are counted over the same period.
     pub(crate) lately: i64,
     /// Those that were recorded after the channel's last success, and when the first of them was.
     pub(crate) after_success: i64,

@@ -1,4 +1,4 @@
-//! The verdict on a channel agrees with what its receivers got. `VERDICT_SEEDS=1000` tries more worlds.
+//! The verdict on a channel agrees with the messages that its receivers got. `VERDICT_SEEDS=1000` tries more worlds.
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 use postrider::internal::diagnosis::{Headline, Severity, status};
@@ -176,7 +176,7 @@ impl World {
         Fault { error, is_final, percent, from, until: if dice.percent(30) { dice.below(from) } else { 0 } }
     }
 
-    /// Says what is wrong with `severity`, by what the receivers got.
+    /// Compares `severity` with the messages that the receivers got. Returns the reason if it does not fit them.
     fn objection(&self, severity: Severity) -> Option<&'static str> {
         let wanted = || self.messages.iter().filter(|one| one.error != "550");
         let of_last_hour = wanted().filter(|one| (3 * MINUTE..HOUR - MINUTE).contains(&one.recorded));

@@ -202,7 +202,7 @@ pub(super) async fn of_owner(
     Ok(all)
 }
 
-/// Reads the deliveries that may be in trouble. If a channel has too many, small samples look for what the first one hides: one
+/// Reads the deliveries that may be in trouble. If a channel has too many, the first sample can miss some trouble, so small samples follow. One
 /// receiver can have all the latest failures, and the oldest deliveries can all be delayed on purpose.
 pub(super) async fn in_trouble(connection: &mut PgConnection, scene: &Scene) -> Result<Vec<Facts>, sqlx::Error> {
     let key = |one: &Facts| {
