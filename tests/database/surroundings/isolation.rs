@@ -36,16 +36,17 @@ async fn a_key_that_is_delivered_meanwhile(level: &str) {
     let database = support::database().await;
     greetings(&mut database.connect().await).await;
     let letters = Letters::default();
-    let subsystem = Subsystem::spawn(database.options(), letters.channels(), SubsystemConfig::default()).await.unwrap();
     let (mut host, begin) = (database.connect().await, format!("begin isolation level {level}"));
-    let recorder = subsystem.recorder();
 
-    // This transaction takes its snapshot before the key's last delivery is recorded as delivered.
-    let first = record(&mut host, &begin, &recorder, &Letter::ordered("first", "key")).await.unwrap();
+    // The snapshot must be older than the first delivery's success. Actors find a committed delivery even if nobody wakes
+    // them, so they start after the snapshot.
+    let without_actors = Recorder::new(letters.channels());
+    let first = record(&mut host, &begin, &without_actors, &Letter::ordered("first", "key")).await.unwrap();
     let (id, mut other) = (first.deliveries[0], database.connect().await);
     let mut transaction = host.begin_with(AssertSqlSafe(begin.clone())).await.unwrap();
     sqlx::query("select 1 from greetings").execute(&mut *transaction).await.unwrap();
-    first.committed();
+    let subsystem = Subsystem::spawn(database.options(), letters.channels(), SubsystemConfig::default()).await.unwrap();
+    let recorder = subsystem.recorder();
     eventually(PATIENCE, "it is delivered", async || status(&mut other, id).await == "succeeded").await;
     let conflict = recorder.record(&mut transaction, &Written(vec![Letter::ordered("lost", "key")])).await.unwrap_err();
     assert!(must_be_tried_again(&conflict), "{conflict:?}");
