@@ -10,7 +10,7 @@ use uuid::Uuid;
 use crate::queue::operate::act::with_receivers;
 use crate::queue::operate::retry::retry_listed;
 use crate::queue::operate::single::Operator;
-use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
+use crate::queue::ordering::cancel::{Ages, cancel_only, choose, unblock_behind};
 
 /// The result for one batch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -60,14 +60,15 @@ pub async fn cancel_all(
           order by d.id
             for no key update skip locked",
     );
-    let cancelled =
-        cancel_and_unblock(&mut transaction, listed.bind(uuids(ids)).bind(selected_at), None, Ages::Restart).await?;
+    let listed = listed.bind(uuids(ids)).bind(selected_at).fetch_all(&mut *transaction).await?;
+    let cancelled = cancel_only(&mut transaction, &listed, None).await?;
     let under_way = cancelled.iter().filter(|one| one.leased_until.is_some()).count();
-    let mut cancelled: Vec<Uuid> = cancelled.iter().map(|one| one.id).collect();
-    cancelled.sort_unstable();
-    note(&mut transaction, "deliveries_cancelled", &cancelled, under_way, by).await?;
+    let mut done: Vec<Uuid> = cancelled.iter().map(|one| one.id).collect();
+    done.sort_unstable();
+    note(&mut transaction, "deliveries_cancelled", &done, under_way, by).await?;
+    unblock_behind(&mut transaction, &cancelled, Ages::Restart).await?;
     transaction.commit().await?;
-    Ok(Operated { done: cancelled.into_iter().map(DeliveryId::from_uuid).collect(), under_way })
+    Ok(Operated { done: done.into_iter().map(DeliveryId::from_uuid).collect(), under_way })
 }
 
 fn uuids(ids: &[DeliveryId]) -> Vec<Uuid> {

@@ -8,7 +8,7 @@ use sqlx::{Connection, PgConnection};
 use crate::queue::operate::act::{Act, note_event, with_receivers};
 use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::retry::retry_listed;
-use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
+use crate::queue::ordering::cancel::{Ages, cancel_only, unblock_behind};
 use crate::queue::owners::probes::put_first;
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.
@@ -133,15 +133,12 @@ pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator)
 pub async fn cancel(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
     let mut transaction = Connection::begin(connection).await?;
     let (status, ordered) = lock(&mut transaction, id).await?;
-    let locked = choose(
-        "select d.id from postrider.deliveries d
-          where d.id = $1 and d.status in ('pending', 'failed')",
-    )
-    .bind(id.as_uuid());
-    if cancel_and_unblock(&mut transaction, locked, None, Ages::Restart).await?.is_empty() {
+    let cancelled = cancel_only(&mut transaction, &[id.as_uuid()], None).await?;
+    if cancelled.is_empty() {
         return Err(OperateError::NotAllowed { id, status, ordered, wish: "cancelled" });
     }
     note(&mut transaction, "delivery_cancelled", id, by).await?;
+    unblock_behind(&mut transaction, &cancelled, Ages::Restart).await?;
     transaction.commit().await?;
     Ok(())
 }

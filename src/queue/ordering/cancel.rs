@@ -32,7 +32,7 @@ pub(in crate::queue) fn choose<'q>(select: &'static str) -> QueryScalar<'q, Post
 }
 
 /// Cancels those of `ids` that are unfinished. The caller sees to their keys.
-pub(super) async fn cancel_only(
+pub(in crate::queue) async fn cancel_only(
     transaction: &mut PgConnection,
     ids: &[Uuid],
     reason: Option<Reason>,
@@ -63,10 +63,19 @@ pub(in crate::queue) async fn cancel_and_unblock(
 ) -> Result<Vec<Cancelled>, sqlx::Error> {
     let ids = chosen.fetch_all(&mut *transaction).await?;
     let cancelled = cancel_only(&mut *transaction, &ids, reason).await?;
+    unblock_behind(transaction, &cancelled, ages).await?;
+    Ok(cancelled)
+}
+
+/// Unblocks the keys of `cancelled`. Hosts then wait for those keys until the commit, so do this last.
+pub(in crate::queue) async fn unblock_behind(
+    transaction: &mut PgConnection,
+    cancelled: &[Cancelled],
+    ages: Ages,
+) -> Result<(), sqlx::Error> {
     let ended = cancelled.iter().filter_map(|one| {
         let ended = EndedOrdered::now(&one.channel, one.ordering_key.as_deref()?);
         Some(EndedOrdered { held_until: one.leased_until, restarts_ages: ages == Ages::Restart, ..ended })
     });
-    unblock(transaction, &ended.collect::<Vec<_>>()).await?;
-    Ok(cancelled)
+    unblock(transaction, &ended.collect::<Vec<_>>()).await.map(drop)
 }

@@ -85,6 +85,34 @@ async fn a_locked_key_waits_for_the_lease_of_a_cancelled_attempt_even_if_it_is_m
     assert_eq!(postgres.claimed("laws").await, [ids[1]]);
 }
 
+/// Each statement under the key's lock costs a login a round trip of the operator's network.
+#[tokio::test]
+async fn a_cancel_has_not_locked_the_key_while_it_writes_its_event() {
+    for in_bulk in [false, true] {
+        let postgres = postgres().await;
+        let ids = postgres.ask("laws", vec![ordered("key"); 2]).await;
+        let mut host = postgres.database.pool().begin().await.unwrap();
+        // Only the host can write an event now.
+        sqlx::raw_sql("lock table postrider.events in share mode").execute(&mut *host).await.unwrap();
+        let now = sqlx::query_scalar("select clock_timestamp()").fetch_one(&mut *host).await.unwrap();
+        let connection = &mut postgres.connect().await;
+        let cancel = async {
+            if in_bulk {
+                assert_eq!(queue::cancel_all(connection, &ids[..1], now, &operator()).await.unwrap().done, ids[..1]);
+            } else {
+                queue::cancel(connection, ids[0], &operator()).await.unwrap();
+            }
+        };
+        tokio::join!(cancel, async {
+            eventually(Duration::from_secs(30), "the cancel waits", async || postgres.somebody_waits().await).await;
+            record_in(&mut host, "laws", vec![ordered("key")]).await;
+            host.commit().await.unwrap();
+        });
+        assert_eq!(postgres.claimed("laws").await, [ids[1]]);
+        nothing_is_found(&postgres, "after the cancel").await;
+    }
+}
+
 async fn number(connection: &mut PgConnection, query: &'static str) -> i64 {
     sqlx::query_scalar(query).fetch_one(connection).await.unwrap()
 }
