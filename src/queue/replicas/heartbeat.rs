@@ -16,6 +16,7 @@ use super::{GONE_AFTER, Replica, Replicas};
 use crate::model::mutex::IgnorePoison;
 use crate::model::service::Service;
 use crate::queue::PgQueue;
+use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::rows::interval;
 
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -146,9 +147,12 @@ pub(crate) async fn was_served(connection: &mut PgConnection, channel: &str) -> 
 impl PgQueue {
     /// Makes one heartbeat. Call it once before the first claim.
     pub(crate) async fn heartbeat(&self) -> Result<(), QueueError> {
-        let mut held = self.connection("registering this process").await?;
-        let answer = self.membership.renew(held.get()?, &self.replica).await;
-        held.end(answer)
+        retry_on_deadlock(|| async {
+            let mut held = self.connection("registering this process").await?;
+            let answer = self.membership.renew(held.get()?, &self.replica).await;
+            held.end(answer)
+        })
+        .await
     }
 
     /// Makes heartbeats until the `end`, and then leaves the list. Each reports the `faults` and the `tree` of that moment.

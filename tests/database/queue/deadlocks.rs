@@ -8,12 +8,14 @@ use std::time::{Duration, Instant};
 use postrider::queue::{self, OperateError, PgQueue, Relocation};
 use postrider_actors::laws::{Harness, channel, channel_named, wishes};
 use postrider_actors::{
-    DeliveryId, Queue, QueueError, Reason, RecordOptions, Recorded, Retention, Search, Settled, Status, Verdict,
+    DeliveryId, Outcome, Queue, QueueError, Reason, RecordOptions, Recorded, Retention, Search, Settled, Status,
+    Verdict,
 };
 use sqlx::{AssertSqlSafe, PgPool};
 
 use crate::queue::audit::nothing_is_found;
 use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
+use crate::queue::scripted::{Script, patient, subsystem};
 use support::sized;
 
 const SOON: Duration = Duration::from_secs(60);
@@ -271,6 +273,21 @@ async fn refuse(postgres: &Postgres, code: &str, times: u32) {
 
 async fn refused(postgres: &Postgres) -> i64 {
     sqlx::query_scalar("select last_value from refusals").fetch_one(postgres.database.pool()).await.unwrap()
+}
+
+/// Until it has registered, a replica does not know which channels to leave to others.
+#[tokio::test]
+async fn a_replica_whose_registration_is_cut_off_registers_before_it_starts() {
+    let (postgres, script) = (postgres().await, Script::new(|_| async { Outcome::Succeeded }));
+    refuse(&postgres, "25P03", 1).await;
+    let moved = "drop trigger refuse on postrider.deliveries;
+                 create trigger refuse after insert on postrider.replicas execute function refuse()";
+    sqlx::raw_sql(moved).execute(postgres.database.pool()).await.unwrap();
+    let subsystem = subsystem(&postgres, &script, patient()).await;
+    let ids = sqlx::query_scalar::<_, String>("select id from postrider.replicas").fetch_all(postgres.database.pool());
+    assert_eq!(ids.await.unwrap(), [subsystem.replica()]);
+    assert!(refused(&postgres).await > 1, "the first try was refused");
+    subsystem.shut_down().await;
 }
 
 #[tokio::test]
