@@ -168,10 +168,10 @@ async fn serve(stream: &mut TlsStream<TcpStream>, behind: &Behind, log: &Mutex<L
     };
     match fault {
         Some(Lost::Answer) => return None,
-        // A lease outlasts its attempt, so the next attempt must begin after this one has ended, not beside it.
+        // A lease outlasts its attempt, so the test ends this one when no attempt is under way.
         Some(Lost::Lease(pool)) if request.method != "GET" => {
             let lose =
-                "update postrider.deliveries set claim_token = gen_random_uuid(), due_at = now() + interval '300 ms'
+                "update postrider.deliveries set claim_token = gen_random_uuid(), due_at = now() + interval '1 day'
                          where claim_token is not null";
             sqlx::query(lose).execute(&pool).await.unwrap();
         }

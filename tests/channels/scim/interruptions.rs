@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use postrider::Subsystem;
 use postrider::identity::{AccountId, GroupId, delete_group};
 use serde_json::json;
+use uuid::Uuid;
 
 use crate::scim::front::Lost;
 use crate::scim::server::ScimServer;
-use crate::scim::world::Site;
+use crate::scim::world::{SOON, Site};
 use support::dice::Dice;
+use support::eventually;
 
 const ROUNDS: u64 = 30;
 
@@ -51,6 +54,22 @@ impl Life {
     }
 }
 
+/// Waits until no delivery is pending, and ends each lease that a fault has taken once its old attempt is over.
+async fn settled(site: &Site, subsystem: &Subsystem) {
+    let taken =
+        "select id from postrider.deliveries where claim_token is not null and due_at > now() + interval '12 hours'";
+    let end = "update postrider.deliveries set due_at = now() where id = any ($1)";
+    let is_settled = "select not exists (select from postrider.deliveries where status = 'pending')";
+    eventually(SOON, "everything is settled", async || {
+        let taken: Vec<Uuid> = sqlx::query_scalar(taken).fetch_all(site.world.pool()).await.unwrap();
+        if subsystem.health().tree.actors.iter().all(|actor| actor.in_flight + actor.mailbox_depth == 0) {
+            sqlx::query(end).bind(taken).execute(site.world.pool()).await.unwrap();
+        }
+        sqlx::query_scalar(is_settled).fetch_one(site.world.pool()).await.unwrap()
+    })
+    .await;
+}
+
 async fn interrupted(server: ScimServer, seed: u64) {
     let site = Site::with(server).await;
     let subsystem = site.world.start().await;
@@ -67,7 +86,7 @@ async fn interrupted(server: ScimServer, seed: u64) {
         for _ in 0..4 {
             life.goes_on(&site).await;
         }
-        site.world.settled().await;
+        settled(&site, &subsystem).await;
         let (there, here) = (site.server.everything().await, site.world.everything().await);
         assert_eq!(there, here, "seed {seed}, round {round}");
     }
