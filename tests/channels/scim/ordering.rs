@@ -174,9 +174,13 @@ async fn deliveries_wait_for_a_new_token_and_none_is_lost() {
     let again = "update postrider.delivery_lanes set turn_at = now(), stands = false;
                  update postrider.deliveries set due_at = now(), ready_at = now() where claim_token is null";
     for _ in 0..5 {
-        let asked = front.requests().len();
-        world.execute(again).await;
-        eventually(SOON, "another attempt", async || asked < 2 || !front.requests().is_empty()).await;
+        // Reading the requests forgets them.
+        front.requests();
+        eventually(SOON, "another attempt", async || {
+            world.execute(again).await;
+            !front.requests().is_empty()
+        })
+        .await;
     }
     assert_eq!(world.ends().await, ["pending authentication_failed"]);
     world.change(ada, "update postrider_identity.accounts set handle = 'eve' where id = $1").await;
