@@ -48,8 +48,17 @@ struct World {
 async fn world(config: SubsystemConfig) -> World {
     let postgres = postgres().await;
     let relay = Relay::start(&postgres.database.options()).await;
-    let subsystem = Subsystem::spawn(relay.options(), channels(&["laws", "other"]), config).await.unwrap();
-    let world = World { postgres, relay, subsystem };
+    let mut subsystem = None;
+    eventually(SOON, "it starts", async || {
+        match Subsystem::spawn(relay.options(), channels(&["laws", "other"]), config.clone()).await {
+            Ok(started) => subsystem = Some(started),
+            // On a busy machine, the checks of the start can take longer than an impatient call may.
+            Err(error) => assert!(format!("{error:?}").contains("57014"), "{error:?}"),
+        }
+        subsystem.is_some()
+    })
+    .await;
+    let world = World { postgres, relay, subsystem: subsystem.unwrap() };
     world.hears(true).await;
     world
 }

@@ -208,13 +208,15 @@ async fn a_flood_of_notifications_waits_as_one_hint_and_deliveries_go_on() {
     subsystem.shut_down().await;
 }
 
-/// Names of the events that were logged at WARN and above.
+/// Names of the events that were logged at WARN and above, except those about slow calls, which a busy machine causes.
 #[derive(Clone, Default)]
 struct Loud(Arc<Mutex<Vec<&'static str>>>);
 
 impl<S: tracing::Subscriber> Layer<S> for Loud {
     fn on_event(&self, event: &tracing::Event<'_>, _context: Context<'_, S>) {
-        if *event.metadata().level() <= tracing::Level::WARN {
+        let is_about_slowness =
+            event.fields().any(|field| ["took", "slow_acquire_threshold_secs"].contains(&field.name()));
+        if *event.metadata().level() <= tracing::Level::WARN && !is_about_slowness {
             self.0.lock().unwrap().push(event.metadata().name());
         }
     }

@@ -109,7 +109,9 @@ async fn a_recording_with_many_slow_effects_returns_those_that_it_has_committed(
     postgres.record(wishes(20, None)).await;
     let leases = queue.claim(&channel().name, 20.try_into().unwrap(), SOON, Search::All).await.unwrap();
     let slow = Effect::new(|connection| {
-        Box::pin(async move { Ok(sqlx::query("select pg_sleep(0.3)").execute(connection).await.map(drop)?) })
+        // The server's limit on an effect would end the sleep on a busy machine.
+        let slow = sqlx::raw_sql("set local statement_timeout = 0; select pg_sleep(0.3)");
+        Box::pin(async move { Ok(slow.execute(connection).await.map(drop)?) })
     });
     let mut left: Vec<_> =
         leases.iter().map(|lease| Ended { effect: Some(slow.clone()), ..lease.ended(Verdict::Succeeded) }).collect();

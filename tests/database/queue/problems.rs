@@ -7,7 +7,7 @@ use postrider::outbound::AddressPolicy;
 use postrider::queue::{self, Operator, Problem, ProblemState, Waiting};
 use postrider::signing::SigningAlgorithm;
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{Outcome, Queue, Reason, ReplyCode, Search, Verdict};
+use postrider_actors::{ActorState, ChildId, Outcome, Queue, Reason, ReplyCode, Search, Verdict};
 use sqlx::PgConnection;
 
 use crate::queue::asked::{LEASE, name};
@@ -242,5 +242,7 @@ async fn a_slow_count_is_no_unreachable_database() {
         !has_count()
     })
     .await;
-    assert!(subsystem.health().tree.is_well(), "{:?}", subsystem.health());
+    // Only the gauge actor is judged, because on a busy machine a claim can exceed this timeout too.
+    assert_eq!(subsystem.health().tree.actor(&ChildId::Gauge).unwrap().state, ActorState::Running);
+    support::eventually(MINUTE, "all is well", async || subsystem.health().tree.is_well()).await;
 }

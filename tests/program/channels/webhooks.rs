@@ -429,7 +429,8 @@ async fn a_silent_endpoint_is_noted_as_failing_at_its_first_timeout() {
     let site = Site::new(vec![Step::AwaitClose]).await;
     site.add("acme", &[]).await;
     site.send("acme", "invoice.paid", json!({})).await;
-    let _serve = site.serve_with("webhook=1h..1h", &["--send-timeout", "2s"]).await;
+    // The time includes the read of the endpoint, which may need a new connection.
+    let _serve = site.serve_with("webhook=1h..1h", &["--send-timeout", "5s"]).await;
     let noted = "select e.failing_since is not null from postrider.webhook_endpoints e, postrider.deliveries d
                   where d.last_error = 'timeout'";
     let noted = async || sqlx::query_scalar(noted).fetch_optional(site.database.pool()).await.unwrap();
