@@ -38,8 +38,8 @@ async fn a_key_that_is_delivered_meanwhile(level: &str) {
     let letters = Letters::default();
     let (mut host, begin) = (database.connect().await, format!("begin isolation level {level}"));
 
-    // The snapshot must be older than the first delivery's success. Actors find a committed delivery even if nobody wakes
-    // them, so they start after the snapshot.
+    // The snapshot must be older than the first delivery's success. Actors find a committed delivery without a wake-up, so
+    // they start after the snapshot.
     let without_actors = Recorder::new(letters.channels());
     let first = record(&mut host, &begin, &without_actors, &Letter::ordered("first", "key")).await.unwrap();
     let (id, mut other) = (first.deliveries[0], database.connect().await);
