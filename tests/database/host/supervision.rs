@@ -208,7 +208,8 @@ async fn a_flood_of_notifications_waits_as_one_hint_and_deliveries_go_on() {
     subsystem.shut_down().await;
 }
 
-/// Names of the events that were logged at WARN and above, except that a call or the wait for a connection was slow.
+/// Names of the events that were logged at WARN and above, except those about a slow call or a slow wait for a
+/// connection, which a busy machine causes.
 #[derive(Clone, Default)]
 struct Loud(Arc<Mutex<Vec<&'static str>>>);
 
