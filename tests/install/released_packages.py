@@ -22,6 +22,7 @@ PEERS = ROOT / "target/peers"
 PATIENCE = 900
 # The folder of each release's tests.
 RELEASES = {
+    "bec60d90": "tests/channels/interop/packages",
     "2618819d": "tests/channels/interop/packages",
     "5d12e26c": "tests/channels/interop/packages",
     "bf0734d": "tests/interop/packages",

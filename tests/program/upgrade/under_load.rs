@@ -16,10 +16,11 @@ pub fn many_rows() -> u32 {
     sized(800, 5000)
 }
 
-/// The small size leaves out three releases in the middle. The first release passes through their migrations too.
+/// The small size leaves out four releases in the middle. The first release passes through their migrations too.
 fn dumps() -> Vec<(String, PathBuf)> {
     let mut dumps = released(".sql");
-    dumps.retain(|(release, _)| support::is_full() || !["8fe1c16", "07036b7", "bf0734d"].contains(&release.as_str()));
+    let in_the_middle = ["8fe1c16", "07036b7", "bf0734d", "5d12e26c"];
+    dumps.retain(|(release, _)| support::is_full() || !in_the_middle.contains(&release.as_str()));
     dumps
 }
 
