@@ -216,7 +216,7 @@ impl Settings {
         let send_timeout = self.send_timeout;
         config.total_timeout = send_timeout.saturating_sub(BEFORE_THE_SEND_TIMEOUT).max(send_timeout / 2);
         let smtp = Smtp::new(config).map_err(|error| unusable(&error))?;
-        Ok(Some(smtp.with_limits(self.smtp_per_second, self.bulk_per_day)))
+        Ok(Some(smtp.with_limits(self.smtp_per_second, self.bulk_per_day).with_limit_per_minute(self.smtp_per_minute)))
     }
 }
 

@@ -27,7 +27,7 @@ use uuid::Uuid;
 use self::given_keys::Key;
 use self::naming::Naming;
 use self::networks::Networks;
-use self::values::{backoff, signing_key, switch};
+use self::values::{backoff, signing_key, smtp_per_second, switch};
 pub use self::values::{max_age, number};
 use crate::model::limits::of_api;
 use crate::model::time::duration;
@@ -210,10 +210,17 @@ pub struct Settings {
     #[arg(help_heading = MAIL)]
     pub smtp_helo: Option<String>,
 
-    /// The most messages to each relay in a second, over all replicas. Default: learned from the relay's replies.
-    #[arg(long, env = "POSTRIDER_SMTP_PER_SECOND", value_name = "N")]
+    /// The most messages to each relay in a second, over all replicas. For less than one, use --smtp-per-minute.
+    /// Default: learned from the relay's replies.
+    #[arg(long, env = "POSTRIDER_SMTP_PER_SECOND", value_name = "N", value_parser = smtp_per_second)]
     #[arg(help_heading = MAIL)]
     pub smtp_per_second: Option<NonZeroU32>,
+
+    /// The most messages to each relay in any minute, over all replicas. They are evenly spaced. With --smtp-per-second, the
+    /// slower rate counts. Default: learned from the relay's replies.
+    #[arg(long, env = "POSTRIDER_SMTP_PER_MINUTE", value_name = "N")]
+    #[arg(help_heading = MAIL)]
+    pub smtp_per_minute: Option<NonZeroU32>,
 
     /// The most bulk mails and announcements to each relay in any 24 hours, over all replicas. Set it below the relay's
     /// quota, to keep the rest for urgent mail. Default: no limit.

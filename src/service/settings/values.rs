@@ -1,6 +1,6 @@
-//! Parses switches, signing keys, and settings of single channels.
+//! Parses switches, signing keys, a relay's rate, and settings of single channels.
 
-use std::num::ParseIntError;
+use std::num::{NonZeroU32, ParseIntError};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -28,6 +28,22 @@ pub(super) fn switch() -> impl TypedValueParser<Value = bool> {
 
 pub(super) fn signing_key() -> impl TypedValueParser<Value = Key> {
     OsStringValueParser::new().try_map(|name| KeyFile::parse(&name).map(|_| Key::from(name)))
+}
+
+/// Parses a whole number. The error for a fraction gives the same rate by the minute.
+pub(super) fn smtp_per_second(text: &str) -> Result<NonZeroU32, Box<dyn std::error::Error + Send + Sync>> {
+    const PER_MINUTE: &str = "--smtp-per-minute (POSTRIDER_SMTP_PER_MINUTE)";
+    let Some(fraction) = text.parse::<f64>().ok().filter(|rate| rate.fract() > 0.0) else {
+        return Ok(text.parse()?);
+    };
+    // Rounding up would exceed the relay's limit. The small addition keeps 0.333 from becoming 19.
+    let per_minute = (fraction * 60.0 + 0.05).floor();
+    let advice = if per_minute < 1.0 {
+        format!("for the slowest possible rate, set {PER_MINUTE} to 1 instead")
+    } else {
+        format!("for this rate, set {PER_MINUTE} to {per_minute} instead")
+    };
+    Err(format!("it must be a whole number; {advice}").into())
 }
 
 /// Parses `CHANNEL=VALUE`; `read` parses the value.

@@ -196,3 +196,15 @@ async fn a_database_url_that_cannot_be_is_refused_and_never_repeated() {
     let done = done.failed(7, &["pasword", "ignoring an unknown parameter"]);
     assert!(!done.stderr.contains("hunter2"), "{}", done.stderr);
 }
+
+#[tokio::test]
+async fn a_fraction_of_a_mail_a_second_is_answered_with_the_rate_by_the_minute() {
+    let database = support::empty_granted_database().await;
+    for (per_second, per_minute) in [("0.5", 30), ("0.333", 20), ("0.51", 30), ("2.05", 123), ("0.001", 1)] {
+        let advice = format!("set --smtp-per-minute (POSTRIDER_SMTP_PER_MINUTE) to {per_minute} instead");
+        refused(&database, &["--smtp-per-second", per_second], 2, &["--smtp-per-second", &advice]).await;
+    }
+    for flag in ["--smtp-per-second", "--smtp-per-minute"] {
+        refused(&database, &[flag, "0"], 2, &[flag]).await;
+    }
+}

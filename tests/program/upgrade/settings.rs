@@ -118,6 +118,18 @@ async fn a_relay_gets_mail_within_the_stated_rate_and_quota() {
 }
 
 #[tokio::test]
+async fn a_rate_by_the_minute_spaces_the_turns_at_a_relay() {
+    for as_variables in [false, true] {
+        let relay = Mailbox::start(None).await.unwrap();
+        let (site, _serve) = serve_mail(as_variables, relay.address(), &[("smtp-per-minute", "1")]).await;
+        execute(&site, "select postrider.send_mail('{ada@rcpt.example}', 'Hello', 'Text', bulk => true)").await;
+        let next_turn_is_a_minute_later = "select exists (select from postrider.relay_budgets b, postrider.deliveries d
+                                                           where b.next_turn_at >= d.created_at + interval '65 s')";
+        becomes_true(&site, next_turn_is_a_minute_later).await;
+    }
+}
+
+#[tokio::test]
 async fn the_log_has_the_level_and_form_of_the_settings() {
     let site = Site::new(Vec::new()).await;
     for (as_variables, level) in [(false, "info"), (false, "error"), (true, "info"), (true, "error")] {

@@ -50,6 +50,7 @@ mod send;
 mod sharing;
 #[cfg(test)]
 mod simulation;
+mod stated_rate;
 mod term;
 mod transaction;
 mod visit;

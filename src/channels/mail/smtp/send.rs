@@ -18,6 +18,7 @@ use super::relay::{Relay, Security};
 use super::relay_order::RelayOrder;
 use super::resolver::Resolver;
 use super::sharing::Sharing;
+use super::stated_rate::StatedRate;
 use super::term::Term;
 use super::visit::{Tried, Visit};
 use super::wire;
@@ -37,7 +38,7 @@ pub struct Smtp {
     pub(super) relay_order: Arc<RelayOrder>,
     hasher: RandomState,
     total_timeout: Duration,
-    pub(super) per_second: Option<NonZeroU32>,
+    pub(super) rate: StatedRate,
     pub(super) bulk_per_day: Option<NonZeroU32>,
 }
 
@@ -77,7 +78,7 @@ impl Smtp {
             opener: Arc::new(opener),
             hasher: RandomState::new(),
             total_timeout: config.total_timeout,
-            per_second: None,
+            rate: StatedRate::default(),
             bulk_per_day: None,
         })
     }
@@ -86,7 +87,14 @@ impl Smtp {
     /// `bulk_per_day` of the channel `announcement` in any 24 hours. The database keeps the counts, so a direct call of
     /// [`send`](Self::send) is not limited.
     pub fn with_limits(self, per_second: Option<NonZeroU32>, bulk_per_day: Option<NonZeroU32>) -> Self {
-        Self { per_second, bulk_per_day, ..self }
+        Self { rate: StatedRate { per_second, ..self.rate }, bulk_per_day, ..self }
+    }
+
+    /// Lets the channels of all replicas together send each relay at most `per_minute` messages in any minute, evenly spaced.
+    /// If [`with_limits`](Self::with_limits) states a rate too, the slower one counts. A direct call of [`send`](Self::send) is
+    /// not limited.
+    pub fn with_limit_per_minute(self, per_minute: Option<NonZeroU32>) -> Self {
+        Self { rate: StatedRate { per_minute, ..self.rate }, ..self }
     }
 
     pub(crate) fn relays(&self) -> usize {

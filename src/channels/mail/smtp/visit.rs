@@ -111,10 +111,10 @@ impl Visit<'_> {
 
     /// Waits until the stated rate allows a message.
     async fn turn(&self, until: Instant) -> Result<(), Tried> {
-        let (Some(per_second), Some(reads)) = (self.smtp.per_second, self.term.context.database()) else {
+        let (Some(interval), Some(reads)) = (self.smtp.rate.interval(), self.term.context.database()) else {
             return Ok(());
         };
-        match self.budget.shared.turn(reads, per_second, self.mail.priority, until).await {
+        match self.budget.shared.turn(reads, interval, self.mail.priority, until).await {
             Ok(false) => Err(Tried::Waits(Reason::declared(&RELAY_BUSY), None, WHILE_BUSY)),
             Err(reason) if !self.mail.is_urgent() => Err(Tried::Waits(reason, None, UNTIL_READABLE)),
             Ok(true) | Err(_) => Ok(()),

@@ -19,11 +19,23 @@ async fn limited(limits: Limits) -> (World, Limited) {
     (world, relay)
 }
 
-/// Both mail channels of one replica, which keeps its connections for longer than a test waits. A limit of 0 is none.
-fn channels(world: &World, relay: &Limited, per_second: u32, bulk_per_day: u32) -> [Arc<dyn Channel>; 2] {
+/// It keeps its connections for longer than a test waits.
+fn smtp(relay: &Limited) -> Smtp {
     let mut config = patient_smtp(Relay::parse(&format!("smtp+plain://{}", relay.address())).unwrap());
     config.connections.idle = SOON * 2;
-    let smtp = Smtp::new(config).unwrap().with_limits(NonZeroU32::new(per_second), NonZeroU32::new(bulk_per_day));
+    Smtp::new(config).unwrap()
+}
+
+/// Both mail channels of one replica. A limit of 0 is none.
+fn channels(world: &World, relay: &Limited, per_second: u32, bulk_per_day: u32) -> [Arc<dyn Channel>; 2] {
+    channels_through(world, &smtp(relay).with_limits(NonZeroU32::new(per_second), NonZeroU32::new(bulk_per_day)))
+}
+
+fn one_a_minute(world: &World, relay: &Limited) -> [Arc<dyn Channel>; 2] {
+    channels_through(world, &smtp(relay).with_limit_per_minute(NonZeroU32::new(1)))
+}
+
+fn channels_through(world: &World, smtp: &Smtp) -> [Arc<dyn Channel>; 2] {
     let mailer = || world.mailer(Some(smtp.clone()));
     [Arc::new(Email::without_links(mailer())), Arc::new(Announcement::without_links(mailer()))]
 }
@@ -49,6 +61,10 @@ async fn summary_shows(world: &World, error: &str, count: u64) {
 
 async fn holds(world: &World, condition: &'static str) -> bool {
     sqlx::query_scalar(condition).fetch_one(world.database.pool()).await.unwrap()
+}
+
+async fn execute(world: &World, statements: &'static str) {
+    sqlx::raw_sql(statements).execute(world.database.pool()).await.unwrap();
 }
 
 async fn accepts(relay: &Limited, count: usize) {
@@ -94,6 +110,45 @@ async fn replicas_keep_to_a_stated_rate_and_a_limit_for_bulk_mail_together() {
     assert!(turns.len() >= sent && !turns.contains(&false), "{turns:?}");
     record(&world, 3, false).await;
     accepts(&relay, sent + 3).await;
+}
+
+#[tokio::test]
+async fn replicas_share_one_turn_a_minute_also_after_the_clock_was_set_back() {
+    let (world, relay) = limited(Limits::default()).await;
+    let _first = start(&world, &one_a_minute(&world, &relay)).await;
+    let _second = start(&world, &one_a_minute(&world, &relay)).await;
+    record(&world, 6, true).await;
+    summary_shows(&world, "relay_busy", 5).await;
+    accepts(&relay, 1).await;
+    execute(&world, "update postrider.relay_budgets set next_turn_at = now() + '1 hour'").await;
+    accepts(&relay, 2).await;
+}
+
+#[tokio::test]
+async fn a_newsletter_leaves_a_slow_rates_turn_to_a_reset_that_is_back_in_the_queue() {
+    let (world, relay) = limited(Limits::default()).await;
+    let stretch_requests = "
+        create function public.stretch() returns trigger language plpgsql
+            as $$ begin new.only_urgent_until := now() + '1 hour'; return new; end $$;
+        create trigger stretch before update on postrider.relay_budgets
+           for each row when (new.only_urgent_until > old.only_urgent_until) execute function public.stretch()";
+    execute(&world, stretch_requests).await;
+    let _of_bulk = start(&world, &one_a_minute(&world, &relay)[1..]).await;
+    record(&world, 1, true).await;
+    accepts(&relay, 1).await;
+
+    let of_urgent = start(&world, &one_a_minute(&world, &relay)[..1]).await;
+    record(&world, 1, false).await;
+    summary_shows(&world, "relay_busy", 1).await;
+    of_urgent.shut_down().await;
+
+    execute(&world, "update postrider.relay_budgets set next_turn_at = now()").await;
+    record(&world, 1, true).await;
+    summary_shows(&world, "relay_busy", 2).await;
+    assert!(holds(&world, "select next_turn_at <= now() from postrider.relay_budgets").await, "the turn is taken");
+    let _of_urgent = start(&world, &one_a_minute(&world, &relay)[..1]).await;
+    eventually(SOON, "the reset is sent", async || world.counts("email").await.contains_key("succeeded")).await;
+    assert_eq!(relay.counts().accepted, 2);
 }
 
 #[tokio::test]

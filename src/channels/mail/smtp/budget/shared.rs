@@ -18,6 +18,12 @@ use crate::queue::Reads;
 
 /// The time for one statement. Urgent mail then goes on without its answer.
 const FOR_A_STATEMENT: Duration = Duration::from_secs(1);
+/// With more time between two turns, urgent mail often goes back to the queue before its turn comes.
+const SLOW_RATE: Duration = Duration::from_secs(1);
+/// The time until urgent mail that got no turn asks again. It covers a wait at another relay, the deferral and the next poll.
+const UNTIL_BACK: Duration = Duration::from_secs(10);
+/// The least time between two tries to book a turn.
+const BETWEEN_TRIES: Duration = Duration::from_millis(75);
 
 pub(crate) struct SharedBudget {
     relay: String,
@@ -53,17 +59,37 @@ impl SharedBudget {
         Ok(Requests { priority: seconds(priority), connection: seconds(connection) })
     }
 
-    /// Waits for a turn at the stated rate. False if there is none before `until`.
+    /// Waits for one of the turns, which are `interval` apart. False if there is none before `until`.
     ///
-    /// More urgent mail may book a turn further ahead, so it leaves none to other mail while it waits.
+    /// More urgent mail may book a turn further ahead, so it leaves none to other mail while it waits. At a slow rate, it also keeps
+    /// the turns from other mail while it is back in the queue.
     pub(crate) async fn turn(
         &self,
         reads: &Reads,
-        per_second: NonZeroU32,
+        interval: Duration,
         priority: Priority,
         until: Instant,
     ) -> Result<bool, Reason> {
-        let interval = Duration::from_secs(1) / per_second.get();
+        if let Some(wait) = self.book(reads, interval, priority, until).await? {
+            sleep(wait).await;
+            return Ok(true);
+        }
+        if interval > SLOW_RATE && priority.is_urgent() {
+            // Returning this error would send the mail, although it is known to have no turn.
+            let _ = self.exchange(reads, Requests { priority: UNTIL_BACK, ..Requests::default() }).await;
+        }
+        Ok(false)
+    }
+
+    /// Returns the time until the booked turn. `None` if there is no free turn before `until`.
+    async fn book(
+        &self,
+        reads: &Reads,
+        interval: Duration,
+        priority: Priority,
+        until: Instant,
+    ) -> Result<Option<Duration>, Reason> {
+        let gives_way = interval > SLOW_RATE && !priority.is_urgent();
         let ahead = Duration::from_millis(match priority {
             Priority::Fresh => 1500,
             Priority::Recent => 1000,
@@ -71,28 +97,35 @@ impl SharedBudget {
             Priority::Large => 300,
             Priority::Bulk | Priority::LargeBulk => 150,
         });
-        let Ok(asking) = timeout_at(until, self.asking[priority as usize].lock()).await else { return Ok(false) };
+        let Ok(_asking) = timeout_at(until, self.asking[priority as usize].lock()).await else { return Ok(None) };
         while Instant::now() < until {
-            // A turn that is a minute ahead was booked before the clock was set back.
+            // A turn that is a minute further ahead than the interval was booked before the clock was set back.
             let book = sqlx::query_as(
-                "insert into postrider.relay_budgets as b (relay, next_turn_at)
-                 values ($1, statement_timestamp() + $2 * interval '1 s')
-                     on conflict (relay) do update
-                    set next_turn_at = case when b.next_turn_at > statement_timestamp() + interval '1 min' then excluded.next_turn_at
-                                            else greatest(b.next_turn_at + $2 * interval '1 s', excluded.next_turn_at) end
-                  where b.next_turn_at - statement_timestamp() not between $3 * interval '1 s' and interval '1 min'
-              returning date_part('epoch', b.next_turn_at - clock_timestamp()) - $2",
+                "with booked as (
+                     insert into postrider.relay_budgets as b (relay, next_turn_at)
+                     values ($1, statement_timestamp() + $2 * interval '1 s')
+                         on conflict (relay) do update
+                        set next_turn_at = case when b.next_turn_at > excluded.next_turn_at + interval '1 min' then excluded.next_turn_at
+                                                else greatest(b.next_turn_at + $2 * interval '1 s', excluded.next_turn_at) end
+                      where b.next_turn_at not between statement_timestamp() + $3 * interval '1 s'
+                                                   and excluded.next_turn_at + interval '1 min'
+                        and not ($4 and b.only_urgent_until > statement_timestamp())
+                  returning b.next_turn_at)
+                 select (select date_part('epoch', booked.next_turn_at - clock_timestamp()) - $2 from booked) as booked_in,
+                        (select date_part('epoch', greatest(b.next_turn_at, case when $4 then b.only_urgent_until end) - clock_timestamp())
+                           from postrider.relay_budgets b
+                          where b.relay = $1) as free_in",
             );
             let ahead = ahead.min(until - Instant::now());
-            let book = book.bind(&self.relay).bind(interval.as_secs_f64()).bind(ahead.as_secs_f64());
-            if let Some((wait,)) = run::<(f64,)>(reads, book).await? {
-                drop(asking);
-                sleep(seconds(wait)).await;
-                return Ok(true);
+            let book = book.bind(&self.relay).bind(interval.as_secs_f64()).bind(ahead.as_secs_f64()).bind(gives_way);
+            let (booked_in, free_in): (Option<f64>, Option<f64>) = run(reads, book).await?.unwrap_or_default();
+            if let Some(wait) = booked_in {
+                return Ok(Some(seconds(wait)));
             }
-            sleep_until(until.min(Instant::now() + Duration::from_millis(75))).await;
+            let until_bookable = seconds(free_in.unwrap_or_default()).saturating_sub(ahead);
+            sleep_until(until.min(Instant::now() + until_bookable.max(BETWEEN_TRIES))).await;
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Counts a bulk mail before it is sent. `None` if this hour and the 24 before it already have `most`.
