@@ -15,13 +15,18 @@ use crate::model::names;
 const OF_ONE_ACCOUNT: [&str; 4] = ["uniqueness", "invalid_value", "mutability", "probably_logged_out"];
 /// A fault that has lasted for this long has survived some retries.
 const LASTING: TimeDelta = TimeDelta::minutes(2);
+/// A relay that works and has a limit by the minute accepts the next mail within this time.
+const BETWEEN_TURNS: TimeDelta = TimeDelta::seconds(90);
 
 /// Adds a channel's `findings` to its `outcomes`, and judges it. The findings on which the verdict rests get its severity.
 pub(crate) fn judge(outcomes: &mut Outcomes, findings: &mut [Finding], now: DateTime<Utc>) -> Flow {
     for finding in &*findings {
         finding.add_to(outcomes, now);
     }
-    let witnesses = witnesses(findings, &outcomes.got_out);
+    let mut witnesses = witnesses(findings, &outcomes.got_out);
+    if now - outcomes.got_out.last_at < BETWEEN_TURNS {
+        witnesses.retain(|one| !one.finding.facts.fault.is_wait_for_a_turn());
+    }
     outcomes.has_common_fault = are_several(&witnesses, |party| party == Party::Relay)
         || witnesses.iter().any(|one| one.finding.is_of_the_session());
     let is_stalled = are_several(&witnesses, |party| party != Party::Person) || mails(&witnesses) >= MANY_PEOPLE;

@@ -75,9 +75,13 @@ impl Fault {
         Party::far_end(channel) == Party::Relay && self.error.parse() == Ok(Reason::Timeout)
     }
 
+    pub(super) fn is_wait_for_a_turn(&self) -> bool {
+        self.error == "relay_busy"
+    }
+
     /// A newsletter may wait for hours at the relay's rate.
     pub(super) fn is_turn_of_bulk_mail(&self, channel: &str) -> bool {
-        channel == names::ANNOUNCEMENT && self.error == "relay_busy"
+        channel == names::ANNOUNCEMENT && self.is_wait_for_a_turn()
     }
 
     pub(super) fn read(&self, channel: &str) -> Reading {

@@ -348,3 +348,17 @@ async fn the_actors_after_a_reload_clear_the_gauges_of_those_before() {
         assert!(stage.gauges().await.contains(&gauge), "{gauge}");
     }
 }
+
+#[tokio::test]
+async fn mail_that_waits_for_the_next_minutes_turn_is_no_outage() {
+    let stage = Stage::new().await;
+    for (last_success, is_down) in [(25, false), (2 * MINUTE, true)] {
+        let messages = [
+            Message::new("ada", last_success, "succeeded", ""),
+            Message::new("bob", 3, "pending", "relay_busy"),
+            Message::new("eve", 2, "pending", "relay_busy"),
+            Message::new("uli", 1, "pending", "relay_busy"),
+        ];
+        assert_eq!(stage.is_down("email", &messages).await, is_down, "{last_success} s after the last success");
+    }
+}
