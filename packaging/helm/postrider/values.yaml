@@ -64,6 +64,7 @@ ingress:
   tlsSecret: ""
 
 # Needs the recording rules and an adapter for external metrics. It replaces `replicas`.
+# It does not help a backlog for one slow receiver: see docs/kubernetes.md.
 autoscaling:
   enabled: false
   minReplicas: 2

@@ -335,12 +335,18 @@ fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
                 "no action is needed, because password resets and codes are sent first",
             )
         }
-        Obstacle::Backlog => {
-            Diagnosis::new("late", format!("deliveries come faster than {noun} or the replicas take them")).of(
-                Party::Service,
-                Severity::Warning,
-                "if the backlog keeps growing, check how long attempts take, and raise the limits or add a replica",
-            )
-        }
+        // The facts do not show which side is slow, and more replicas or slots would add to the load of a slow receiver.
+        Obstacle::Backlog => Diagnosis::new(
+            "late",
+            format!("deliveries come faster than {noun} or the replicas take them"),
+        )
+        .of(
+            Party::Service,
+            Severity::Warning,
+            &format!(
+                "if the backlog keeps growing, check how long attempts take; if {noun} is slow, it needs more capacity \
+                     or fewer messages (docs/runbooks/behind.md has the other causes)"
+            ),
+        ),
     }
 }

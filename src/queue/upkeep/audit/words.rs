@@ -33,7 +33,8 @@ pub const fn next_step(kind: FindingKind) -> &'static str {
     match kind {
         FindingKind::Overdue | FindingKind::LeaseExpired => {
             "Check `postrider health` on each replica. If none runs, or the channel is down, start one. If all are ready \
-             but postrider_deliveries_pending grows, add replicas or raise --slots-per-sender CHANNEL=N."
+             but postrider_deliveries_pending grows, `postrider deliveries summary` names the receivers that are behind. A slow \
+             receiver needs more capacity or fewer messages (docs/runbooks/behind.md has the other causes)."
         }
         FindingKind::OverduePastMaxAge => {
             "Check `postrider health`, and start a replica if none serves the channel. The replica will fail these \

@@ -224,3 +224,31 @@ async fn every_view_gives_the_same_reasons_and_counts_each_delivery_once() {
         check(seed).await;
     }
 }
+
+#[tokio::test]
+async fn no_view_advises_more_replicas_or_slots_for_the_backlog_of_a_slow_receiver() {
+    let site = Site::new().await;
+    let backlog = r#"
+        insert into postrider.channels (name, max_age, errors, declared_at) values ('webhook', '1 day', '{}', now());
+        insert into postrider.replicas values ('a', '1', '{"webhook": {}}', now(), 'infinity');
+        select postrider.enqueue('webhook', 'slow', 'https://a.example', '{}') from generate_series(1, 20);
+        update postrider.deliveries set due_at = now() - interval '1 hour', ready_at = now() - interval '1 hour'"#;
+    site.sql(backlog).await;
+    let id = site.sql("select id from postrider.deliveries limit 1").await;
+    let serve = site.serve_idle(&[]).await;
+    let (_, _, page) = serve.get("/admin").await;
+    let views = [
+        page,
+        site.run(&["deliveries", "summary"]).await.stdout,
+        site.run(&["deliveries", "explain", &id]).await.stdout,
+        site.run(&["doctor", "--name-server", crate::world::name_server()]).await.stdout,
+        site.run(&["audit"]).await.stdout,
+    ];
+    for view in views {
+        let view = view.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(view.contains("needs more capacity or fewer messages"), "{view}");
+        for harmful in ["add a replica", "add replicas", "raise the limits", "--slots-per-sender"] {
+            assert!(!view.contains(harmful), "{view}");
+        }
+    }
+}
