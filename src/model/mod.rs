@@ -15,6 +15,8 @@ pub(crate) mod mutex;
 pub(crate) mod names;
 pub(crate) mod not_sent;
 pub mod policy;
+#[cfg(test)]
+pub(crate) mod scorecard;
 pub(crate) mod service;
 pub(crate) mod sqlstate;
 pub(crate) mod tables;
