@@ -5,7 +5,9 @@
 //! `SCHEDULER_SEEDS=0..100000` chooses other seeds.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod plain;
 mod replicas;
+mod scorecard;
 mod table;
 mod world;
 
@@ -33,31 +35,6 @@ fn asked(sent: &Sent) -> Duration {
 }
 
 impl World {
-    /// When the plain rule delivers each message, and its tries at each receiver. It attempts whatever is due and not held, and
-    /// retries after the backoff, whatever the receiver asks for. No message goes before it `begins`.
-    fn plain(&self, begins: impl Fn(usize) -> Duration) -> (Vec<Option<Duration>>, Vec<usize>) {
-        let mut tries = vec![0; self.receivers.len()];
-        let (dice, mut arrivals) = (&mut Dice::of(!self.seed), Vec::<Option<Duration>>::new());
-        for (id, message) in self.messages.iter().enumerate() {
-            let held = self.receivers[message.owner].held.clone().unwrap_or_default();
-            let (mut due, mut since) =
-                (message.after.map_or(Some(Duration::ZERO), |before| arrivals[before]), message.recorded);
-            let attempts = (1..).map_while(|number| {
-                let ready = due?.max(message.committed);
-                let mut at = ready.max(begins(id));
-                if ready < held.end && held.start <= at {
-                    (at, since) = (at.max(held.end), held.end);
-                }
-                let (outcome, took) = self.attempt(message, number, at);
-                due = Some(at + took + Backoff::default().wait(number, dice.fraction()));
-                tries[message.owner] += usize::from(at < since + MAX_AGE);
-                (at < since + MAX_AGE).then_some((outcome == Outcome::Succeeded).then_some(at + took))
-            });
-            arrivals.push(attempts.flatten().next());
-        }
-        (arrivals, tries)
-    }
-
     /// The longest time that an owner's messages take from each other, with a retry each, at the pace that the receiver has shown.
     fn time_in_line(&self, owner: usize) -> Duration {
         let receiver = &self.receivers[owner];
@@ -186,9 +163,9 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
     let (mut messages, mut missed, mut beyond_limits) = (0, [0, 0], 0);
     for world in seeds.map(World::of) {
         let run = replicas::run(&world, defect);
-        let (plain, _) = world.plain(|_| Duration::ZERO);
+        let plain = plain::run(&world, |_| Duration::ZERO).arrivals;
         // With its unlimited slots, the plain rule would get a backlog through before a fault begins.
-        let (_, tries) = world.plain(|id| run.sent[id].first().map_or(Duration::ZERO, |sent| sent.began));
+        let tries = plain::run(&world, |id| run.sent[id].first().map_or(Duration::ZERO, |sent| sent.began)).tries;
         let in_line: Vec<_> = (0..world.receivers.len()).map(|owner| world.time_in_line(owner)).collect();
         let mut note = |promise, example: &dyn Fn() -> String| {
             let (seeds, _) =

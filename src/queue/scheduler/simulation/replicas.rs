@@ -6,15 +6,12 @@ use std::time::{Duration, Instant};
 use postrider_actors::{Backoff, Ended, Lease, Outcome, Reason, Search, Settled, Status, Verdict};
 
 use super::table::{LEASE, Table};
-use super::world::{Fault, MAX_AGE, World};
-use crate::model::dice::Dice;
+use super::world::{Fault, Workload, World};
 use crate::outbound::LastRequest;
 use crate::queue::scheduler::*;
 
 const STATEMENT: Duration = Duration::from_millis(1);
 const POLL: Duration = Duration::from_secs(1);
-/// Every delivery must have ended by then.
-const END: Duration = Duration::from_secs(600);
 
 /// A mistake between the scheduler and the database, which the checks must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,12 +69,12 @@ struct Running<'a> {
     replicas: Vec<Replica>,
     events: BTreeMap<(Duration, usize), Event>,
     planned: usize,
-    dice: Dice,
+    workload: Workload,
     run: Run,
 }
 
 fn scheduler(world: &World) -> Scheduler {
-    Scheduler::new(Policy { max_age: Some(MAX_AGE), slots: world.slots, adapts: true, ..Policy::default() })
+    Scheduler::new(Policy { max_age: Some(world.max_age), slots: world.slots, adapts: true, ..Policy::default() })
 }
 
 pub(super) fn run(world: &World, defect: Option<Defect>) -> Run {
@@ -94,8 +91,17 @@ pub(super) fn run(world: &World, defect: Option<Defect>) -> Run {
         ..Run::default()
     };
     let (table, replicas) = (Table::new(world), (0..world.replicas).map(replica).collect());
-    let (start, dice, events) = (Instant::now(), Dice::of(!world.seed), BTreeMap::new());
-    let mut running = Running { world, defect, start, table, replicas, events, planned: 0, dice, run };
+    let mut running = Running {
+        world,
+        defect,
+        start: Instant::now(),
+        table,
+        replicas,
+        events: BTreeMap::new(),
+        planned: 0,
+        workload: Workload::default(),
+        run,
+    };
     world.messages.iter().enumerate().for_each(|(id, message)| running.at(message.committed, Event::Commit(id)));
     world.deaths.iter().for_each(|death| running.at(death.at, Event::Death(death.replica, death.is_process)));
     (0..world.replicas).for_each(|replica| running.at(POLL * replica as u32 / 3, Event::Poll(replica)));
@@ -103,7 +109,9 @@ pub(super) fn run(world: &World, defect: Option<Defect>) -> Run {
         receiver.held.iter().for_each(|held| running.at(held.end, Event::EndHold(owner)));
     }
     let last = world.messages.iter().map(|message| message.committed).max().unwrap();
-    while running.table.now < END && (running.table.now <= last || !running.table.is_empty()) {
+    // Every delivery must have ended by then.
+    let end = world.max_age * 2;
+    while running.table.now < end && (running.table.now <= last || !running.table.is_empty()) {
         let ((at, _), event) = running.events.pop_first().unwrap();
         running.table.now = at;
         running.handle(event);
@@ -167,7 +175,7 @@ impl Running<'_> {
                 if let Some(sent) = self.run.sent[id].last_mut().filter(|_| !self.run.expired[id]) {
                     (sent.ended, sent.outcome) = (self.table.now, Some(outcome));
                 }
-                let mut ended = lease.ended(verdict(outcome, lease.attempt, &mut self.dice));
+                let mut ended = lease.ended(verdict(outcome, lease.attempt, self.world.jitter(id, lease.attempt)));
                 ended.timing.sent_in = Some(took);
                 let was_sent = self.world.fault(&self.world.messages[id], lease.attempt, self.table.now - took)
                     != Some(Fault::Unreachable);
@@ -217,10 +225,10 @@ impl Running<'_> {
         let now = self.table.now;
         for lease in leases {
             let (id, token) = (lease.delivery.id.as_uuid().as_u128() as usize, lease.token.as_uuid().as_u128());
-            self.run.expired[id] = lease.age >= MAX_AGE;
+            self.run.expired[id] = lease.age >= self.world.max_age;
             let (mut outcome, mut took) = (Outcome::failed(Reason::Expired), STATEMENT);
             if !self.run.expired[id] {
-                (outcome, took) = self.world.attempt(&self.world.messages[id], lease.attempt, now);
+                (outcome, took) = self.world.attempt(&self.world.messages[id], lease.attempt, now, &mut self.workload);
                 self.run.sent[id].push(Sent { began: now, ended: now, outcome: None });
             }
             self.replicas[index].attempts.insert(token, (lease, outcome, took));
@@ -235,7 +243,7 @@ impl Running<'_> {
     fn record(&mut self, index: usize, ended: Ended<Effect>) {
         let (id, now, settled) =
             (ended.delivery.as_uuid().as_u128() as usize, self.now(), [Settled::Recorded(Status::Pending)]);
-        let max_age = if self.defect == Some(Defect::NoWaitIsCut) { Duration::MAX } else { MAX_AGE };
+        let max_age = if self.defect == Some(Defect::NoWaitIsCut) { Duration::MAX } else { self.world.max_age };
         let wait = self.replicas[index].scheduler.wait_after(&ended, max_age, now);
         self.table.write(id, ended.verdict, if self.defect == Some(Defect::NoBackoff) { POLL } else { wait });
         let mut successors = Vec::new();
@@ -265,7 +273,6 @@ impl Running<'_> {
     }
 }
 
-fn verdict(outcome: Outcome, attempt: u32, dice: &mut Dice) -> Verdict {
-    let fraction = dice.fraction();
+fn verdict(outcome: Outcome, attempt: u32, fraction: f64) -> Verdict {
     Backoff::default().verdict(outcome, attempt, &postrider_actors::Jitter::from_fn(move || fraction))
 }

@@ -9,7 +9,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{ClaimToken, Delivery, DeliveryId, Lease, Reason, Verdict};
 use uuid::Uuid;
 
-use super::world::{MAX_AGE, World};
+use super::world::World;
 use crate::queue::scheduler::*;
 
 pub(super) const LEASE: Duration = Duration::from_secs(60);
@@ -140,7 +140,7 @@ impl<'a> Table<'a> {
     }
 
     fn is_expired(&self, id: &usize) -> bool {
-        self.age_start(*id) + MAX_AGE < self.now
+        self.age_start(*id) + self.world.max_age < self.now
     }
 
     pub(super) fn is_held(&self, owner: usize) -> bool {
@@ -267,7 +267,12 @@ impl<'a> Table<'a> {
         self.tokens += 1;
         row.lapses = if row.token.is_some() { row.lapses + 1 } else { 0 };
         (row.token, row.attempt, row.due_at, row.since) = (Some(self.tokens), row.attempt + 1, self.now + LEASE, since);
-        let lease = Lease { attempt: row.attempt, age: self.now - since, ..lease(id, message.owner, self.tokens) };
+        let lease = Lease {
+            attempt: row.attempt,
+            attempt_since_retry: row.attempt,
+            age: self.now - since,
+            ..lease(id, message.owner, self.tokens)
+        };
 
         Claimed {
             lease,
@@ -284,7 +289,7 @@ impl<'a> Table<'a> {
         let row = &mut self.rows[id];
         row.token = None;
         let ready_at = match verdict {
-            Verdict::Retry { reason, .. } if self.now + wait <= row.since + MAX_AGE => {
+            Verdict::Retry { reason, .. } if self.now + wait <= row.since + self.world.max_age => {
                 row.due_at = self.now + wait;
                 Some(if reason == Reason::SENDER_DIED { row.ready_at } else { row.due_at })
             }
@@ -304,7 +309,7 @@ impl<'a> Table<'a> {
         }
         if let Some(asked) = heard.asked {
             let oldest = self.by_owner[owner].iter().take(ROWS).map(|(_, id)| self.age_start(*id)).min().unwrap_or(now);
-            let asked = wait_of_owner(asked, (oldest + MAX_AGE).saturating_sub(now));
+            let asked = wait_of_owner(asked, (oldest + self.world.max_age).saturating_sub(now));
             let lane = self.lanes.entry(owner).or_default();
             (lane.stands, lane.turn_at) = (true, lane.turn_at.max(now + asked));
         }

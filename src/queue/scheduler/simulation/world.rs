@@ -1,5 +1,6 @@
 //! Draws a world from a seed: receivers and their faults, an operator's limits, messages, and deaths.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use postrider_actors::{Outcome, Reason, ReplyCode};
 
 use crate::model::dice::Dice;
 
+/// The maximum age in a drawn world.
 pub(super) const MAX_AGE: Duration = Duration::from_secs(300);
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -36,9 +38,22 @@ impl Fault {
     }
 }
 
+/// Requests wait in line for these workers, which also finish the requests that their sender has given up.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Workers {
+    pub(super) count: usize,
+    /// A gateway answers 504 after this time.
+    pub(super) gateway: Option<Duration>,
+}
+
+/// For each receiver with workers, the times at which they are free again.
+pub(super) type Workload = BTreeMap<usize, Vec<Duration>>;
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct Receiver {
     pub(super) takes: Duration,
+    /// `None` if it handles any number of requests at once.
+    pub(super) workers: Option<Workers>,
     pub(super) fault: Option<(Fault, Range<Duration>)>,
     pub(super) held: Option<Range<Duration>>,
     pub(super) per_second: Option<u32>,
@@ -56,6 +71,8 @@ pub(super) struct Message {
     /// The message before it in its ordering key.
     pub(super) after: Option<usize>,
     pub(super) is_ordered: bool,
+    /// It is no part of a backlog.
+    pub(super) is_urgent: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -71,6 +88,7 @@ pub(super) struct World {
     pub(super) seed: u64,
     pub(super) replicas: usize,
     pub(super) slots: u32,
+    pub(super) max_age: Duration,
     pub(super) receivers: Vec<Receiver>,
     pub(super) messages: Vec<Message>,
     pub(super) deaths: Vec<Death>,
@@ -87,13 +105,13 @@ impl World {
             is_process: dice.one_in(2),
         };
         let deaths = (0..dice.pick(&[0, 0, 1, 3])).map(|_| death(dice)).collect();
-        let mut world = Self { seed, replicas, slots, receivers, messages: Vec::new(), deaths };
+        let mut world = Self { seed, replicas, slots, max_age: MAX_AGE, receivers, messages: Vec::new(), deaths };
         let with_backlog = dice.pick(&[0, 1, 1, 2]);
         for owner in 0..world.receivers.len() {
             let is_ordered = dice.one_in(6);
             if owner < with_backlog {
                 let (at, declined) = (dice.seconds(30.0), (dice.pick(&[0, 0, u32::MAX]), Fault::of_one_message(dice)));
-                (0..dice.pick(&[50, 300, 600])).for_each(|_| world.record(owner, at, Duration::ZERO, declined, false));
+                world.record_backlog(owner, at, dice.pick(&[50, 300, 600]), declined);
             }
             let mut times: Vec<_> = (0..dice.pick(&[1, 3, 8])).map(|_| dice.seconds(70.0)).collect();
             times.sort();
@@ -110,7 +128,21 @@ impl World {
         world
     }
 
-    fn record(&mut self, owner: usize, at: Duration, late: Duration, declined: (u32, Fault), is_ordered: bool) {
+    pub(super) fn record_backlog(&mut self, owner: usize, at: Duration, count: usize, declined: (u32, Fault)) {
+        for _ in 0..count {
+            self.record(owner, at, Duration::ZERO, declined, false);
+            self.messages.last_mut().unwrap().is_urgent = false;
+        }
+    }
+
+    pub(super) fn record(
+        &mut self,
+        owner: usize,
+        at: Duration,
+        late: Duration,
+        declined: (u32, Fault),
+        is_ordered: bool,
+    ) {
         let after = self
             .messages
             .last()
@@ -120,7 +152,12 @@ impl World {
         *own = id - own.len()..id + 1;
         let recorded = at + Duration::from_micros(self.messages.len() as u64);
         let committed = at + late + Duration::from_millis(5);
-        self.messages.push(Message { owner, recorded, committed, declined, after, is_ordered });
+        self.messages.push(Message { owner, recorded, committed, declined, after, is_ordered, is_urgent: true });
+    }
+
+    /// The jitter of a message's backoff after an attempt. Every rule draws the same, so chance favours none.
+    pub(super) fn jitter(&self, id: usize, number: u32) -> f64 {
+        Dice::of(self.seed << 32 | (id as u64) << 16 | u64::from(number)).fraction()
     }
 
     /// The fault that an attempt meets.
@@ -130,15 +167,39 @@ impl World {
     }
 
     /// The outcome of an attempt that begins `at` this time, and how long it takes.
-    pub(super) fn attempt(&self, message: &Message, number: u32, at: Duration) -> (Outcome, Duration) {
-        let status = |code| Reason::Code(ReplyCode::new(code).unwrap());
-        let outcome = match self.fault(message, number, at) {
-            Some(Fault::Silent | Fault::Unreachable) => return (Outcome::retry(Reason::Timeout), TIMEOUT),
-            Some(Fault::Status(code)) => Outcome::retry(status(code)),
-            Some(Fault::Asking(wait)) => Outcome::Retry { reason: status(429), not_before: Some(wait) },
-            None => Outcome::Succeeded,
-        };
-        (outcome, self.receivers[message.owner].takes)
+    pub(super) fn attempt(
+        &self,
+        message: &Message,
+        number: u32,
+        at: Duration,
+        workload: &mut Workload,
+    ) -> (Outcome, Duration) {
+        let Receiver { takes, workers, .. } = self.receivers[message.owner];
+        match (self.fault(message, number, at), workers) {
+            (Some(Fault::Silent | Fault::Unreachable), _) => (Outcome::retry(Reason::Timeout), TIMEOUT),
+            (Some(Fault::Status(code)), _) => (Outcome::retry(status(code)), takes),
+            (Some(Fault::Asking(wait)), _) => (Outcome::Retry { reason: status(429), not_before: Some(wait) }, takes),
+            (None, None) => (Outcome::Succeeded, takes),
+            (None, Some(workers)) => workers.serve(workload.entry(message.owner).or_default(), at, takes),
+        }
+    }
+}
+
+fn status(code: u16) -> Reason {
+    Reason::Code(ReplyCode::new(code).unwrap())
+}
+
+impl Workers {
+    fn serve(self, free_at: &mut Vec<Duration>, at: Duration, takes: Duration) -> (Outcome, Duration) {
+        free_at.resize(self.count, Duration::ZERO);
+        let next = free_at.iter_mut().min().unwrap();
+        *next = at.max(*next) + takes;
+        let took = *next - at;
+        match self.gateway {
+            Some(limit) if took > limit => (Outcome::retry(status(504)), limit),
+            None if took > TIMEOUT => (Outcome::retry(Reason::Timeout), TIMEOUT),
+            _ => (Outcome::Succeeded, took),
+        }
     }
 }
 
@@ -155,6 +216,7 @@ impl Receiver {
         let lasts = if dice.one_in(4) { Duration::ZERO..Duration::MAX } else { during(dice, 80.0) };
         Self {
             takes: Duration::from_millis(dice.pick(&[5, 20, 20, 100, 800])),
+            workers: None,
             fault: dice.one_in(2).then_some((kind, lasts)),
             held: dice.one_in(8).then_some(during(dice, 40.0)),
             per_second: dice.one_in(8).then_some(dice.pick(&[10, 50])),
