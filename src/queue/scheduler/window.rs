@@ -4,12 +4,18 @@ use std::time::Duration;
 
 use crate::model::answer::Answer;
 
-/// The window of a receiver that this process does not know yet, and the least of one that can be reached.
+/// The window of a receiver that this process does not know yet, and the least of one that can be reached and is not overloaded.
 const FIRST: f64 = 4.0;
 /// The largest window, unless slots or a limit for each owner are set.
 pub(super) const LARGEST: u32 = 64;
 /// A receiver is silent if an attempt fails after this long, unless the one before it succeeded.
 const SLOW_FAILURE: Duration = Duration::from_secs(1);
+/// An overload shows as this many slow failures in a row, if the last success was slow too. Fewer may be single slow messages.
+const CLEAR_OVERLOAD: u32 = 3;
+/// Without that sign it takes this many. The requests of other replicas may fill the receiver's queue.
+const LIKELY_OVERLOAD: u32 = 32;
+/// After an overload, the window does not grow for this many successes, so that the receiver can empty its own queue.
+const CALM_SUCCESSES: u32 = 8;
 
 /// How a receiver's last attempt ended. The two kinds of failure have separate shares of the slots, so that a receiver
 /// does not queue behind silent ones after a single error.
@@ -28,6 +34,12 @@ pub(super) struct Window {
     /// It has not fallen since it began.
     doubles: bool,
     has_just_succeeded: bool,
+    /// How long the last success took.
+    success_took: Option<Duration>,
+    /// The requests in a row that the receiver got and did not finish in time.
+    slow_failures: u32,
+    /// The successes that must still come before the window grows.
+    calm_for: u32,
     pub(super) condition: Condition,
 }
 
@@ -42,7 +54,16 @@ pub(super) struct Began {
 
 impl Default for Window {
     fn default() -> Self {
-        Self { size: FIRST, falls: 0, doubles: true, has_just_succeeded: false, condition: Condition::Well }
+        Self {
+            size: FIRST,
+            falls: 0,
+            doubles: true,
+            has_just_succeeded: false,
+            success_took: None,
+            slow_failures: 0,
+            calm_for: 0,
+            condition: Condition::Well,
+        }
     }
 }
 
@@ -54,6 +75,7 @@ impl Window {
     /// Begins anew after an outage, because its falls say nothing about the receiver that has come back.
     pub(super) const fn recover(&mut self) {
         (self.size, self.doubles) = (self.size.max(FIRST), true);
+        self.calm_for = 0;
     }
 
     /// `under_way` includes the attempt that begins.
@@ -65,10 +87,15 @@ impl Window {
     /// before a fall change nothing, so one overload halves it once.
     pub(super) fn end(&mut self, began: Began, answer: Answer, took: Duration, largest: u32) {
         let counts = began.falls == self.falls;
+        let before = self.size;
         match answer {
             Answer::Accepted => {
                 (self.condition, self.has_just_succeeded) = (Condition::Well, true);
-                if counts && began.was_used {
+                self.success_took = Some(took);
+                self.slow_failures = 0;
+                if self.calm_for > 0 {
+                    self.calm_for -= 1;
+                } else if counts && began.was_used {
                     let step = if self.doubles { 1.0 } else { 1.0 / self.size.floor() };
                     self.size = (self.size + step).min(f64::from(largest).max(FIRST));
                 }
@@ -84,10 +111,31 @@ impl Window {
                 }
             }
         }
-        if matches!(answer, Answer::Refused | Answer::Declined | Answer::Strained) {
+        let is_quick = self.success_took.is_some_and(|success| success < SLOW_FAILURE);
+        if answer == Answer::Strained && took >= SLOW_FAILURE && !is_quick {
+            self.note_slow_failure(took, before);
+        } else if matches!(answer, Answer::Refused | Answer::Declined | Answer::Strained) {
             // The failure may be this message's alone, and the others must get past it.
             self.size = self.size.max(FIRST);
+            self.slow_failures = 0;
         }
+    }
+
+    /// Lets the window stay below its first size only if the receiver is overloaded. Such a receiver goes on with the requests that
+    /// have timed out, so with a larger window none would ever end in time.
+    fn note_slow_failure(&mut self, took: Duration, size_before: f64) {
+        self.slow_failures = self.slow_failures.saturating_add(1);
+        // One worker could not finish a first window of such requests in time.
+        let was_slow = self.success_took.is_some_and(|success| success.mul_f64(FIRST) >= took);
+        let needed = if was_slow { CLEAR_OVERLOAD } else { LIKELY_OVERLOAD };
+        if self.slow_failures < needed {
+            self.size = self.size.max(size_before.min(FIRST));
+            return;
+        }
+        if self.size <= FIRST {
+            self.size = 1.0;
+        }
+        self.calm_for = CALM_SUCCESSES;
     }
 }
 
@@ -142,6 +190,32 @@ mod tests {
             window.condition
         });
         assert_eq!(conditions, [Condition::Silent, Condition::Well, Condition::Refusing, Condition::Silent]);
+    }
+
+    /// The timeouts after which the window is 1, if the success before them took so many milliseconds.
+    fn timeouts_until_one(window: &mut Window, success: Option<u64>) -> Option<u32> {
+        if let Some(millis) = success {
+            window.end(window.begin(1), Answer::Accepted, Duration::from_millis(millis), LARGEST);
+        }
+        (1..100).find(|_| {
+            window.end(window.begin(1), Answer::Strained, Duration::from_secs(10), LARGEST);
+            window.size() == 1
+        })
+    }
+
+    #[test]
+    fn timeouts_take_the_first_window_only_from_a_receiver_that_may_be_slow() {
+        for (success, timeouts) in [(Some(3000), Some(3)), (Some(1500), Some(32)), (None, Some(32)), (Some(100), None)]
+        {
+            assert_eq!(timeouts_until_one(&mut Window::default(), success), timeouts, "{success:?}");
+        }
+    }
+
+    #[test]
+    fn an_overloaded_receiver_gets_time_to_empty_its_queue() {
+        let mut window = Window::default();
+        timeouts_until_one(&mut window, Some(3000));
+        assert_eq!([None; 10].map(|error| round(&mut window, error)), [1, 1, 1, 1, 1, 1, 1, 1, 2, 3]);
     }
 
     #[test]
