@@ -99,6 +99,6 @@ pub use trace::{MalformedTraceParent, TraceParent};
 pub mod internal {
     pub use crate::engine::retire;
     pub use crate::fault::too_slow;
-    pub use crate::running::{LAST_SECONDS, end_waits_before, in_time, time_limit};
+    pub use crate::running::{LAST_SECONDS, end_waits_before, in_time, least_wait, time_limit};
     pub use crate::task::{SupervisedTask, Work};
 }

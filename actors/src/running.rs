@@ -120,6 +120,11 @@ pub fn end_waits_before(running: &RunningAttempt, expires: Instant) {
     let _ = running.0.expires.set(expires);
 }
 
+/// The wait that the transport has set with [`RunningAttempt::retry_no_sooner_than`].
+pub fn least_wait(running: &RunningAttempt) -> Duration {
+    running.least_wait()
+}
+
 /// The time at which the sender drops the attempt.
 pub fn time_limit(running: &RunningAttempt) -> Instant {
     running.deadline()

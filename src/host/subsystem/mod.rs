@@ -233,7 +233,11 @@ impl Subsystem {
             .registered()
             .map(|(channel, policy)| {
                 let (policy, timing) = policy.for_engine();
-                let transport = Arc::new(WatchedTransport { inner: channel.transport(&reads), pauses: pauses.clone() });
+                let transport = Arc::new(WatchedTransport {
+                    inner: channel.transport(&reads),
+                    pauses: pauses.clone(),
+                    reads: reads.clone(),
+                });
                 (EngineChannel { policy, transport }, timing)
             })
             .collect();

@@ -7,12 +7,13 @@ use postrider_actors::{Attempted, Lease, RunningAttempt, Transport};
 
 use super::pauses::{Moment, Pauses};
 use crate::outbound::with_last_code;
-use crate::queue::Effect;
+use crate::queue::{Effect, Reads};
 
 /// A transport that adds the code of the receiver's answer to each outcome, and makes the pauses that tests request.
 pub(super) struct WatchedTransport {
     pub(super) inner: Arc<dyn Transport<Effect>>,
     pub(super) pauses: Pauses,
+    pub(super) reads: Reads,
 }
 
 #[async_trait]
@@ -22,10 +23,28 @@ impl Transport<Effect> for WatchedTransport {
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
+        let _least_wait = LeastWait { reads: &self.reads, lease, running };
         self.pauses.pass(lease, Moment::BeforeSend).await;
         let attempted = keep_code(self.inner.attempt_with(lease, running)).await;
         self.pauses.pass(lease, Moment::AfterSend).await;
         attempted
+    }
+}
+
+/// Tells the queue the least wait that the transport has set, because a verdict does not tell it from a backoff. It does so when it
+/// drops, which also happens if the sender ends the attempt at its time limit.
+struct LeastWait<'a> {
+    reads: &'a Reads,
+    lease: &'a Lease,
+    running: &'a RunningAttempt,
+}
+
+impl Drop for LeastWait<'_> {
+    fn drop(&mut self) {
+        let wait = postrider_actors::internal::least_wait(self.running);
+        if !wait.is_zero() {
+            self.reads.note_least_wait(self.lease, wait);
+        }
     }
 }
 

@@ -26,6 +26,12 @@ impl Reads {
         (claimed_at.checked_add(left), facts)
     }
 
+    /// Keeps the queue from shortening the wait after this attempt below `wait`.
+    pub(crate) fn note_least_wait(&self, lease: &Lease, wait: Duration) {
+        let state = self.queue().channel(&lease.delivery.channel);
+        state.scheduler(|scheduler, _| scheduler.note_least_wait(lease.token, wait));
+    }
+
     /// Gives a running attempt `time` from now. Returns false if its lease is already lost. The old time limit then stays,
     /// and the outcome is discarded.
     ///

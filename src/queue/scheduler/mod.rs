@@ -87,6 +87,8 @@ struct Attempt {
     lease_ends: Instant,
     claimed_at: Instant,
     facts: RowFacts,
+    /// Its transport allows no retry sooner.
+    least_wait: Duration,
 }
 
 impl Scheduler {
@@ -108,7 +110,8 @@ impl Scheduler {
                 granted.waited = Duration::ZERO;
             }
             self.suspect = facts.is_suspect.then_some((granted.delivery.id, granted.token)).or(self.suspect);
-            let attempt = Attempt { owner, began, lease_ends: now + lease, claimed_at: now, facts };
+            let attempt =
+                Attempt { owner, began, lease_ends: now + lease, claimed_at: now, facts, least_wait: Duration::ZERO };
             self.attempts.insert(granted.token, attempt);
             granted
         };
@@ -215,12 +218,18 @@ impl Scheduler {
         self.attempts.get(&token).map(|attempt| (attempt.facts, attempt.claimed_at))
     }
 
+    pub(super) fn note_least_wait(&mut self, token: ClaimToken, wait: Duration) {
+        self.attempts.entry(token).and_modify(|attempt| attempt.least_wait = wait);
+    }
+
     /// The time until the next attempt of a delivery.
     pub(super) fn wait_after(&self, ended: &Ended<Effect>, max_age: Duration, now: Instant) -> Duration {
+        // Without senders, the caller of the queue has chosen the wait, and it is no backoff.
+        let has_senders = self.policy.slots > 0;
         match (ended.verdict, self.attempts.get(&ended.token)) {
-            (Verdict::Retry { wait, owner_waits: Some(asked), .. }, Some(attempt)) => {
+            (Verdict::Retry { wait, owner_waits, .. }, Some(attempt)) if has_senders || owner_waits.is_some() => {
                 let left = attempt.facts.time_left(max_age).saturating_sub(now - attempt.claimed_at);
-                wait_of_delivery(wait, asked, left)
+                wait_of_delivery(wait, owner_waits.unwrap_or_default(), left).max(attempt.least_wait)
             }
             (Verdict::Retry { wait, .. } | Verdict::Defer { wait, .. }, _) => wait,
             _ => Duration::ZERO,
