@@ -14,6 +14,7 @@ pub mod limits;
 pub(crate) mod mutex;
 pub(crate) mod names;
 pub(crate) mod not_sent;
+pub(crate) mod outage;
 pub mod policy;
 #[cfg(test)]
 pub(crate) mod scorecard;

@@ -5,33 +5,39 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
+use crate::model::outage::SOON;
 use crate::queue::operate::act::{Act, with_receivers};
 use crate::queue::operate::redirect::follow_receivers;
 use crate::queue::operate::single::{OperateError, Operator, lock, note};
 use crate::queue::owners::probes::put_first;
-use crate::queue::sql::key_times;
+use crate::queue::rows::interval;
+use crate::queue::scheduler::{EndedOutages, Recovered};
+use crate::queue::sql::{is_ready, key_times};
 
 /// The most deliveries that one call makes due.
 const ROWS: i64 = 1000;
 
 /// The statement that makes those deliveries `d` due that match a condition and wait for a later time. None becomes due
-/// before its key is free.
+/// before its key is free, or `$not_before`. `$also_set` adds assignments.
 macro_rules! made_due {
     ($condition:literal, $limit:literal) => {
+        made_due!($condition, $limit, not_before: "null", also_set: "")
+    };
+    ($condition:literal, $limit:literal, not_before: $not_before:literal, also_set: $also_set:literal) => {
         concat! {
             "with later as materialized (
-                 select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until) as at
+                 select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until, ", $not_before, ") as at
                    from postrider.deliveries d
                    left join postrider.delivery_orderings k
                      on k.channel = d.channel and k.ordering_key = d.ordering_key
                   cross join lateral ", key_times!(), " o
                   where ", $condition, "
                     and d.status = 'pending' and d.status <> 'succeeded' and d.claim_token is null
-                    and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until)
+                    and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until, ", $not_before, ")
                   ", $limit, "
                     for no key update of d skip locked)
              update postrider.deliveries d
-                set due_at = l.at, ready_at = l.at
+                set due_at = l.at, ready_at = l.at", $also_set, "
                from later l
               where d.id = l.id
           returning d.id"
@@ -114,6 +120,67 @@ pub(crate) async fn make_deferred_due(
     let reasons: Vec<String> = reasons.iter().map(Reason::to_string).collect();
     let deferred = sqlx::query(made_due!("d.channel = $1 and d.owner = $2 and d.last_error = any ($3)", "limit $4"));
     deferred.bind(channel.as_str()).bind(owner).bind(reasons).bind(most).execute(connection).await.map(drop)
+}
+
+/// Makes up to 1,000 retries of [outages that have ended](crate::model::outage) due. Returns the outages that may have more.
+/// Unlike an operator's call, this keeps each Retry-After, lane and URL, and records no event.
+pub(in crate::queue) async fn bring_forward(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    outages: &EndedOutages,
+) -> Result<EndedOutages, sqlx::Error> {
+    // The search comes first and locks nothing, because it may read many rows, and a login may need one.
+    let ids = retries_of(connection, channel, outages).await?;
+    if ids.is_empty() {
+        return Ok(EndedOutages::new());
+    }
+    let statement = sqlx::query(made_due!(
+        "d.id = any ($1) and d.earliest_retry_at is not null and not d.was_brought_forward",
+        "",
+        not_before: "d.earliest_retry_at",
+        also_set: ", was_brought_forward = true"
+    ));
+    let moved = statement.bind(&ids).execute(connection).await?.rows_affected();
+    // If none has moved, another session has locked them, and the search would find the same again.
+    let may_have_more = ids.len() as i64 == ROWS && moved > 0;
+    Ok(if may_have_more { outages.clone() } else { EndedOutages::new() })
+}
+
+async fn retries_of(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    outages: &EndedOutages,
+) -> Result<Vec<Uuid>, sqlx::Error> {
+    let search = if let Some(since) = outages.get(&Recovered::Relays) {
+        // The condition on the error allows the index deliveries_in_trouble, which leaves out delayed mail.
+        let of_channel = sqlx::query_scalar(
+            "select d.id
+               from postrider.deliveries d
+              where d.channel = $1 and d.status = 'pending' and d.last_error is not null
+                and d.ready_at > statement_timestamp() + $2 and d.earliest_retry_at >= $4 and not d.was_brought_forward
+              limit $3",
+        );
+        of_channel.bind(channel.as_str()).bind(interval(SOON)).bind(ROWS).bind(since)
+    } else {
+        let of_owners = sqlx::query_scalar(concat!(
+            "select retry.id
+               from unnest($4::text[], $5::timestamptz[]) as o (owner, since)
+              cross join lateral (
+                    select d.id
+                      from postrider.deliveries d
+                     where ",
+            is_ready!("$1", "o.owner"),
+            " and d.ready_at > statement_timestamp() + $2
+                       and d.earliest_retry_at >= o.since and d.earliest_retry_at < d.due_at and not d.was_brought_forward
+                     order by d.ready_at
+                     limit $3) retry
+              limit $3"
+        ));
+        let owners = Vec::from_iter(outages.keys().map(Recovered::owner));
+        let times = Vec::from_iter(outages.values().copied());
+        of_owners.bind(channel.as_str()).bind(interval(SOON)).bind(ROWS).bind(owners).bind(times)
+    };
+    search.fetch_all(connection).await
 }
 
 /// Selects the waiting deliveries that [`make_all_due`] makes due.

@@ -32,7 +32,8 @@ pub(super) async fn retry_listed(
          update postrider.deliveries d
             set status = 'pending', status_since = pg_catalog.statement_timestamp(), due_at = pg_catalog.statement_timestamp(),
                 ready_at = pg_catalog.statement_timestamp(), claimable = true, claim_token = null, attempts_at_retry = d.attempt,
-                dedup_key = null, dedup_after = coalesce(postrider.name_digest(name => d.dedup_key), d.dedup_after), expires_at = null
+                dedup_key = null, dedup_after = coalesce(postrider.name_digest(name => d.dedup_key), d.dedup_after), expires_at = null,
+                was_brought_forward = false
            from chosen c
           where d.id = c.id
       returning d.id",

@@ -1,24 +1,24 @@
 -- Follows `with written as (outcome.sql),` and unblocks the next delivery of each ordering key. write.rs explains the handover.
 --
--- $10: the channel   $11: the lease of successors, or null for no handover   $12: attempts are counted over all replicas
--- $13: owners that get no handover   $14: the mark of new tokens
+-- $11: the channel   $12: the lease of successors, or null for no handover   $13: attempts are counted over all replicas
+-- $14: owners that get no handover   $15: the mark of new tokens
 
 -- The keys whose head has ended, each with its row if no host has locked it, and with its next delivery.
 ended as materialized (
     select w.token, w.ordering_key, w.retried, k.key_row, k.held_until, n.ctid as next_row,
            case when w.retried then statement_timestamp() else k.ages_from end as ages_from,
            -- Only a claim waits for a standby.
-           (select $11::interval is not null and current_setting('synchronous_standby_names') = ''
-               and not exists (select from postrider.channels c where c.name = $10 and c.held_since is not null))
+           (select $12::interval is not null and current_setting('synchronous_standby_names') = ''
+               and not exists (select from postrider.channels c where c.name = $11 and c.held_since is not null))
            and greatest(n.due_at, k.held_until) <= statement_timestamp()
            -- The owner's limit holds if one of its attempts replaces another that still counts.
-           and (not $12 or (n.owner = w.owner and w.due_at > statement_timestamp()))
-           and n.owner not in (select unnest($13::text[]))
+           and (not $13 or (n.owner = w.owner and w.due_at > statement_timestamp()))
+           and n.owner not in (select unnest($14::text[]))
            -- The owner is not paced.
-           and not coalesce((select true from postrider.delivery_holds h where h.channel = $10 and h.owner = n.owner),
-                            (select true from postrider.owner_rates r where r.channel = $10 and r.owner = n.owner),
+           and not coalesce((select true from postrider.delivery_holds h where h.channel = $11 and h.owner = n.owner),
+                            (select true from postrider.owner_rates r where r.channel = $11 and r.owner = n.owner),
                             (select postrider.lane_state(l) <> 'free'
-                               from postrider.delivery_lanes l where l.channel = $10 and l.owner = n.owner),
+                               from postrider.delivery_lanes l where l.channel = $11 and l.owner = n.owner),
                             false) as hands_over
       from written w
       left join lateral (
@@ -37,12 +37,12 @@ ended as materialized (
                            where r.channel = k.channel and r.ordering_key = k.ordering_key and r.due_at = '-infinity'
                              and (r.restarts_ages or r.held_until > '-infinity') > false
                            order by r.restarts_ages or r.held_until > '-infinity') r) t
-            where k.channel = $10 and k.ordering_key = w.ordering_key
+            where k.channel = $11 and k.ordering_key = w.ordering_key
            offset 0) k on true
       left join lateral (
            select n.ctid, n.owner, n.due_at
              from postrider.deliveries n
-            where n.channel = $10 and n.ordering_key = w.ordering_key
+            where n.channel = $11 and n.ordering_key = w.ordering_key
               and n.ordinal > w.ordinal and n.status in ('pending', 'failed')
             order by n.ordinal
             limit 1) n on true
@@ -56,12 +56,12 @@ ended as materialized (
 next as (
     update postrider.deliveries d
        set claimable = true,
-           claim_token = case when e.hands_over then encode($14::bytea || tidsend(d.ctid), 'hex')::uuid end,
+           claim_token = case when e.hands_over then encode($15::bytea || tidsend(d.ctid), 'hex')::uuid end,
            attempt = d.attempt + e.hands_over::integer,
            lapsed_leases = 0,
-           parked = e.hands_over and $12,
-           status_since = (select a from postrider.age_start(since => greatest(d.status_since, e.ages_from), channel => $10, owner => d.owner) a),
-           due_at = case when e.hands_over then statement_timestamp() + $11 else greatest(d.due_at, e.held_until) end,
+           parked = e.hands_over and $13,
+           status_since = (select a from postrider.age_start(since => greatest(d.status_since, e.ages_from), channel => $11, owner => d.owner) a),
+           due_at = case when e.hands_over then statement_timestamp() + $12 else greatest(d.due_at, e.held_until) end,
            ready_at = greatest(d.due_at, e.held_until, statement_timestamp())
       from ended e
      where d.ctid = e.next_row
@@ -82,7 +82,7 @@ counted as (
 
 postponed as (
     insert into postrider.delivery_releases (channel, ordering_key, restarts_ages)
-    select $10, e.ordering_key, e.retried from ended e where e.token not in (select counted.token from counted)
+    select $11, e.ordering_key, e.retried from ended e where e.token not in (select counted.token from counted)
  returning 1)
 
 -- A full join is never made by a nested loop, which would take quadratic time.

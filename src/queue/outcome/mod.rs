@@ -25,6 +25,7 @@ use crate::queue::connection::plans::Plans;
 use crate::queue::connection::purpose::Use;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::connection::silence::{ALLOW_PAUSES, LONGEST_SILENCE, was_cut_off};
+use crate::queue::operate::make_due::bring_forward;
 use crate::queue::ordering::unblock::{Released, unblock};
 use crate::queue::outcome::effect::{Effect, EffectFailed, effect_of};
 use crate::queue::outcome::late::note_late;
@@ -69,6 +70,7 @@ pub(in crate::queue) async fn record(
     let noting = async {
         note_answers(recording, ended, &recorded.settled).await;
         note_late(queue, &channel.name, over, ended, &recorded.settled).await;
+        end_outages(recording).await;
     };
     // The caller must learn of the recorded outcomes before its deadline.
     let _ = timeout_at(began + queue.pool.deadline() * 9 / 10, noting).await;
@@ -139,6 +141,28 @@ async fn note_answers(recording: Recording<'_>, ended: &[Ended<Effect>], settled
         Ok(has_lanes) => state.scheduler(|scheduler, _| scheduler.facts().has_lanes |= has_lanes),
         Err(error) => {
             tracing::debug!(error = %error, channel = %channel.name, "cannot pause or resume receivers")
+        }
+    }
+}
+
+/// Brings forward one batch of the retries whose outages have ended. Their outcomes cause the next recording, and so the next batch.
+/// After an error, the retries keep their backoff.
+async fn end_outages(recording: Recording<'_>) {
+    let Recording { queue, channel, over, .. } = recording;
+    let state = queue.channel(&channel.name);
+    let outages = state.scheduler(|scheduler, _| scheduler.take_ended_outages());
+    if outages.is_empty() {
+        return;
+    }
+    let brought = retry_on_deadlock(|| async {
+        let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
+        let answer = bring_forward(held.get()?, &channel.name, &outages).await;
+        held.end(answer)
+    });
+    match brought.await {
+        Ok(unfinished) => state.scheduler(|scheduler, now| scheduler.brought_forward(unfinished, now)),
+        Err(error) => {
+            tracing::debug!(error = %error, channel = %channel.name, "cannot bring the retries of an outage forward")
         }
     }
 }

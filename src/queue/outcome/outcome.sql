@@ -1,6 +1,6 @@
 -- Writes outcomes.
 --
--- $1 to $7: the outcomes, as columns   $8: the replica   $9: the maximum age
+-- $1 to $8: the outcomes, as columns   $9: the replica   $10: the maximum age
 update postrider.deliveries d
    set (status, status_since, due_at, ready_at) = (
            select case when t.is_too_late then 'failed' else o.status end,
@@ -11,7 +11,8 @@ update postrider.deliveries d
                        when o.status = 'pending' then least(o.next_at, t.last_at) else d.ready_at end
              -- A retry after the maximum age is a failure. A deferral is due at that age at the latest.
              from (select l.last_at, o.outcome = 'retried' and o.next_at > l.last_at as is_too_late
-                     from (select least(d.status_since + $9, d.expires_at) as last_at) l) t),
+                     from (select least(d.status_since + $10, d.expires_at) as last_at) l) t),
+       earliest_retry_at = o.earliest_retry_at,
        claim_token = null,
        parked = d.parked and o.status <> 'pending',
        attempt = d.attempt - (o.outcome = 'deferred')::integer,
@@ -21,12 +22,13 @@ update postrider.deliveries d
        -- A first attempt that succeeds needs no entry, because its row says everything.
        history = case when o.status <> 'succeeded' or d.history is not null
                       then postrider.with_attempt(
-                          history => d.history, attempt => d.attempt, took => o.took, outcome => o.outcome, replica => $8,
+                          history => d.history, attempt => d.attempt, took => o.took, outcome => o.outcome, replica => $9,
                           error => o.error, code => o.code) end
   from (select e.id, e.token, e.outcome, e.error, e.took, e.code, statement_timestamp() + e.wait as next_at,
+               statement_timestamp() + e.least_wait as earliest_retry_at,
                case when e.outcome in ('retried', 'deferred') then 'pending' else e.outcome end as status
-          from unnest($1::uuid[], $2::uuid[], $3::text[], $4::interval[], $5::text[], $6::integer[], $7::smallint[])
-               as e (id, token, outcome, wait, error, took, code)) o
+          from unnest($1::uuid[], $2::uuid[], $3::text[], $4::interval[], $5::text[], $6::integer[], $7::smallint[], $8::interval[])
+               as e (id, token, outcome, wait, error, took, code, least_wait)) o
  where d.id = any (array[o.id])
    and d.claim_token = o.token -- the fence
    -- The limit on waits for rows, which locked.rs explains. It is set here and not in the session, so that claims can use the same

@@ -79,8 +79,14 @@ pub(super) async fn write(
     going_on: Option<GoingOn<'_>>,
 ) -> Result<Written, sqlx::Error> {
     let (ids, words, errors, took, codes) = columns(outcomes);
-    let waits: Vec<_> = queue.channel(&channel.name).scheduler(|scheduler, now| {
-        outcomes.iter().map(|one| interval(scheduler.wait_after(one, channel.max_age, now))).collect()
+    let mut waits = Vec::with_capacity(outcomes.len());
+    let mut least_waits = Vec::with_capacity(outcomes.len());
+    queue.channel(&channel.name).scheduler(|scheduler, now| {
+        for one in outcomes {
+            let wait = scheduler.wait_after(one, channel.max_age, now);
+            waits.push(interval(wait));
+            least_waits.push(scheduler.least_wait_after(one).map(|least| interval(least.min(wait))));
+        }
     });
     let going_on = going_on.filter(|_| outcomes.iter().any(|one| one.ordered));
     let statement = sqlx::query(if going_on.is_some() { WRITE_AND_GO_ON } else { include_str!("outcome.sql") })
@@ -91,6 +97,7 @@ pub(super) async fn write(
         .bind(errors)
         .bind(took)
         .bind(codes)
+        .bind(least_waits)
         .bind(&*queue.replica)
         .bind(interval(channel.max_age));
     let statement = match &going_on {

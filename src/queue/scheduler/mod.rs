@@ -7,6 +7,7 @@
 
 mod attention;
 mod lane;
+mod outages;
 mod plan;
 mod positions;
 mod receiver;
@@ -27,6 +28,7 @@ use postrider_actors::{ClaimToken, DeliveryId, Ended, Lease, Reason, Settled, Ve
 use self::attention::Attention;
 pub(super) use self::attention::PROMISE;
 pub(super) use self::lane::{BETWEEN_PROBES, FIRST_PROBE, Lane, LaneState, Turn};
+pub(super) use self::outages::{EndedOutages, Recovered};
 pub(super) use self::plan::Claim;
 use self::positions::Cursors;
 pub(super) use self::receiver::{Change, FAILURES, Heard};
@@ -36,6 +38,7 @@ pub(super) use self::statement::*;
 use self::turns::{Prefer, Turns};
 use self::window::Began;
 use crate::model::limits::Limits;
+use crate::model::outage::Outage;
 use crate::queue::outcome::effect::{Effect, answer_of};
 
 /// A body with more bytes is large. The first byte is not content.
@@ -75,12 +78,17 @@ pub(super) struct Scheduler {
     latest_rests_until: Option<Instant>,
     look_at: Option<Instant>,
     attention: Attention,
+    /// Used if the owners are people. Otherwise each receiver has its own.
+    outage_of_relays: Outage,
+    ended_outages: EndedOutages,
 }
 
 /// An attempt whose outcome is not written yet.
 #[derive(Debug)]
 struct Attempt {
     owner: Arc<str>,
+    /// It counts from 1, since the recording or an operator's retry.
+    number: u32,
     /// `None` once its owner's slot is free again.
     began: Option<Began>,
     /// An attempt whose outcome is never recorded counts until then.
@@ -110,8 +118,15 @@ impl Scheduler {
                 granted.waited = Duration::ZERO;
             }
             self.suspect = facts.is_suspect.then_some((granted.delivery.id, granted.token)).or(self.suspect);
-            let attempt =
-                Attempt { owner, began, lease_ends: now + lease, claimed_at: now, facts, least_wait: Duration::ZERO };
+            let attempt = Attempt {
+                owner,
+                number: granted.attempt_since_retry,
+                began,
+                lease_ends: now + lease,
+                claimed_at: now,
+                facts,
+                least_wait: Duration::ZERO,
+            };
             self.attempts.insert(granted.token, attempt);
             granted
         };
@@ -127,6 +142,7 @@ impl Scheduler {
     ) -> BTreeMap<&'a str, Heard> {
         let mut heard = BTreeMap::<_, Heard>::new();
         for (one, _) in ended.iter().zip(settled).filter(|(_, settled)| matches!(settled, Settled::Recorded(_))) {
+            self.watch_for_outage(one);
             let answer = answer_of(one);
             let receiver = self.turns.receiver(&one.owner).filter(|receiver| self.policy.adapts || receiver.is_paused);
             let change = receiver.and_then(|receiver| receiver.hear(answer, now));

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::lane::LaneState;
 use super::window::Window;
 use crate::model::answer::Answer;
+use crate::model::outage::Outage;
 
 /// So many attempts in a row must fail. `postrider.lane_state` has the same number.
 pub(in crate::queue) const FAILURES: u32 = 32;
@@ -50,6 +51,7 @@ impl Heard {
 #[derive(Debug, Default)]
 pub(super) struct Receiver {
     pub(super) window: Window,
+    pub(super) outage: Outage,
     /// The attempts in a row that found it unavailable.
     failures: u32,
     answered_at: Option<Instant>,
@@ -94,7 +96,10 @@ impl Receiver {
     /// Notes the state of its lane, which another replica may have paused.
     pub(super) fn note_lane(&mut self, state: LaneState) {
         match state {
-            LaneState::Paused => self.is_paused = true,
+            LaneState::Paused => {
+                self.is_paused = true;
+                self.outage.note_pause();
+            }
             // The hold has replaced the pause, and only a final answer may end it.
             LaneState::Probed => self.is_paused = false,
             _ => {}

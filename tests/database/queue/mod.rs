@@ -28,6 +28,7 @@ mod locked_rows;
 mod once;
 mod one_key;
 mod open_transactions;
+mod outages;
 mod outcome_vectors;
 mod own_errors;
 mod pages;

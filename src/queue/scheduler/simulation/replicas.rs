@@ -246,6 +246,8 @@ impl Running<'_> {
         let max_age = if self.defect == Some(Defect::NoWaitIsCut) { Duration::MAX } else { self.world.max_age };
         let wait = self.replicas[index].scheduler.wait_after(&ended, max_age, now);
         self.table.write(id, ended.verdict, if self.defect == Some(Defect::NoBackoff) { POLL } else { wait });
+        let least_wait = self.replicas[index].scheduler.least_wait_after(&ended);
+        self.table.rows[id].earliest_retry_at = least_wait.map(|least| self.table.now + least.min(wait));
         let mut successors = Vec::new();
         let is_next = |next: &usize| {
             self.world.messages[*next].after == Some(id) && self.world.messages[*next].committed <= self.table.now
@@ -267,6 +269,11 @@ impl Running<'_> {
         for (owner, mut heard) in scheduler.hear(ended, &settled, now) {
             heard.change.take_if(|_| self.defect == Some(Defect::NoPause));
             self.table.tell(owner, heard);
+        }
+        let outages = scheduler.take_ended_outages();
+        if !outages.is_empty() {
+            self.table.bring_forward(&outages);
+            scheduler.brought_forward(EndedOutages::new(), now);
         }
         let leases = scheduler.end(ended, &settled, successors, LEASE, now);
         self.send(index, leases);

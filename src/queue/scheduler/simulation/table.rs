@@ -10,6 +10,7 @@ use postrider_actors::{ClaimToken, Delivery, DeliveryId, Lease, Reason, Verdict}
 use uuid::Uuid;
 
 use super::world::World;
+use crate::model::outage::SOON;
 use crate::queue::scheduler::*;
 
 pub(super) const LEASE: Duration = Duration::from_secs(60);
@@ -22,6 +23,8 @@ pub(super) struct Row {
     token: Option<u128>,
     attempt: u32,
     lapses: u32,
+    pub(super) earliest_retry_at: Option<Duration>,
+    was_brought_forward: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -296,6 +299,22 @@ impl<'a> Table<'a> {
             _ => None,
         };
         self.place(id, ready_at);
+    }
+
+    pub(super) fn bring_forward(&mut self, outages: &EndedOutages) {
+        for (receiver, since) in outages {
+            let later = self.by_owner[number(receiver.owner().unwrap())].range((self.now + SOON, usize::MAX)..);
+            for id in Vec::from_iter(later.map(|(_, id)| *id)) {
+                let row = &mut self.rows[id];
+                let Some(earliest) = row.earliest_retry_at else { continue };
+                if time(earliest) >= *since && earliest < row.due_at && !row.was_brought_forward {
+                    let due_at = earliest.max(self.now);
+                    row.due_at = due_at;
+                    row.was_brought_forward = true;
+                    self.place(id, Some(due_at));
+                }
+            }
+        }
     }
 
     /// Tells a lane what its receiver has answered, unless a claim has locked it. A recovery waits for that lock.

@@ -1,10 +1,15 @@
 //! Repeated attempts send the same message, whichever process makes them.
 
+use std::time::Duration;
+
 use postrider::channels::EmailPayload;
 use postrider::directory::Notice;
 use postrider::identity::{AccountId, NotificationId};
+use postrider::{Subsystem, SubsystemConfig};
+use postrider_actors::{Backoff, EngineConfig, Jitter};
 use uuid::Uuid;
 
+use crate::clock::patient_engine;
 use crate::mail::delivery::idp::Idp;
 use crate::mail::delivery::world::{Mail, SOON};
 use support::eventually;
@@ -61,6 +66,36 @@ async fn c15_a_lost_answer_is_one_attempt_and_is_retried_by_the_queue() {
         .await
         .unwrap();
     assert_eq!(row, ("succeeded".into(), 2));
+}
+
+#[tokio::test]
+async fn the_retries_of_all_people_follow_the_first_mail_after_an_outage() {
+    let idp = Idp::new().await;
+    let notify = async |handle| {
+        let (account, _) = idp.account_with_address(handle).await;
+        idp.notify(account, &passkey()).await;
+    };
+    for handle in ["ada", "ben", "cleo"] {
+        notify(handle).await;
+    }
+    idp.mailbox.lose_answers(3);
+    let hour = Duration::from_secs(3600);
+    let engine = EngineConfig {
+        backoff: Backoff { first: hour, cap: hour },
+        jitter: Jitter::from_fn(|| 0.0),
+        ..patient_engine()
+    };
+    let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
+    let subsystem = Subsystem::spawn(idp.database.options(), idp.channels(), config).await.unwrap();
+    eventually(SOON, "all three wait for a retry", async || {
+        let waiting = "select count(*) = 3 from postrider.deliveries where ready_at > now() + interval '30 min'";
+        sqlx::query_scalar(waiting).fetch_one(idp.database.pool()).await.unwrap()
+    })
+    .await;
+    notify("dora").await;
+    idp.settled().await;
+    assert_eq!(idp.counts("email").await["succeeded"], 4);
+    subsystem.shut_down().await;
 }
 
 /// Without a relay the workers run and drop every delivery, so that none waits for ever.

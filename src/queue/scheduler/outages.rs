@@ -1,0 +1,81 @@
+//! Collects the [outages](crate::model::outage) that have ended, until their retries are brought forward.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use chrono::{DateTime, Utc};
+use postrider_actors::{Ended, Verdict};
+
+use super::Scheduler;
+use crate::model::answer::Answer;
+use crate::model::outage::EndedAttempt;
+use crate::queue::outcome::effect::{Effect, answer_of};
+
+/// The receiver that had an outage.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::queue) enum Recovered {
+    /// The relays, which all mail of the channel shares.
+    Relays,
+    Owner(String),
+}
+
+impl Recovered {
+    pub(in crate::queue) fn owner(&self) -> Option<&str> {
+        match self {
+            Self::Relays => None,
+            Self::Owner(owner) => Some(owner),
+        }
+    }
+}
+
+/// For each receiver, the time of its last success before the outage.
+pub(in crate::queue) type EndedOutages = BTreeMap<Recovered, DateTime<Utc>>;
+
+impl Scheduler {
+    /// Learns from an attempt whose outcome is recorded.
+    pub(super) fn watch_for_outage(&mut self, ended: &Ended<Effect>) {
+        let Some(attempt) = self.attempts.get(&ended.token) else { return };
+        let claimed_at = attempt.facts.claimed_at;
+        let attempt = EndedAttempt { number: attempt.number, recorded_at: claimed_at - attempt.facts.age, claimed_at };
+        let outage = match self.turns.receiver(&ended.owner) {
+            _ if self.policy.is_for_people => &mut self.outage_of_relays,
+            Some(receiver) if self.policy.adapts => &mut receiver.outage,
+            _ => return,
+        };
+        let was_sent = ended.effect.as_ref().and_then(Effect::why_not_sent).is_none();
+        let since = match ended.verdict {
+            Verdict::Succeeded if was_sent => outage.accepted(attempt),
+            Verdict::Retry { .. } if answer_of(ended) != Answer::NotAsked => outage.failed(attempt),
+            _ => None,
+        };
+        if let Some(since) = since {
+            let receiver =
+                if self.policy.is_for_people { Recovered::Relays } else { Recovered::Owner(ended.owner.clone()) };
+            self.ended_outages.entry(receiver).or_insert(since);
+        }
+    }
+
+    /// The part of the wait after this attempt that the end of an outage must leave. `None` if it must leave all.
+    pub(in crate::queue) fn least_wait_after(&self, ended: &Ended<Effect>) -> Option<Duration> {
+        let Verdict::Retry { owner_waits, .. } = ended.verdict else { return None };
+        if answer_of(ended) == Answer::NotAsked {
+            return None;
+        }
+        if self.policy.is_for_people {
+            // Mail sets its long waits to spare a relay that does not work.
+            return Some(Duration::ZERO);
+        }
+        let attempt = self.attempts.get(&ended.token)?;
+        Some(owner_waits.unwrap_or_default().max(attempt.least_wait))
+    }
+
+    pub(in crate::queue) fn take_ended_outages(&mut self) -> EndedOutages {
+        std::mem::take(&mut self.ended_outages)
+    }
+
+    /// Notes that retries are due now. The next recording goes on with the `unfinished` outages.
+    pub(in crate::queue) fn brought_forward(&mut self, unfinished: EndedOutages, now: Instant) {
+        self.ended_outages.extend(unfinished);
+        self.look_in(Duration::ZERO, now);
+    }
+}
