@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::world::{DEAD, Fault, Receiver, Workers, World};
+use super::world::{DEAD, Fault, Receiver, TIMEOUT, Workers, World};
 use super::{SECOND, arrival, plain, replicas};
 use crate::model::dice::Dice;
 use crate::model::scorecard::{Journey, Row, check_rows};
@@ -150,4 +150,37 @@ fn the_scorecard_is_up_to_date() {
     let mut rows: Vec<_> = kinds.map(|(name, kind)| row(name, kind.worlds())).collect();
     rows.push(row("30 random worlds, messages live for 5 min", (0..30).map(World::of)));
     check_rows("HTTPS receivers", &rows);
+}
+
+/// The times at which the messages of a world arrive after its backlog is recorded, in their order. None may be lost.
+fn arrivals(world: &World) -> Vec<Duration> {
+    let sent = replicas::run(world, None).sent;
+    let all = sent.iter().map(|attempts| arrival(attempts).expect("no message is lost"));
+    let mut times = Vec::from_iter(all.filter(|at| *at > BEGINS));
+    times.sort();
+    times
+}
+
+#[test]
+fn an_overloaded_receiver_delivers_at_least_half_of_its_capacity() {
+    for (name, kind) in overloads() {
+        let each = kind.receiver.takes / kind.receiver.workers.unwrap().count as u32;
+        // Beyond this, one request from each replica nearly fills the timeout. docs/waiting.md states that limit.
+        for world in kind.worlds().filter(|world| each * world.replicas as u32 <= TIMEOUT * 2 / 3) {
+            let times = arrivals(&world);
+            let took = *times.last().unwrap() - BEGINS;
+            assert!(took <= each * 2 * times.len() as u32, "{name}, {} replicas: {took:?}", world.replicas);
+        }
+    }
+}
+
+#[test]
+fn the_backlog_of_an_outage_arrives_within_30_seconds_of_the_first_success() {
+    for (name, kind) in outages_of_ten_minutes() {
+        for world in kind.worlds() {
+            let times = arrivals(&world);
+            let took = *times.last().unwrap() - times[0];
+            assert!(took <= SECOND * 30, "{name}, {} replicas: {took:?}", world.replicas);
+        }
+    }
 }
