@@ -33,8 +33,14 @@ impl Kind {
 
     fn overloaded(count: usize, millis: u64, gateway: Option<Duration>) -> Self {
         let mut kind = Self::healthy(millis, 300);
-        kind.receiver.workers = Some(Workers { count, gateway });
+        kind.receiver.workers = Some(Workers { count, gateway, slow_from: Duration::ZERO });
         kind
+    }
+
+    /// Each replica has seen the receiver answer quickly before it becomes slow.
+    fn quick_at_first(mut self) -> Self {
+        self.receiver.workers.as_mut().unwrap().slow_from = BEGINS + SECOND * 2;
+        self
     }
 
     fn down(mut self, fault: Fault, seconds: u32) -> Self {
@@ -71,12 +77,13 @@ impl Kind {
 }
 
 /// Receivers with few workers, which also finish the requests that their sender has given up.
-fn overloads() -> [(&'static str, Kind); 6] {
+fn overloads() -> [(&'static str, Kind); 7] {
     [
         ("one worker, 0.5 s a request", Kind::overloaded(1, 500, None)),
         ("one worker, 1.5 s a request", Kind::overloaded(1, 1500, None)),
         ("one worker, 2 s a request", Kind::overloaded(1, 2000, None)),
         ("one worker, 3 s a request", Kind::overloaded(1, 3000, None)),
+        ("one worker, 0.1 s and then 2 s a request", Kind::overloaded(1, 2000, None).quick_at_first()),
         ("four workers, 4 s a request", Kind::overloaded(4, 4000, None)),
         ("two workers, 1.5 s a request, 504 after 5 s", Kind::overloaded(2, 1500, Some(SECOND * 5))),
     ]
@@ -95,15 +102,15 @@ fn outages_of_ten_minutes() -> [(&'static str, Kind); 7] {
     ]
 }
 
-fn others() -> [(&'static str, Kind); 15] {
+fn others() -> [(&'static str, Kind); 16] {
     let quick = |backlog| Kind::healthy(100, backlog);
     let slow = |backlog| Kind::healthy(2000, backlog);
     [
         ("30 min of 502", quick(200).down(Fault::Status(502), 1800)),
         ("30 min of 504", quick(200).down(Fault::Status(504), 1800)),
         ("30 min of silence", quick(200).down(Fault::Silent, 1800)),
-        ("30 min of 502, three messages", Kind { urgent: 0..1, ..quick(2).down(Fault::Status(502), 1800) }),
-        ("502 for longer than the messages live", Kind { urgent: 0..1, ..quick(100).down(Fault::Status(502), 7200) }),
+        ("30 min of 502, three messages", Kind { urgent: 40..41, ..quick(2).down(Fault::Status(502), 1800) }),
+        ("502 for longer than the messages live", Kind { urgent: 40..41, ..quick(100).down(Fault::Status(502), 7200) }),
         ("healthy, 0.1 s a request", quick(1000)),
         ("healthy, 6 s a request", Kind::healthy(6000, 1000)),
         ("2 s a request, 1 min of silence", slow(1000).down(Fault::Silent, 60)),
@@ -115,7 +122,8 @@ fn others() -> [(&'static str, Kind); 15] {
         ("an import fails once with 500", quick(200).declining(1, Fault::Status(500))),
         ("an import always gets 502", quick(100).declining(u32::MAX, Fault::Status(502))),
         ("an import always gets 503", quick(100).declining(u32::MAX, DEAD)),
-        ("an import always times out", quick(20).declining(u32::MAX, Fault::Silent)),
+        ("an import of 20 always times out", quick(20).declining(u32::MAX, Fault::Silent)),
+        ("an import of 200 always times out", quick(200).declining(u32::MAX, Fault::Silent)),
         ("2 s a request, an import always times out", slow(20).declining(u32::MAX, Fault::Silent)),
     ]
 }

@@ -44,6 +44,8 @@ pub(super) struct Workers {
     pub(super) count: usize,
     /// A gateway answers 504 after this time.
     pub(super) gateway: Option<Duration>,
+    /// Until then, a request takes them only 0.1 s.
+    pub(super) slow_from: Duration,
 }
 
 /// For each receiver with workers, the times at which they are free again.
@@ -191,6 +193,7 @@ fn status(code: u16) -> Reason {
 
 impl Workers {
     fn serve(self, free_at: &mut Vec<Duration>, at: Duration, takes: Duration) -> (Outcome, Duration) {
+        let takes = if at < self.slow_from { Duration::from_millis(100) } else { takes };
         free_at.resize(self.count, Duration::ZERO);
         let next = free_at.iter_mut().min().unwrap();
         *next = at.max(*next) + takes;
