@@ -42,18 +42,30 @@ pub(crate) struct Outage {
     /// The failures since then.
     failures: u32,
     last: Option<Past>,
+    /// The first success of this process, until it has seen the end of an outage. That success may have ended one unnoticed.
+    first_accepted_at: Option<DateTime<Utc>>,
 }
 
 impl Outage {
     /// Notes a success. If it ends an outage, returns the time since which retries are brought forward.
     pub(crate) fn accepted(&mut self, attempt: EndedAttempt) -> Option<DateTime<Utc>> {
-        let since = self.accepted_at;
+        let before = self.accepted_at;
         let failures = self.failures_before(attempt);
-        self.accepted_at = since.max(attempt.claimed_at);
+        self.accepted_at = before.max(attempt.claimed_at);
         self.failures = 0;
-        if failures < FAILURES || attempt.claimed_at - since < SHORTEST {
-            return None;
+        if before == DateTime::UNIX_EPOCH {
+            self.first_accepted_at = Some(attempt.claimed_at);
         }
+        // An operator who corrects a setting restarts the process, and a new message often succeeds before any retry.
+        let is_from_before = self.first_accepted_at.is_some_and(|first| attempt.recorded_at < first);
+        let since = if is_from_before && attempt.number > FAILURES {
+            DateTime::UNIX_EPOCH
+        } else if failures >= FAILURES && attempt.claimed_at - before >= SHORTEST {
+            before
+        } else {
+            return None;
+        };
+        self.first_accepted_at = None;
         self.last = Some(Past { since, until: attempt.claimed_at });
         Some(since)
     }
@@ -118,8 +130,18 @@ mod tests {
     fn failures_elsewhere_count_unless_a_success_may_lie_between_them() {
         let fourth = |recorded| EndedAttempt { number: 4, recorded_at: at(recorded), claimed_at: at(60) };
         assert_eq!(failing(&[]).accepted(fourth(1)), Some(at(0)));
-        assert_eq!(failing(&[]).accepted(fourth(-1)), None);
-        assert_eq!(Outage::default().accepted(fourth(-1)), Some(DateTime::UNIX_EPOCH));
+        let mut working = failing(&[]);
+        working.accepted(first(2));
+        assert_eq!(working.accepted(fourth(1)), None);
+    }
+
+    #[test]
+    fn a_retry_shows_once_that_a_restart_has_ended_an_outage() {
+        let retry = EndedAttempt { number: 4, recorded_at: at(-600), claimed_at: at(1) };
+        for mut outage in [Outage::default(), failing(&[])] {
+            assert_eq!(outage.accepted(retry), Some(DateTime::UNIX_EPOCH));
+            assert_eq!(outage.accepted(retry), None);
+        }
     }
 
     #[test]
