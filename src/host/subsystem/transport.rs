@@ -31,7 +31,7 @@ impl Transport<Effect> for WatchedTransport {
     }
 }
 
-/// Tells the queue the least wait that the transport has set, because a verdict does not tell it from a backoff. It does so when it
+/// Tells the queue the least wait that the transport has set, because a verdict has only the total. It does so when it
 /// drops, which also happens if the sender ends the attempt at its time limit.
 struct LeastWait<'a> {
     reads: &'a Reads,

@@ -55,14 +55,14 @@ impl Scheduler {
         }
     }
 
-    /// The part of the wait after this attempt that the end of an outage must leave. `None` if it must leave all.
+    /// The end of an outage may shorten the wait after this attempt to this time. `None` if it may not shorten it.
     pub(in crate::queue) fn least_wait_after(&self, ended: &Ended<Effect>) -> Option<Duration> {
         let Verdict::Retry { owner_waits, .. } = ended.verdict else { return None };
         if answer_of(ended) == Answer::NotAsked {
             return None;
         }
         if self.policy.is_for_people {
-            // Mail sets its long waits to spare a relay that does not work.
+            // A relay that hangs or refuses all mail causes long waits too. Any other mail with such a wait gains only one try.
             return Some(Duration::ZERO);
         }
         let attempt = self.attempts.get(&ended.token)?;

@@ -76,7 +76,7 @@ async fn c50_a_hundred_good_deliveries_pass_three_that_panic_and_every_slot_is_f
     subsystem.shut_down().await;
 }
 
-/// Only this delivery backs off, and it fails by MAX_AGE, because its tenth attempt would begin after an hour.
+/// Only this delivery backs off, and it fails by MAX_AGE.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_delivery_that_panics_every_time_ends_failed_by_max_age_and_others_go_out_meanwhile() {
     let postgres = postgres().await;
@@ -102,11 +102,12 @@ async fn a_delivery_that_panics_every_time_ends_failed_by_max_age_and_others_go_
         if let Some(wait) =
             row.due_at.filter(|_| row.leased_until.is_none()).and_then(|due| (due - Utc::now()).to_std().ok())
         {
-            postgres.let_pass(wait).await;
+            // Further attempts would follow in ever shorter steps, so the rest of the hour passes at once.
+            postgres.let_pass(if attempt < 9 { wait } else { Duration::from_secs(3600) }).await;
         }
     }
-    let look = postgres.look(poison).await.unwrap();
-    assert_eq!((look.status, look.last_error, look.attempts), (Status::Failed, Some(Reason::Panicked), 9));
+    eventually(SOON, "it has failed", async || postgres.look(poison).await.unwrap().status == Status::Failed).await;
+    assert_eq!(postgres.look(poison).await.unwrap().last_error, Some(Reason::Expired));
     assert_eq!((script.sent(poison), restarts(&subsystem)), (9, 0));
     subsystem.shut_down().await;
 }

@@ -1,5 +1,7 @@
 //! Replays tests/data/http_outcomes.csv on the real queue, and the rows of smtp_replies.csv that depend on a delivery's
 //! age. A row says what an answer does to a delivery of a given attempt and age.
+//!
+//! This queue has no senders, so it takes each backoff as given. `outages.rs` tests that the actors cut it to half of the time left.
 
 use std::time::{Duration, Instant};
 

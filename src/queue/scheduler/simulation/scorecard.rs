@@ -77,13 +77,12 @@ impl Kind {
 }
 
 /// Receivers with few workers, which also finish the requests that their sender has given up.
-fn overloads() -> [(&'static str, Kind); 7] {
+fn overloads() -> [(&'static str, Kind); 6] {
     [
         ("one worker, 0.5 s a request", Kind::overloaded(1, 500, None)),
         ("one worker, 1.5 s a request", Kind::overloaded(1, 1500, None)),
         ("one worker, 2 s a request", Kind::overloaded(1, 2000, None)),
         ("one worker, 3 s a request", Kind::overloaded(1, 3000, None)),
-        ("one worker, 0.1 s and then 2 s a request", Kind::overloaded(1, 2000, None).quick_at_first()),
         ("four workers, 4 s a request", Kind::overloaded(4, 4000, None)),
         ("two workers, 1.5 s a request, 504 after 5 s", Kind::overloaded(2, 1500, Some(SECOND * 5))),
     ]
@@ -102,7 +101,7 @@ fn outages_of_ten_minutes() -> [(&'static str, Kind); 7] {
     ]
 }
 
-fn others() -> [(&'static str, Kind); 16] {
+fn others() -> [(&'static str, Kind); 17] {
     let quick = |backlog| Kind::healthy(100, backlog);
     let slow = |backlog| Kind::healthy(2000, backlog);
     [
@@ -119,6 +118,7 @@ fn others() -> [(&'static str, Kind); 16] {
             "3 s a request, a tenth times out once",
             Kind { one_in: 10, ..Kind::healthy(3000, 500).declining(1, Fault::Silent) },
         ),
+        ("one worker, 0.1 s and then 2 s a request", Kind::overloaded(1, 2000, None).quick_at_first()),
         ("an import fails once with 500", quick(200).declining(1, Fault::Status(500))),
         ("an import always gets 502", quick(100).declining(u32::MAX, Fault::Status(502))),
         ("an import always gets 503", quick(100).declining(u32::MAX, DEAD)),
