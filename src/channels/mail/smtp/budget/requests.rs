@@ -13,9 +13,9 @@ const BETWEEN_GIFTS: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Requests {
     /// Urgent mail waits at a limit, so other mail must give way.
-    pub(super) priority: Duration,
+    pub(crate) priority: Duration,
     /// A replica gets no connection at all.
-    pub(super) connection: Duration,
+    pub(crate) connection: Duration,
 }
 
 /// The requests that this replica has made and heard.

@@ -7,6 +7,8 @@
 mod burden;
 mod queue;
 mod relays;
+mod replicas;
+mod scorecard;
 mod world;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -13,10 +13,11 @@ use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::relays::{Relays, Seen, Transaction};
+use super::replicas::{self, Replica};
 use super::world::{Kind, Step, World};
 use crate::channels::mail::Message;
 use crate::channels::mail::smtp::attempt::{AttemptContext, Facts, Pace};
-use crate::channels::mail::smtp::{Relay, Smtp, SmtpConfig, model};
+use crate::channels::mail::smtp::model;
 use crate::model::dice::Dice;
 
 /// The plain rule's time for each relay, up to the message.
@@ -44,22 +45,29 @@ pub(super) struct Run {
     /// For each relay, the ends of its transactions in their order.
     pub(super) logs: Vec<Vec<Transaction>>,
     pub(super) attempts: Vec<Vec<Tried>>,
+    pub(super) failed_sessions: usize,
 }
 
-/// Every second claim in a backlog serves the mail that came last.
-#[derive(Default)]
 struct Channel {
-    free: usize,
     ready: BTreeSet<(Duration, usize)>,
+    /// One for each replica.
+    claimers: Vec<Claimer>,
+}
+
+#[derive(Default)]
+struct Claimer {
+    free: usize,
+    /// Every second claim in a backlog serves the mail that came last.
     prefers_latest: bool,
 }
 
 struct Queue {
     relays: Rc<Relays>,
     /// `None` for the plain rule.
-    smtp: Option<Smtp>,
+    replicas: Option<Vec<Rc<Replica>>>,
     channels: [(RefCell<Channel>, Notify); 2],
-    claims: RefCell<Vec<Option<oneshot::Sender<()>>>>,
+    /// Tells each due mail which replica has claimed it.
+    claims: RefCell<Vec<Option<oneshot::Sender<usize>>>>,
 }
 
 struct Attempt {
@@ -86,14 +94,20 @@ impl AttemptContext for Attempt {
 }
 
 pub(super) fn run(world: &World, is_plain: bool) -> Run {
+    run_on(1, world, is_plain)
+}
+
+pub(super) fn run_on(replicas: usize, world: &World, is_plain: bool) -> Run {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     LocalSet::new().block_on(&runtime, async {
-        let url = |index| Relay::parse(&format!("smtp+plain://mill:rye@127.0.0.1:{}", index + 1)).unwrap();
-        let config = SmtpConfig::new((0..world.relays.len()).map(url).collect(), "client.example");
+        let channel = |free| Channel {
+            ready: BTreeSet::new(),
+            claimers: (0..replicas).map(|_| Claimer { free, ..Claimer::default() }).collect(),
+        };
         let queue = Rc::new(Queue {
             relays: Relays::start(world),
-            smtp: (!is_plain).then(|| Smtp::new(config).unwrap()),
-            channels: [32, 4].map(|free| (Channel { free, ..Channel::default() }.into(), Notify::new())),
+            replicas: (!is_plain).then(|| replicas::start(replicas, world.relays.len())),
+            channels: [32, 4].map(|free| (channel(free).into(), Notify::new())),
             claims: world.mails.iter().map(|_| None).collect::<Vec<_>>().into(),
         });
         let mut deliveries = JoinSet::new();
@@ -108,6 +122,7 @@ pub(super) fn run(world: &World, is_plain: bool) -> Run {
         attempts.sort_by_key(|(mail, _)| *mail);
         Run {
             logs: queue.relays.logs.take(),
+            failed_sessions: queue.relays.failed_sessions.get(),
             seen: queue.relays.stop(),
             attempts: attempts.into_iter().map(|(_, tried)| tried).collect(),
         }
@@ -117,25 +132,38 @@ pub(super) fn run(world: &World, is_plain: bool) -> Run {
 impl Queue {
     async fn claim(self: Rc<Self>, channel: usize) {
         let (channel, changed) = &self.channels[channel];
+        let mut dice = Dice::of(self.relays.world.seed);
         loop {
             changed.notified().await;
             sleep(CLAIM).await;
-            let Channel { free, ready, prefers_latest } = &mut *channel.borrow_mut();
-            if *free == 0 {
-                continue;
+            let channel = &mut *channel.borrow_mut();
+            let replicas = channel.claimers.len();
+            let quickest = (dice.fraction() * replicas as f64) as usize;
+            for replica in (quickest..replicas).chain(0..quickest) {
+                self.claim_for(replica, channel);
             }
-            let mut next: Vec<_> = ready.iter().copied().collect();
-            if *prefers_latest {
-                next.drain(..next.len().saturating_sub(*free + LATEST_BESIDES));
-                next.sort_by_key(|(_, mail)| std::cmp::Reverse(self.relays.world.mails[*mail].recorded));
-            }
-            for (at, mail) in next.into_iter().take(*free) {
-                ready.remove(&(at, mail));
-                *free -= 1;
-                self.claims.borrow_mut()[mail].take().unwrap().send(()).unwrap();
-            }
-            *prefers_latest = !*prefers_latest && *free == 0;
         }
+    }
+
+    fn claim_for(&self, replica: usize, channel: &mut Channel) {
+        let claimer = &mut channel.claimers[replica];
+        if claimer.free == 0 {
+            return;
+        }
+        let next: Vec<_> = if claimer.prefers_latest {
+            let mut latest: Vec<_> = channel.ready.iter().rev().take(claimer.free + LATEST_BESIDES).copied().collect();
+            latest.reverse();
+            latest.sort_by_key(|(_, mail)| std::cmp::Reverse(self.relays.world.mails[*mail].recorded));
+            latest
+        } else {
+            channel.ready.iter().take(claimer.free).copied().collect()
+        };
+        for (at, mail) in next.into_iter().take(claimer.free) {
+            channel.ready.remove(&(at, mail));
+            claimer.free -= 1;
+            self.claims.borrow_mut()[mail].take().unwrap().send(replica).unwrap();
+        }
+        claimer.prefers_latest = !claimer.prefers_latest && claimer.free == 0;
     }
 
     async fn deliver(&self, mail: usize) -> Vec<Tried> {
@@ -143,7 +171,7 @@ impl Queue {
         let plan = relays.world.mails[mail];
         let (is_bulk, last_at) = (plan.kind == Kind::Newsletter, plan.recorded + plan.max_age);
         let (channel, changed) = &self.channels[usize::from(is_bulk)];
-        let message = self.smtp.as_ref().map(|_| model::message(mail));
+        let message = self.replicas.as_ref().map(|_| model::message(mail));
         // Both rules draw the same backoffs for this mail.
         let mut jitter = Dice(relays.world.seed << 16 | mail as u64);
         let (mut attempts, mut retries, mut wait) = (Vec::<Tried>::new(), 0, plan.recorded);
@@ -154,7 +182,7 @@ impl Queue {
             self.claims.borrow_mut()[mail] = Some(claimed);
             channel.borrow_mut().ready.insert((relays.now(), mail));
             changed.notify_one();
-            is_claimed.await.unwrap();
+            let replica = is_claimed.await.unwrap();
             let (began, was_unanswered) = (relays.now(), attempts.iter().any(|tried| tried.was_unanswered));
             let facts = Facts {
                 answer_timeout: ANSWER_TIMEOUT,
@@ -168,14 +196,14 @@ impl Queue {
                 can_extend: true,
             };
             let attempt = Attempt { facts, pace: Mutex::new(Pace::Usual), extended: Notify::new() };
-            let mut sending = std::pin::pin!(self.attempt(mail, message.as_ref(), &attempt));
+            let mut sending = std::pin::pin!(self.attempt(replica, mail, message.as_ref(), &attempt));
             let ended = tokio::select! {
                 biased;
                 () = async {}, if began > last_at => Some(Outcome::failed(Reason::Expired)),
                 outcome = &mut sending => Some(outcome),
                 () = attempt.extended.notified() => None,
             };
-            channel.borrow_mut().free += 1;
+            channel.borrow_mut().claimers[replica].free += 1;
             changed.notify_one();
             let outcome = if let Some(outcome) = ended { outcome } else { sending.await };
             let (ended, pace) = (relays.now(), *attempt.pace.lock().unwrap());
@@ -189,7 +217,7 @@ impl Queue {
                 was_unanswered,
                 backoff: backoff.bound(retries + 1),
             });
-            let left = if self.smtp.is_some() { last_at.saturating_sub(ended) } else { Duration::MAX };
+            let left = if self.replicas.is_some() { last_at.saturating_sub(ended) } else { Duration::MAX };
             let in_time = |wait| postrider_actors::internal::in_time(wait, left);
             wait = match outcome {
                 Outcome::Deferred { wait, .. } => in_time(wait),
@@ -206,9 +234,9 @@ impl Queue {
         }
     }
 
-    async fn attempt(&self, mail: usize, message: Option<&Message>, attempt: &Attempt) -> Outcome {
-        match self.smtp.as_ref().zip(message) {
-            Some((smtp, message)) => smtp.send_with(message, attempt).await,
+    async fn attempt(&self, replica: usize, mail: usize, message: Option<&Message>, attempt: &Attempt) -> Outcome {
+        match self.replicas.as_ref().zip(message) {
+            Some((replicas, message)) => replicas[replica].send(message, attempt).await,
             None => self.plain(mail, attempt).await,
         }
     }

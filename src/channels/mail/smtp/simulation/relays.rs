@@ -1,7 +1,8 @@
 //! The simulated relays of a running world. Postrider speaks SMTP with them, and the plain rule asks them directly for the reply to
 //! each step.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -48,6 +49,12 @@ pub(super) struct Relays {
     pub(super) logs: RefCell<Vec<Vec<Transaction>>>,
     /// For each relay, the time at which its rate has paid for all messages so far.
     paid: RefCell<Vec<f64>>,
+    /// The messages that have used a share, by relay and period.
+    spent: RefCell<BTreeMap<(usize, u128), usize>>,
+    /// The time of the first RCPT, by relay and mail.
+    first_named: RefCell<BTreeMap<(usize, usize), Duration>>,
+    /// The connections that got no further than the greeting or the login.
+    pub(super) failed_sessions: Cell<usize>,
 }
 
 /// A connection to the relay with this port in the world that runs on this thread, if one does.
@@ -67,6 +74,9 @@ impl Relays {
             seen,
             logs: vec![Vec::new(); world.relays.len()].into(),
             paid,
+            spent: RefCell::default(),
+            first_named: RefCell::default(),
+            failed_sessions: Cell::new(0),
         });
         RUNNING.set(Some(Rc::clone(&relays)));
         relays
@@ -96,6 +106,21 @@ impl Relays {
             self.seen.borrow_mut()[mail].bounces += 1;
             return Act::Refuse(reply);
         }
+        if let (Step::Rcpt, Some(mail), Some(greylist)) = (step, mail, plan.greylist) {
+            let first = *self.first_named.borrow_mut().entry((relay, mail)).or_insert(now);
+            if now < first + greylist.delay {
+                return Act::Refuse(greylist.reply);
+            }
+        }
+        if let Some(share) = plan.share.filter(|share| share.step == step) {
+            let period = (share.passed + now).as_millis() / share.period.as_millis();
+            let mut spent = self.spent.borrow_mut();
+            let spent = spent.entry((relay, period)).or_default();
+            if *spent == share.most {
+                return Act::Refuse(share.reply);
+            }
+            *spent += 1;
+        }
         if let Some((rate, _, reply)) = plan.rate.filter(|(_, at, _)| *at == step) {
             let paid = self.paid.borrow()[relay].max(now.as_secs_f64()) + 1.0 / rate;
             if paid > now.as_secs_f64() + 1.001 {
@@ -122,6 +147,9 @@ impl Relays {
         }
         if let Some(mail) = mail.filter(|_| step == Step::Dot || !matches!(act, Act::Accept | Act::AcceptAfter(_))) {
             self.logs.borrow_mut()[relay].push(Transaction { at: self.now(), mail, act });
+        }
+        if mail.is_none() && !matches!(act, Act::Accept | Act::AcceptAfter(_)) {
+            self.failed_sessions.set(self.failed_sessions.get() + 1);
         }
         match act {
             Act::Accept => {}

@@ -64,6 +64,24 @@ impl Fault {
     }
 }
 
+/// A relay accepts `most` messages in each period, and refuses further ones.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Share {
+    pub(super) most: usize,
+    pub(super) period: Duration,
+    /// The part of the first period that has passed when the world begins.
+    pub(super) passed: Duration,
+    pub(super) step: Step,
+    pub(super) reply: &'static str,
+}
+
+/// A relay refuses each address for a time after it first hears of it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Greylist {
+    pub(super) delay: Duration,
+    pub(super) reply: &'static str,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct Relay {
     pub(super) greets_after: Duration,
@@ -73,6 +91,8 @@ pub(super) struct Relay {
     pub(super) rate: Option<(f64, Step, &'static str)>,
     /// Refused tries count against the rate too, as with Exim's `strict`.
     pub(super) is_strict: bool,
+    pub(super) share: Option<Share>,
+    pub(super) greylist: Option<Greylist>,
     /// The most messages of a session, and the refusal of further ones.
     pub(super) session: Option<(u32, (Step, &'static str))>,
     /// It leaves the eleventh and later messages of a session for its next queue run.
@@ -162,6 +182,7 @@ impl Dice {
             is_strict: self.one_in(3),
             session: self.one_in(4).then(|| (self.pick(&[3, 10]), self.pick(&SESSION_ENDS))),
             is_exim: self.one_in(4),
+            ..Relay::default()
         }
     }
 }
