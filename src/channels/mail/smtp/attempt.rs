@@ -12,8 +12,10 @@ use crate::queue::Reads;
 pub(crate) const LARGE: usize = 1024 * 1024;
 const FRESH: Duration = Duration::from_secs(2);
 const RECENT: Duration = Duration::from_secs(15);
-/// The shortest and the longest wait of a mail that has met a relay's limit.
-pub(super) const AT_A_LIMIT: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));
+/// The shortest wait of a mail that has met a relay's limit.
+const SHORTEST_AT_A_LIMIT: Duration = Duration::from_millis(500);
+/// Nothing brings a deferred mail forward, so this bounds its delay after the limit has ended.
+const LONGEST_AT_A_LIMIT: Duration = Duration::from_secs(15);
 /// No throttle holds back a mail that has less time left, and no relay gets less for its answer.
 const LAST_CHANCE: Duration = Duration::from_secs(15);
 
@@ -66,6 +68,10 @@ pub(crate) struct Candidate {
 impl Candidate {
     pub(super) fn is_urgent(&self) -> bool {
         self.priority.is_urgent()
+    }
+
+    pub(super) fn age(&self, now: Instant) -> Duration {
+        self.recorded.map_or(Duration::ZERO, |recorded| now - recorded)
     }
 }
 
@@ -132,7 +138,7 @@ impl Facts {
     }
 
     pub(super) fn wait_at_limit(&self) -> Duration {
-        (self.age.unwrap_or(RECENT) / 4).clamp(AT_A_LIMIT.0, AT_A_LIMIT.1)
+        (self.age.unwrap_or(RECENT) / 4).clamp(SHORTEST_AT_A_LIMIT, LONGEST_AT_A_LIMIT)
     }
 
     /// The least wait before a retry. A long one doubles the age, but leaves time for another attempt. Each attempt may be a

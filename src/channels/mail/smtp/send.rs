@@ -9,7 +9,7 @@ use postrider_actors::{Outcome, Reason};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-use super::attempt::{AT_A_LIMIT, AttemptContext, FixedTime, Pace};
+use super::attempt::{AttemptContext, FixedTime, Pace};
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::connection::Opener;
 use super::hint::NO_STARTTLS;
@@ -25,6 +25,9 @@ use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::Cause;
 use crate::outbound::{NameFiles, note_cause, tls, with_last_code};
+
+/// A mail that waits no longer than this for its turn at one relay skips the relays that have just failed.
+const SHORT_WAIT: Duration = Duration::from_secs(60);
 
 /// Hands messages to relays. Make one, and give each channel a clone: clones share their connections and each relay's
 /// limits. Create and use it within one tokio runtime.
@@ -147,7 +150,7 @@ impl Smtp {
         let (mut all, mut refusing_spare) = (Vec::new(), usize::MAX);
         for (nth, &relay) in order.iter().enumerate() {
             // Mail that only waits for its turn comes back often, and would ask a failing relay each time.
-            let comes_back_soon = all.iter().filter_map(Tried::wait_for_turn).any(|wait| wait <= AT_A_LIMIT.1);
+            let comes_back_soon = all.iter().filter_map(Tried::wait_for_turn).any(|wait| wait <= SHORT_WAIT);
             if relay > refusing_spare || (comes_back_soon && self.relay_order.is_tried_last(relay)) {
                 continue;
             }

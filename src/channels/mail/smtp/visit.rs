@@ -152,9 +152,11 @@ impl Visit<'_> {
             };
             is_first_offer &= takes_kept;
         }
-        let (admission, now) = (budget.admission(), Instant::now());
+        let mut admission = budget.admission();
+        let now = Instant::now();
         let stays_stopped = admission.is_stopped(&self.mail, now + WHILE_BUSY);
-        let wait = if stays_stopped { self.term.context.facts().wait_at_limit() } else { WHILE_BUSY };
+        let longest = if stays_stopped { self.term.context.facts().wait_at_limit() } else { WHILE_BUSY };
+        let wait = admission.defer(&place.ticket, longest, now);
         Tried::Waits(admission.reason_to_wait(&self.mail, now), None, wait)
     }
 
@@ -241,7 +243,10 @@ impl Visit<'_> {
         }
         let wait = self.term.context.facts().wait_at_limit();
         Offered::Done(match (advice, ruling) {
-            (Advice::Defer, Ruling::Elsewhere) => Tried::Waits(refused.reason, None, wait),
+            (Advice::Defer, Ruling::Elsewhere) => {
+                let wait = place.budget.admission().defer(&place.ticket, wait, Instant::now());
+                Tried::Waits(refused.reason, None, wait)
+            }
             (Advice::Defer, _) => Tried::ComesBack(refused.reason, wait),
             _ => Tried::Refused(refused, ruling),
         })

@@ -22,6 +22,8 @@ const BULK_IN_A_ROW: usize = 16;
 /// The time until a refused urgent mail is back: after a deferral and the next poll, and after the first backoff.
 const BACK_SOON: Duration = Duration::from_millis(1500);
 const BACK_AFTER_BACKOFF: Duration = Duration::from_secs(10);
+/// The time from the end of a deferral until all replicas know that the mail is held up again.
+const UNTIL_ASKED_AGAIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Decision {
@@ -194,18 +196,33 @@ impl Admission {
         }
     }
 
-    /// Only its first try is free for urgent mail, so a lasting limit gets at most one try more than under the plain rule.
+    /// Urgent mail uses no attempt for its first try or for a probe. In a backoff, it would miss the relay's next share.
     fn met_limit(&mut self, mail: &Candidate, why: Refused, now: Instant) -> Advice {
+        let is_probe = self.throttle.is_some_and(|throttle| throttle.keeps_share_for(mail));
         self.slow_down(why, now);
         if !mail.is_urgent() {
             Advice::Defer
-        } else if mail.is_first_try {
+        } else if mail.is_first_try || is_probe {
             self.requests.ask_for_priority(now + BACK_SOON);
             Advice::Defer
         } else {
             self.requests.ask_for_priority(now + BACK_AFTER_BACKOFF);
             Advice::Count
         }
+    }
+
+    /// Returns the wait of a mail that goes back to the queue for at most `longest`. If the relay's next share is kept for this
+    /// mail, it comes back for the next probe, and bulk mail gives way until then.
+    pub(crate) fn defer(&mut self, ticket: &Ticket, longest: Duration, now: Instant) -> Duration {
+        let mail = &ticket.mail;
+        let Some(throttle) = self.throttle.filter(|throttle| throttle.keeps_share_for(mail)) else { return longest };
+        // Such a mail goes to the next relay, or is back within the time that `met_limit` has asked for.
+        if ticket.has_other || (mail.priority == Priority::Fresh && mail.is_first_try) {
+            return longest;
+        }
+        let wait = longest.min(throttle.stops_until(mail) - now);
+        self.requests.ask_for_priority(now + wait + UNTIL_ASKED_AGAIN);
+        wait
     }
 
     /// Notes a 4xx in unknown words. It may be a limit or concern only this mail, so it holds up no urgent mail.

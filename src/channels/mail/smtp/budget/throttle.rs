@@ -10,12 +10,15 @@ use tokio::time::Instant;
 
 use crate::channels::mail::smtp::attempt::Candidate;
 use crate::channels::mail::smtp::judge::Refused;
+use crate::channels::mail::smtp::limit::Limit;
 
 /// The stop after a refusal, and the shortest time between probes. Most rates are counted by the second.
 const REST: Duration = Duration::from_secs(1);
-/// The longest time between urgent probes. Their own backoffs make them rarer.
+/// The longest time between the probes of young urgent mail, and of urgent mail that follows its backoff.
 const BETWEEN_URGENT_PROBES: Duration = Duration::from_secs(2);
 const BETWEEN_BULK_PROBES: Duration = Duration::from_secs(300);
+/// Older mail holds up no bulk mail, because the limit may concern only that one mail.
+const SHARE_IS_KEPT_FOR: Duration = Duration::from_secs(3600);
 const DOUBLES_IN: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy)]
@@ -42,10 +45,24 @@ impl Throttle {
         !mail.is_urgent() || self.why.is_senders_limit()
     }
 
+    /// Whether mail is stopped at a named limit on messages, and this mail gets the relay's next share before bulk mail does.
+    pub(super) fn keeps_share_for(&self, mail: &Candidate) -> bool {
+        let counts_messages = matches!(self.why.limit(), Some(Limit::Rate | Limit::UnknownRate | Limit::Quota));
+        let is_spent = counts_messages && self.why.is_senders_limit() && self.stopped_since.is_some();
+        is_spent && mail.is_urgent() && mail.age(self.tried_at) < SHARE_IS_KEPT_FOR
+    }
+
     /// The end of the stop, or the time of the next probe.
     pub(super) fn stops_until(&self, mail: &Candidate) -> Instant {
         let Some(since) = self.stopped_since else { return self.refused_at + REST };
-        let longest = if mail.is_urgent() { BETWEEN_URGENT_PROBES } else { BETWEEN_BULK_PROBES };
+        let longest = if self.keeps_share_for(mail) {
+            // These probes use no attempt, so no backoff spaces them.
+            (mail.age(self.tried_at) / 3).clamp(BETWEEN_URGENT_PROBES, BETWEEN_BULK_PROBES)
+        } else if mail.is_urgent() {
+            BETWEEN_URGENT_PROBES
+        } else {
+            BETWEEN_BULK_PROBES
+        };
         self.tried_at + ((self.refused_at - since) / 2).clamp(REST, longest)
     }
 

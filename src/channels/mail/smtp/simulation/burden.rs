@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use postrider_actors::Outcome;
+use postrider_actors::{Backoff, Outcome};
 
 use super::queue::Run;
 use super::relays::Transaction;
@@ -15,6 +15,17 @@ const PROBES: usize = 20;
 const LATE_TRIES: u32 = 9;
 /// A mail that is accepted so soon after a refusal was under way before it.
 const UNDER_WAY: Duration = Duration::from_millis(200);
+
+/// The tries until one comes after `time`, if each backoff has its mean length.
+fn usual_tries(time: Duration) -> usize {
+    let mut tries = 1;
+    let mut waited = Duration::ZERO;
+    while waited < time {
+        waited += Backoff::default().wait(tries, 0.5);
+        tries += 1;
+    }
+    tries as usize
+}
 
 impl World {
     /// The promise to the relays that Postrider has broken, and the details.
@@ -37,14 +48,14 @@ impl World {
     fn burden_of_mail(&self, index: usize, ours: &Run) -> Option<&'static str> {
         let (mail, bounces) = (self.mails[index], ours.seen[index].bounces);
         let tries = |relay: usize| ours.logs[relay].iter().filter(move |one| one.mail == index);
-        let counted =
-            ours.attempts[index].iter().filter(|tried| !matches!(tried.outcome, Outcome::Deferred { .. })).count();
         let first = &self.relays[0];
         let is_sound = first.faults.is_empty() && first.rate.is_none() && first.greets_after.is_zero();
         let was_refused = mail.fate != Fate::Welcome && tries(0).next().is_some();
         // A kept connection that ends may only have been idle, so that offer uses no attempt.
         let answered = tries(0).filter(|one| one.act != Act::HangUp).count();
-        let is_too_often = answered > 2 * (counted + 1) || tries(0).count() > 2 * (ours.attempts[index].len() + 1);
+        let retries = ours.attempts[index].iter().filter(|tried| !matches!(tried.outcome, Outcome::Deferred { .. }));
+        let usual = retries.count().max(usual_tries(ours.attempts[index].last().unwrap().ended - mail.recorded));
+        let is_too_often = answered > 2 * (usual + 1) || tries(0).count() > 2 * (ours.attempts[index].len() + 1);
         match mail.fate {
             _ if mail.kind != Kind::Newsletter && is_too_often => {
                 Some("a mail is offered more often than its backoff allows")

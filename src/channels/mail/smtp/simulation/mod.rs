@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod burden;
+mod ordinary_days;
 mod queue;
 mod relays;
 mod replicas;
