@@ -1,7 +1,7 @@
 //! Finds out whether a relay refuses all mail, from refusals that do not say so. It reads no clock, and asks the relay nothing.
 //!
 //! One refusal may be about its recipient or its message. Three in a row are about the relay, if the three mails have neither their
-//! call nor their recipient in common.
+//! call nor their recipient in common. If the words suggest a dead address, the three must not belong to one burst either.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,11 +9,16 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::attempt::Candidate;
+use super::hint::Hint;
 use super::judge::{Blame, Refused, Step};
 
 const WITNESSES: usize = 3;
 /// A limit that slides lets single messages through. So the doubt about a 5xx outlasts a success for this long.
 const DOUBT_LASTS: Duration = Duration::from_secs(120);
+/// Bots sign up with many dead addresses at once. Those that were recorded within this time are one witness.
+const BURST: Duration = Duration::from_secs(60);
+/// The times of recording are derived from ages, so those of one batch differ by up to this much.
+const SAME_MOMENT: Duration = Duration::from_secs(1);
 
 /// The refusals since a relay last accepted a mail.
 #[derive(Default)]
@@ -21,6 +26,8 @@ pub(super) struct Refusals {
     /// By their step, and by whether they were final.
     streaks: BTreeMap<(Step, bool), Streak>,
     accepted_at: Option<Instant>,
+    /// When the newest of the accepted mails was recorded.
+    newest_accepted: Option<Instant>,
     doubts_until: Option<Instant>,
 }
 
@@ -36,6 +43,11 @@ impl Refusals {
         if why.code().is_none() || why.names_mailbox() || why.is_unfit() {
             return Blame::Mail;
         }
+        let seems_dead = why.hint == Some(Hint::PerhapsNoMailbox);
+        // A relay can begin to refuse all mail in the middle of a newsletter, which newer mail has long overtaken.
+        if seems_dead && mail.is_retry && mail.is_urgent() && self.has_accepted_newer_than(mail) {
+            return Blame::Mail;
+        }
         // The retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded;
         let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && why.is_final());
@@ -43,7 +55,11 @@ impl Refusals {
         let Streak { mails, witnesses, .. } = self.streaks.entry((why.step, why.is_final())).or_insert(new);
 
         let is_other_person = witnesses.iter().all(|other| other.recipient != mail.recipient);
-        let is_independent = is_other_person && witnesses.iter().all(|other| other.call != mail.call);
+        let is_same_burst = |other: &Candidate| {
+            seems_dead && other.recorded.is_some() && other.age(now).abs_diff(mail.age(now)) < BURST
+        };
+        let is_independent =
+            is_other_person && witnesses.iter().all(|other| other.call != mail.call && !is_same_burst(other));
         // Before the dot the relay has seen no content, so the recipients of one call raise a doubt too.
         *mails += usize::from((is_other_person && why.step < Step::Dot) || is_independent || is_weak_witness);
         if is_independent && !is_weak_witness && witnesses.len() < WITNESSES {
@@ -66,9 +82,14 @@ impl Refusals {
         blame
     }
 
+    fn has_accepted_newer_than(&self, mail: &Candidate) -> bool {
+        mail.recorded.is_some_and(|recorded| self.newest_accepted > Some(recorded + SAME_MOMENT))
+    }
+
     /// An accepted mail refutes the refusals from before it `began`.
-    pub(super) fn accepted(&mut self, began: Instant) {
+    pub(super) fn accepted(&mut self, mail: &Candidate, began: Instant) {
         self.streaks.retain(|_, streak| streak.since > began);
         self.accepted_at = Some(began);
+        self.newest_accepted = self.newest_accepted.max(mail.recorded);
     }
 }

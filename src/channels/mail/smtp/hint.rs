@@ -24,6 +24,8 @@ pub(super) enum Hint {
     RelayFault,
     /// The address is dead, however many others are too.
     NoMailbox,
+    /// The usual words for a dead address, without its enhanced code. Some relays refuse all mail with them.
+    PerhapsNoMailbox,
     /// The relay's offers rule this message out.
     Unfit,
 }
@@ -93,7 +95,45 @@ const PHRASES: &[(&str, Hint)] = &[
     ("unrouteable address", Hint::NoMailbox),
 ];
 
+/// These count only if the reply has no other hint. The first is RFC 5321's text for any 550.
+const WEAK_PHRASES: &[(&str, Hint)] = &[
+    ("mailbox unavailable", Hint::PerhapsNoMailbox),
+    ("no such user", Hint::PerhapsNoMailbox),
+    ("unknown user", Hint::PerhapsNoMailbox),
+    ("user unknown", Hint::PerhapsNoMailbox),
+];
+/// A reply with one of these words may be about more than its recipient.
+const BEYOND_THE_MAILBOX: [&str; 4] = ["relay", "sender", "limit", "quota"];
+
+/// Looks for the weak phrases in all lines of one refusal.
+#[derive(Default)]
+pub(super) struct WeakWords {
+    found: Option<Hint>,
+    go_beyond_the_mailbox: bool,
+}
+
+impl WeakWords {
+    pub(super) fn read(&mut self, line: &[u8]) {
+        let line = String::from_utf8_lossy(line).to_ascii_lowercase();
+        let found = WEAK_PHRASES.iter().find(|(phrase, _)| line.contains(phrase));
+        self.found = found.map(|(_, hint)| *hint).or(self.found);
+        self.go_beyond_the_mailbox |= BEYOND_THE_MAILBOX.iter().any(|word| line.contains(word));
+    }
+
+    pub(super) fn hint(&self) -> Option<Hint> {
+        self.found.filter(|hint| *hint != Hint::PerhapsNoMailbox || !self.go_beyond_the_mailbox)
+    }
+}
+
 impl Hint {
+    /// Whether the hint means anything in a reply with this code, at this step.
+    pub(super) fn applies(self, step: Step, code: u16) -> bool {
+        match self {
+            Self::PerhapsNoMailbox => step == Step::Rcpt && code >= 500,
+            _ => true,
+        }
+    }
+
     /// The hint in the words of one line of a refusal.
     pub(super) fn named_in(text: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(text).to_ascii_lowercase();

@@ -75,7 +75,7 @@ pub(super) enum Ruling {
 
 impl Refused {
     pub(super) fn new(step: Step, reason: Reason, hint: Option<Hint>) -> Self {
-        let hint = hint.filter(|_| matches!(reason, Reason::Code(_)));
+        let hint = hint.filter(|hint| matches!(reason, Reason::Code(code) if hint.applies(step, code.get())));
         let reason = match (reason, hint.and_then(|hint| hint.kind(step))) {
             (Reason::Code(code), Some(kind)) if !is_of_the_login(code) || matches!(hint, Some(Hint::Limit(_))) => {
                 Reason::Code(code.with_kind(kind))
@@ -158,7 +158,9 @@ impl Refused {
             _ if self.cause == Some(Cause::Unanswered) => Ruling::Retry,
             _ if is_the_relays => Ruling::Elsewhere,
             Some(Hint::SenderRefused | Hint::RelayingDenied | Hint::RelayFault) => Ruling::Elsewhere,
-            None | Some(Hint::NoMailbox) if self.is_final() && blame == Blame::Mail => Ruling::Bounce,
+            None | Some(Hint::NoMailbox | Hint::PerhapsNoMailbox) if self.is_final() && blame == Blame::Mail => {
+                Ruling::Bounce
+            }
             _ => Ruling::Retry,
         }
     }

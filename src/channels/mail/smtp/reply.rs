@@ -2,7 +2,7 @@
 
 use postrider_actors::ReplyCode;
 
-use super::hint::{EnhancedStatus, Hint};
+use super::hint::{EnhancedStatus, Hint, WeakWords};
 
 /// The most bytes of one reply, line ends included. A longer reply is malformed.
 pub const MAX_REPLY_BYTES: usize = 128 * 1024;
@@ -40,6 +40,7 @@ pub(super) struct ReplyReader {
     code: Option<u16>,
     status: Option<EnhancedStatus>,
     by_words: Option<Hint>,
+    weak_words: WeakWords,
     is_from_exim: bool,
     wire: Vec<u8>,
     line: Line,
@@ -83,6 +84,7 @@ impl ReplyReader {
         if code >= 400 {
             // The last line decides: Exim explains a refused sender with the words for a dead address first.
             self.by_words = Hint::named_in(&line.text).or(self.by_words);
+            self.weak_words.read(&line.text);
         }
         // Operators often change the greeting, but hardly the answer to a message.
         self.is_from_exim |= line.text.starts_with(b"OK id=") || line.text.windows(4).any(|word| word == b"Exim");
@@ -92,7 +94,8 @@ impl ReplyReader {
         }
         let (code, wire) = (ReplyCode::new(code).ok_or(Malformed)?, std::mem::take(&mut self.wire));
         let by_status = self.status.and_then(EnhancedStatus::hint);
-        let hint = self.by_words.filter(|_| by_status != Some(Hint::NoMailbox)).or(by_status);
+        let hint =
+            self.by_words.filter(|_| by_status != Some(Hint::NoMailbox)).or(by_status).or(self.weak_words.hint());
         let reply = Reply { code, hint, is_from_exim: self.is_from_exim, wire };
         *self = Self::default();
         Ok(Some(reply))

@@ -174,7 +174,7 @@ impl Visit<'_> {
         let offered = match self.watched(lent.connection.transact(self.message, limits, self.term)).await {
             Ok(()) => {
                 place.budget.admission().accepted(&place.ticket);
-                place.budget.refusals().accepted(began);
+                place.budget.refusals().accepted(&self.mail, began);
                 self.smtp.relay_order.accepted(self.relay);
                 Offered::Done(Tried::Accepted)
             }
@@ -227,7 +227,7 @@ impl Visit<'_> {
         if advice == Advice::StayInLine {
             return Offered::NeedsKeptConnection;
         }
-        if blame == Blame::Relay && matches!(refused.hint, None | Some(Hint::RelayFault)) {
+        if blame == Blame::Relay && matches!(refused.hint, None | Some(Hint::RelayFault | Hint::PerhapsNoMailbox)) {
             refused.cause.get_or_insert(Cause::RefusesAll);
         } else if refused.step == Step::Dot && refused.is_final() && refused.hint.is_none() {
             refused.cause.get_or_insert(Cause::ContentRefused);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::scorecard::UNAVAILABLE;
 use super::world::{Act, Fate, KNOWN, Kind, Step, World};
 use super::{queue, scorecard};
 
@@ -30,4 +31,39 @@ fn a_limit_that_only_one_mail_meets_does_not_hold_bulk_mail_for_its_whole_life()
     let world = World::empty(0).with_calls(1, 0..1, Kind::Batch, Fate::Unwanted(Step::Dot, KNOWN[1]));
     let ours = queue::run(&world.with_calls(1, 60..61, Kind::Newsletter, Fate::Welcome), false);
     assert!(ours.seen[1].arrived.unwrap() < Duration::from_secs(2 * 3600), "{:?}", ours.seen[1]);
+}
+
+#[test]
+fn a_burst_of_dead_addresses_stays_off_the_spare_and_fails_once_newer_mail_is_accepted() {
+    let world =
+        World::empty(0).with_spares(1).with_calls(20, 0..10, Kind::Reset, Fate::Unwanted(Step::Rcpt, UNAVAILABLE));
+    let ours = queue::run(&world.with_resets(1, 15..16), false);
+    assert_eq!(ours.logs[1].len(), 0);
+    let accepted = ours.seen[20].arrived.unwrap();
+    for attempts in &ours.attempts {
+        assert!(attempts.iter().filter(|tried| tried.began > accepted).count() <= 1, "{attempts:?}");
+    }
+}
+
+#[test]
+fn a_refusal_of_all_mail_in_the_words_for_a_dead_address_fails_only_the_first_two() {
+    let ours = queue::run(&scorecard::all_refused(0, UNAVAILABLE).with_spares(1), false);
+    assert_eq!(ours.seen.iter().filter(|seen| seen.arrived.is_none()).count(), 2);
+}
+
+#[test]
+fn the_words_for_a_dead_address_count_only_in_a_5xx_to_rcpt_that_names_nothing_else() {
+    for (step, reply, reaches_spare) in [
+        (Step::Rcpt, UNAVAILABLE, false),
+        (Step::Rcpt, "550 No such user here", false),
+        (Step::Dot, UNAVAILABLE, true),
+        (Step::Rcpt, "450 Mailbox unavailable", true),
+        (Step::Rcpt, "550 5.1.8 Mailbox unavailable", true),
+        (Step::Rcpt, "550 Mailbox unavailable: we do not relay", true),
+        (Step::Rcpt, "550-Mailbox unavailable\r\n550 This sender is not allowed", true),
+        (Step::Rcpt, "550-You are over your limit\r\n550 Mailbox unavailable", true),
+    ] {
+        let world = World::empty(0).with_spares(1).with_outage(1, step, Act::Refuse(reply)).with_resets(5, 0..5);
+        assert_eq!(!queue::run(&world, false).logs[1].is_empty(), reaches_spare, "{reply} at {step:?}");
+    }
 }
