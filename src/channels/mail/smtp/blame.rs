@@ -13,7 +13,8 @@ use super::hint::Hint;
 use super::judge::{Blame, Refused, Step};
 
 const WITNESSES: usize = 3;
-/// A limit that slides lets single messages through. So the doubt about a 5xx outlasts a success for this long.
+/// A limit that slides lets single messages through, and a refusal to relay lets local mail through.
+/// So the doubt about a 5xx outlasts a success for this long.
 const DOUBT_LASTS: Duration = Duration::from_secs(120);
 /// Bots sign up with many dead addresses at once. Those that were recorded within this time are one witness.
 const BURST: Duration = Duration::from_secs(60);
@@ -28,7 +29,7 @@ pub(super) struct Refusals {
     accepted_at: Option<Instant>,
     /// When the newest of the accepted mails was recorded.
     newest_accepted: Option<Instant>,
-    doubts_until: Option<Instant>,
+    doubts_until: BTreeMap<Step, Instant>,
 }
 
 struct Streak {
@@ -52,7 +53,7 @@ impl Refusals {
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded;
         let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && why.is_final());
         let new = Streak { since: now, mails: 0, witnesses: Vec::new() };
-        let Streak { mails, witnesses, .. } = self.streaks.entry((why.step, why.is_final())).or_insert(new);
+        let Streak { since, mails, witnesses } = self.streaks.entry((why.step, why.is_final())).or_insert(new);
 
         let is_other_person = witnesses.iter().all(|other| other.recipient != mail.recipient);
         let is_same_burst = |other: &Candidate| {
@@ -72,10 +73,16 @@ impl Refusals {
         } else {
             Blame::Mail
         };
-        if why.step == Step::Dot && why.is_final() {
-            if blame != Blame::Mail {
-                self.doubts_until = Some(now + DOUBT_LASTS);
-            } else if self.doubts_until > Some(now) {
+        if why.is_final() && !seems_dead {
+            let leaves_doubt = match why.step {
+                Step::Dot => blame != Blame::Mail,
+                // A burst of dead addresses, or its retries, must not keep later ones from failing.
+                Step::Rcpt => blame == Blame::Relay && !mail.is_retry && now - *since >= BURST,
+                _ => false,
+            };
+            if leaves_doubt {
+                self.doubts_until.insert(why.step, now + DOUBT_LASTS);
+            } else if blame == Blame::Mail && self.doubts_until.get(&why.step) > Some(&now) {
                 return Blame::Unclear;
             }
         }

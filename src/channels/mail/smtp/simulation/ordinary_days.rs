@@ -67,3 +67,11 @@ fn the_words_for_a_dead_address_count_only_in_a_5xx_to_rcpt_that_names_nothing_e
         assert_eq!(!queue::run(&world, false).logs[1].is_empty(), reaches_spare, "{reply} at {step:?}");
     }
 }
+
+#[test]
+fn a_local_mail_does_not_end_the_doubt_about_a_lasting_refusal_to_relay() {
+    let world =
+        World::empty(0).with_outage(5, Step::Rcpt, Act::Refuse("550 Invalid recipient")).with_resets(12, 0..240);
+    let ours = queue::run(&world.with_calls(1, 180..181, Kind::Reset, Fate::Local), false);
+    assert_eq!(ours.seen.iter().filter(|seen| seen.arrived.is_none()).count(), 2);
+}
