@@ -26,6 +26,8 @@ pub(super) enum Hint {
     NoMailbox,
     /// The usual words for a dead address, without its enhanced code. Some relays refuse all mail with them.
     PerhapsNoMailbox,
+    /// The relay defers each new address, and accepts a later try.
+    Greylisted,
     /// The relay's offers rule this message out.
     Unfit,
 }
@@ -101,6 +103,8 @@ const WEAK_PHRASES: &[(&str, Hint)] = &[
     ("no such user", Hint::PerhapsNoMailbox),
     ("unknown user", Hint::PerhapsNoMailbox),
     ("user unknown", Hint::PerhapsNoMailbox),
+    ("greylist", Hint::Greylisted),
+    ("graylist", Hint::Greylisted),
 ];
 /// A reply with one of these words may be about more than its recipient.
 const BEYOND_THE_MAILBOX: [&str; 4] = ["relay", "sender", "limit", "quota"];
@@ -130,6 +134,7 @@ impl Hint {
     pub(super) fn applies(self, step: Step, code: u16) -> bool {
         match self {
             Self::PerhapsNoMailbox => step == Step::Rcpt && code >= 500,
+            Self::Greylisted => step >= Step::Rcpt && code < 500,
             _ => true,
         }
     }

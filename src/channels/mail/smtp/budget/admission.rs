@@ -12,6 +12,7 @@ use super::logins::Logins;
 use super::requests::{ASKED_FOR, OpenRequests, Requests};
 use super::throttle::Throttle;
 use crate::channels::mail::smtp::attempt::{Candidate, Priority};
+use crate::channels::mail::smtp::hint::Hint;
 use crate::channels::mail::smtp::judge::{Refused, Step};
 use crate::channels::mail::smtp::limit::{Limit, RELAY_BUSY};
 
@@ -176,7 +177,7 @@ impl Admission {
         }
         if !turn.is_connected {
             self.failure = Some((now, why));
-        } else if why.is_4xx() && !why.names_mailbox() {
+        } else if why.is_4xx() && !why.names_mailbox() && why.hint != Some(Hint::Greylisted) {
             return self.put_off(&ticket.mail, why, now);
         } else if let Some(throttle) = &mut self.throttle {
             throttle.probe_bounced();

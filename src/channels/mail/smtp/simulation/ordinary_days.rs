@@ -75,3 +75,15 @@ fn a_local_mail_does_not_end_the_doubt_about_a_lasting_refusal_to_relay() {
     let ours = queue::run(&world.with_calls(1, 180..181, Kind::Reset, Fate::Local), false);
     assert_eq!(ours.seen.iter().filter(|seen| seen.arrived.is_none()).count(), 2);
 }
+
+#[test]
+fn greylisting_stops_no_newsletter() {
+    let mut world = scorecard::greylisting(0, scorecard::GREYLISTED);
+    world.mails.truncate(40);
+    let ours = queue::run(&world, false);
+    for (index, mail) in world.mails.iter().enumerate() {
+        let first_offer = ours.logs[0].iter().find(|offer| offer.mail == index).unwrap();
+        assert!(first_offer.at - mail.recorded < Duration::from_secs(5), "{first_offer:?}");
+        assert!(ours.seen[index].arrived.is_some());
+    }
+}
