@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use postrider_actors::{Backoff, Outcome};
 
-use super::queue::Run;
+use super::queue::{Run, Tried};
 use super::relays::Transaction;
 use super::world::{Act, Fate, Kind, Step, World};
 
@@ -15,6 +15,8 @@ const PROBES: usize = 20;
 const LATE_TRIES: u32 = 9;
 /// A mail that is accepted so soon after a refusal was under way before it.
 const UNDER_WAY: Duration = Duration::from_millis(200);
+/// The manual lets three refusals in a row affect other mail for this long.
+const AFTER_THREE_REFUSALS: Duration = Duration::from_secs(120);
 
 /// The tries until one comes after `time`, if each backoff has its mean length.
 fn usual_tries(time: Duration) -> usize {
@@ -61,13 +63,13 @@ impl World {
                 Some("a mail is offered more often than its backoff allows")
             }
             Fate::Unwanted(_, reply) if reply.contains("5.1.1") && bounces > 1 => Some("a hard bounce is tried again"),
-            _ if !is_sound || self.seemed_to_refuse_all(&ours.logs[0], |mail| self.call_of(mail)) => None,
+            _ if !is_sound || self.met_three_refusals(index, ours, |mail| self.call_of(mail)) => None,
             _ if was_refused && self.relays.len() > 1 && tries(1).next().is_some() => {
                 Some("the spare gets mail that a working relay has refused")
             }
             // The relay has seen no content, so three recipients of one call look like a refusal of all mail too.
             Fate::Unwanted(Step::Rcpt, _)
-                if mail.kind != Kind::Newsletter && self.seemed_to_refuse_all(&ours.logs[0], |mail| mail) =>
+                if mail.kind != Kind::Newsletter && self.met_three_refusals(index, ours, |mail| mail) =>
             {
                 None
             }
@@ -82,10 +84,11 @@ impl World {
         }
     }
 
-    /// Whether a relay ever refused three witnesses or 16 mails in a row, without naming the mailbox. A 5xx of bulk mail shows nothing.
-    pub(super) fn seemed_to_refuse_all(&self, log: &[Transaction], witness_of: impl Fn(usize) -> usize) -> bool {
+    /// The stated limit: whether this mail had an attempt just when the first relay had refused three witnesses in a row, without
+    /// naming the mailbox. A 5xx of bulk mail shows nothing.
+    fn met_three_refusals(&self, index: usize, ours: &Run, witness_of: impl Fn(usize) -> usize) -> bool {
         let mut in_a_row = Vec::<&Transaction>::new();
-        log.iter().any(|one| {
+        ours.logs[0].iter().any(|one| {
             match one.act {
                 Act::Refuse(reply) if reply.contains(".1.") => {}
                 Act::Refuse(reply) if reply.starts_with('5') && self.mails[one.mail].kind == Kind::Newsletter => {}
@@ -93,8 +96,8 @@ impl World {
                 _ => in_a_row.retain(|refused| one.at - refused.at < UNDER_WAY),
             }
             let witnesses: BTreeSet<_> = in_a_row.iter().map(|refused| witness_of(refused.mail)).collect();
-            witnesses.len() >= 3
-                || in_a_row.iter().filter(|one| self.mails[one.mail].kind == Kind::Newsletter).count() >= 16
+            let is_near = |tried: &Tried| tried.ended >= one.at && tried.began <= one.at + AFTER_THREE_REFUSALS;
+            witnesses.len() >= 3 && ours.attempts[index].iter().any(is_near)
         })
     }
 }

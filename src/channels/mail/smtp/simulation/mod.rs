@@ -89,6 +89,7 @@ impl World {
             _ if attempts.iter().filter(|tried| tried.was_unanswered).count() > MOST_COPIES => {
                 Some("a mail is repeated too often")
             }
+            _ if self.lost_share_to_newsletter(index, ours) => Some("a newsletter takes the share of a waiting reset"),
             // Chance also decides which mail meets a 5xx before there is evidence. `refused_for_all` bounds their number.
             (None, Some(_)) if matches!(last.outcome, Outcome::Failed { .. }) && last_word() => None,
             // And whether an attempt hits a short gap between two faults, when the second outlasts the mail.
@@ -101,21 +102,34 @@ impl World {
                 _ if mail.fate != Fate::Welcome || !self.is_free(mail.recorded, at) => None,
                 Kind::Batch => Some("a burst is slowed although the relay would accept it"),
                 Kind::Newsletter => {
-                    // After the dot, or 16 times in a row, a limit of some recipients looks like the relay's. Bulk mail may wait for its end.
-                    let was_stopped = ours.logs.iter().any(|log| self.seemed_to_refuse_all(log, |_| 0));
-                    let limits = self.relays.iter().flat_map(|relay| &relay.for_some);
-                    let limits = limits.filter(|limit| limit.step == Step::Dot || was_stopped);
-                    let pauses = limits.map(|limit| limit.during.end + 6 * SHARED).max().unwrap_or(SHARED);
-                    (at > plain + pauses + LATER).then_some("a newsletter is slowed although the relay would accept it")
+                    (at > plain + SHARED + LATER).then_some("a newsletter is slowed although the relay would accept it")
                 }
             },
             _ => None,
         }
     }
 
+    /// Whether the only relay, which has no fault and names its limit, accepted bulk mail while this reset waited.
+    fn lost_share_to_newsletter(&self, index: usize, ours: &Run) -> bool {
+        let [relay] = &self.relays[..] else { return false };
+        let mail = self.mails[index];
+        let reply = relay.share.map(|share| share.reply).or(relay.rate.map(|(.., reply)| reply));
+        let is_named = reply.is_some_and(|reply| KNOWN.contains(&reply));
+        if !is_named || !relay.faults.is_empty() || mail.kind != Kind::Reset || mail.fate != Fate::Welcome {
+            return false;
+        }
+        let end = ours.seen[index].arrived.unwrap_or(mail.recorded + mail.max_age);
+        let waited = ours.attempts[index][0].ended + LATER..end.saturating_sub(LATER);
+        let mut accepted = ours.logs[0].iter().filter(|offer| offer.act == Act::Accept);
+        accepted.any(|offer| self.mails[offer.mail].kind == Kind::Newsletter && waited.contains(&offer.at))
+    }
+
     fn is_free(&self, from: Duration, until: Duration) -> bool {
         !self.has_fault(from, until, |_| true)
-            && self.relays.iter().all(|relay| relay.rate.is_none() && relay.greets_after.is_zero())
+            && self
+                .relays
+                .iter()
+                .all(|relay| relay.rate.is_none() && relay.share.is_none() && relay.greets_after.is_zero())
     }
 
     /// Counts the calls whose welcome mail failed for good. Each refusal of all mail may cost two, before it is known as that.
@@ -186,12 +200,18 @@ fn check(worlds: impl Iterator<Item = World>) {
     };
     assert!(broken.is_empty(), "{}", broken.iter().map(told).collect::<String>());
     assert!(missed[0] <= missed[1] && unlucky * 500 <= mails, "that is more than chance");
-    assert!(later <= sooner + 10, "resets are late more often than chance explains");
+    // About one reset in twenty is late, because the two rules meet a fault at different moments.
+    assert!(later <= resets / 14 + 3, "resets are late more often than chance explains");
 }
 
 #[test]
 fn no_world_makes_postrider_worse_than_the_plain_rule() {
     check(Dice::seeds("RELAY_SEEDS", 0..support::sized(10, 60)).map(World::of));
+}
+
+#[test]
+fn a_waiting_reset_gets_the_next_share_of_a_minute_or_a_day() {
+    check([scorecard::thirty_a_minute(0, KNOWN[0]), scorecard::rolling_quota(1, KNOWN[1])].into_iter());
 }
 
 /// A code meets a relay that hangs up before it answers, and one that is short of disk space for a moment.
