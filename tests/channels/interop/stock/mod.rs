@@ -35,3 +35,8 @@ tests!(
     a_limit_costs_the_server_few_tries_and_all_mail_arrives,
     a_restart_neither_loses_nor_repeats_a_reset,
 );
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn resets_get_the_next_share_of_postfix_before_a_newsletter() {
+    situations::resets_get_the_next_share_before_a_newsletter(server::Kind::Postfix).await;
+}

@@ -1,4 +1,4 @@
-//! The six situations that each server is tested in.
+//! The situations that the servers are tested in.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use super::server::{Kind, Limit};
 use super::site::{Setup, Site};
 use super::table::is_long;
+use support::eventually;
+use support::program::PATIENCE;
 
 /// The mails that fail at an unknown permanent refusal, before Postrider suspects the relay.
 const FAIL_AT_ONCE: usize = 2;
@@ -103,6 +105,25 @@ async fn meet_a_rate_limit(kind: Kind) {
     assert_few_tries(&site, began);
     for address in uninvolved {
         assert_eq!(site.transcript.times_named(&address), 1, "times that {address} was named");
+    }
+    site.assert_server_was_spared();
+}
+
+/// The newsletter could spend the second share too. In the short form, Postfix's minute has 3 s, and only the arrivals are judged.
+pub async fn resets_get_the_next_share_before_a_newsletter(kind: Kind) {
+    let limit = if is_long() { Limit { mails: 30, seconds: 60 } } else { Limit { mails: ALLOWED, seconds: 3 } };
+    let readers = 2 * limit.mails;
+    let resets = if is_long() { 12 } else { 3 };
+    let mut site =
+        Site::start(kind, "resets beside a newsletter at a limit", Setup { limit: Some(limit), ..Setup::default() })
+            .await;
+    site.send_newsletter(&customers(0..readers)).await;
+    eventually(PATIENCE, "the share is spent", async || site.mailbox.arrivals().len() >= limit.mails).await;
+    site.send_resets(&customers(readers..readers + resets)).await;
+    site.await_arrivals(0).await;
+    if is_long() {
+        let delays = site.delays_of_resets();
+        assert!(delays.iter().all(|delay| *delay <= Duration::from_secs(90)), "{delays:.0?}");
     }
     site.assert_server_was_spared();
 }
