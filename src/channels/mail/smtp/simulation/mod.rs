@@ -6,6 +6,7 @@
 
 mod burden;
 mod ordinary_days;
+mod outages;
 mod queue;
 mod relays;
 mod replicas;

@@ -87,3 +87,33 @@ fn greylisting_stops_no_newsletter() {
         assert!(ours.seen[index].arrived.is_some());
     }
 }
+
+/// `RELAY_BACKLOG=1000` chooses another number of mails.
+#[test]
+fn after_an_outage_of_any_look_the_backlog_follows_the_first_success() {
+    let backlog = std::env::var("RELAY_BACKLOG").map_or(40, |count| count.parse().unwrap());
+    let further = [("a spent quota", Step::Dot, Act::Refuse(KNOWN[1])), ("no answer", Step::Dot, Act::HangUp)];
+    let mut late = Vec::new();
+    for (look, step, act) in scorecard::OUTAGES.into_iter().chain(further) {
+        for replicas in [1, 3] {
+            let world =
+                World::empty(0).with_outage(10, step, act).with_calls(backlog, 0..600, Kind::Batch, Fate::Welcome);
+            let ours = queue::run_on(replicas, &world, false);
+            let arrivals: Vec<_> = ours.seen.iter().filter_map(|seen| seen.arrived).collect();
+            let first = *arrivals.iter().min().unwrap();
+            let time = *arrivals.iter().max().unwrap() - first;
+            println!("{look}, {replicas} replicas: {} mails in {time:.1?}, from {first:.0?} on", arrivals.len());
+            // Each replica waits for its own next login or probe.
+            let bound = match look {
+                "refused login" if replicas > 1 => 120 + 30,
+                "a spent quota" if replicas > 1 => 600 / 3 + 30,
+                _ => 30,
+            };
+            // At a 5xx, each replica fails the first two mails.
+            if time > Duration::from_secs(bound) || arrivals.len() + 2 * replicas < backlog {
+                late.push((look, replicas));
+            }
+        }
+    }
+    assert!(late.is_empty(), "{late:?}");
+}

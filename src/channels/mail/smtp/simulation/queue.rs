@@ -12,6 +12,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::outages::{Outages, timestamp};
 use super::relays::{Relays, Seen, Transaction};
 use super::replicas::{self, Replica};
 use super::world::{Kind, Step, World};
@@ -19,6 +20,7 @@ use crate::channels::mail::Message;
 use crate::channels::mail::smtp::attempt::{AttemptContext, Facts, Pace};
 use crate::channels::mail::smtp::model;
 use crate::model::dice::Dice;
+use crate::model::outage::EndedAttempt;
 
 /// The plain rule's time for each relay, up to the message.
 const SEND_TIMEOUT: Duration = Duration::from_millis(9500);
@@ -52,6 +54,7 @@ struct Channel {
     ready: BTreeSet<(Duration, usize)>,
     /// One for each replica.
     claimers: Vec<Claimer>,
+    outages: Outages,
 }
 
 #[derive(Default)]
@@ -102,6 +105,7 @@ pub(super) fn run_on(replicas: usize, world: &World, is_plain: bool) -> Run {
     LocalSet::new().block_on(&runtime, async {
         let channel = |free| Channel {
             ready: BTreeSet::new(),
+            outages: Outages::default(),
             claimers: (0..replicas).map(|_| Claimer { free, ..Claimer::default() }).collect(),
         };
         let queue = Rc::new(Queue {
@@ -209,14 +213,14 @@ impl Queue {
             let (ended, pace) = (relays.now(), *attempt.pace.lock().unwrap());
             let was_hindered = relays.seen.borrow()[mail].hindered.is_some_and(|at| at >= began);
             let was_unanswered = pace == Pace::Unanswered && matches!(outcome, Outcome::Retry { .. });
-            attempts.push(Tried {
-                began,
-                ended,
-                outcome,
-                was_hindered,
-                was_unanswered,
-                backoff: backoff.bound(retries + 1),
-            });
+            let tried =
+                Tried { began, ended, outcome, was_hindered, was_unanswered, backoff: backoff.bound(retries + 1) };
+            attempts.push(tried);
+            let ended_attempt = EndedAttempt {
+                number: retries + 1,
+                recorded_at: timestamp(plan.recorded),
+                claimed_at: timestamp(began),
+            };
             let left = if self.replicas.is_some() { last_at.saturating_sub(ended) } else { Duration::MAX };
             let in_time = |wait| postrider_actors::internal::in_time(wait, left);
             wait = match outcome {
@@ -225,12 +229,21 @@ impl Queue {
                     retries += 1;
                     in_time(backoff.wait(retries, jitter.fraction())).max(facts.least_wait(pace, backoff.cap))
                 }
-                _ => return attempts,
+                _ => Duration::ZERO,
             };
-            if ended + wait > last_at {
+            let made_due = channel.borrow_mut().outages.schedule(mail, &tried, wait);
+            if self.replicas.is_some() {
+                channel.borrow_mut().outages.note(replica, ended_attempt, &tried);
+            }
+            let is_pending = matches!(outcome, Outcome::Deferred { .. } | Outcome::Retry { .. });
+            if !is_pending || ended + wait > last_at {
                 return attempts;
             }
-            sleep(wait).await;
+            tokio::select! {
+                biased;
+                () = sleep(wait) => {}
+                Ok(()) = made_due => {}
+            }
         }
     }
 

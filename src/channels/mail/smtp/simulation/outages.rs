@@ -1,0 +1,60 @@
+//! A model of the statement that brings a channel's retries forward when an outage ends. The real [`Outage`] decides when it runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use postrider_actors::Outcome;
+use tokio::sync::oneshot;
+
+use super::queue::Tried;
+use crate::model::outage::{EndedAttempt, Outage, SOON};
+
+struct Retry {
+    scheduled: Duration,
+    due: Duration,
+    make_due: oneshot::Sender<()>,
+}
+
+#[derive(Default)]
+pub(super) struct Outages {
+    by_replica: BTreeMap<usize, Outage>,
+    /// By mail.
+    retries: BTreeMap<usize, Retry>,
+    brought_forward: BTreeSet<usize>,
+}
+
+/// The database's clock at this time of a world.
+pub(super) fn timestamp(time: Duration) -> DateTime<Utc> {
+    DateTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000) + time
+}
+
+impl Outages {
+    /// Notes the wait after an attempt. The receiver gets a message if the mail is brought forward.
+    pub(super) fn schedule(&mut self, mail: usize, tried: &Tried, wait: Duration) -> oneshot::Receiver<()> {
+        let (make_due, made_due) = oneshot::channel();
+        if matches!(tried.outcome, Outcome::Retry { .. }) && !self.brought_forward.contains(&mail) {
+            self.retries.insert(mail, Retry { scheduled: tried.ended, due: tried.ended + wait, make_due });
+        }
+        made_due
+    }
+
+    pub(super) fn note(&mut self, replica: usize, attempt: EndedAttempt, tried: &Tried) {
+        let outage = self.by_replica.entry(replica).or_default();
+        let since = match tried.outcome {
+            Outcome::Succeeded => outage.accepted(attempt),
+            Outcome::Retry { .. } => outage.failed(attempt),
+            _ => None,
+        };
+        let Some(since) = since else { return };
+        for (mail, retry) in std::mem::take(&mut self.retries) {
+            if timestamp(retry.scheduled) >= since && retry.due > tried.ended + SOON {
+                self.brought_forward.insert(mail);
+                // A mail that had no time left for its wait has ended.
+                _ = retry.make_due.send(());
+            } else {
+                self.retries.insert(mail, retry);
+            }
+        }
+    }
+}
