@@ -71,12 +71,12 @@ async fn c15_a_lost_answer_is_one_attempt_and_is_retried_by_the_queue() {
 #[tokio::test]
 async fn the_retries_of_all_people_follow_the_first_mail_after_an_outage() {
     let idp = Idp::new().await;
-    let notify = async |handle| {
-        let (account, _) = idp.account_with_address(handle).await;
-        idp.notify(account, &passkey()).await;
-    };
-    for handle in ["ada", "ben", "cleo"] {
-        notify(handle).await;
+    let mut accounts = Vec::new();
+    for handle in ["ada", "ben", "cleo", "dora"] {
+        accounts.push(idp.account_with_address(handle).await.0);
+    }
+    for account in &accounts[..3] {
+        idp.notify(*account, &passkey()).await;
     }
     idp.mailbox.lose_answers(3);
     let hour = Duration::from_secs(3600);
@@ -92,7 +92,7 @@ async fn the_retries_of_all_people_follow_the_first_mail_after_an_outage() {
         sqlx::query_scalar(waiting).fetch_one(idp.database.pool()).await.unwrap()
     })
     .await;
-    notify("dora").await;
+    idp.notify(accounts[3], &passkey()).await;
     idp.settled().await;
     assert_eq!(idp.counts("email").await["succeeded"], 4);
     subsystem.shut_down().await;
