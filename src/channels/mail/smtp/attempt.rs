@@ -53,6 +53,8 @@ pub(crate) struct Candidate {
     pub(super) priority: Priority,
     /// A hash of the address.
     pub(super) recipient: u64,
+    /// A hash of its domain.
+    pub(super) domain: u64,
     /// All recipients of one call share this id.
     pub(super) call: Uuid,
     /// `None` outside a channel.
@@ -105,11 +107,12 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    pub(super) fn candidate(&self, bytes: usize, recipient: u64) -> Candidate {
+    pub(super) fn candidate(&self, bytes: usize, recipient: u64, domain: u64) -> Candidate {
         let priority = self.priority(bytes);
         Candidate {
             priority,
             recipient,
+            domain,
             call: self.call.unwrap_or_else(Uuid::new_v4),
             recorded: self.age.and_then(|age| Instant::now().checked_sub(age)),
             is_first_try: !self.has_error,

@@ -1,7 +1,7 @@
 //! Finds out whether a relay refuses all mail, from refusals that do not say so. It reads no clock, and asks the relay nothing.
 //!
 //! One refusal may be about its recipient or its message. Three in a row are about the relay, if the three mails have neither their
-//! call nor their recipient in common. If the words suggest a dead address, the three must not belong to one burst either.
+//! call nor their recipient in common. If the words suggest a dead address, the refusals must also outlast a burst.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,10 +16,10 @@ const WITNESSES: usize = 3;
 /// A limit that slides lets single messages through, and a refusal to relay lets local mail through.
 /// So the doubt about a 5xx outlasts a success for this long.
 const DOUBT_LASTS: Duration = Duration::from_secs(120);
-/// Bots sign up with many dead addresses at once. Those that were recorded within this time are one witness.
+/// Bots sign up with many dead addresses at once. Such a burst usually ends within this time.
 const BURST: Duration = Duration::from_secs(60);
-/// The times of recording are derived from ages, so those of one batch differ by up to this much.
-const SAME_MOMENT: Duration = Duration::from_secs(1);
+/// The words for a dead address are about the relay only after this time. It leaves a code time to reach the spare.
+const SEEMS_DEAD_FOR: Duration = Duration::from_secs(120);
 
 /// The refusals since a relay last accepted a mail.
 #[derive(Default)]
@@ -27,8 +27,6 @@ pub(super) struct Refusals {
     /// By their step, and by whether they were final.
     streaks: BTreeMap<(Step, bool), Streak>,
     accepted_at: Option<Instant>,
-    /// When the newest of the accepted mails was recorded.
-    newest_accepted: Option<Instant>,
     doubts_until: BTreeMap<Step, Instant>,
 }
 
@@ -37,6 +35,19 @@ struct Streak {
     /// The witnesses, and the mails that are too weak to be one.
     mails: usize,
     witnesses: Vec<Candidate>,
+    /// The domain of the latest mail, if it got the words for a dead address.
+    refused_domain: Option<u64>,
+    /// The only domain for which the relay has accepted mail meanwhile.
+    local_domain: Option<u64>,
+}
+
+impl Streak {
+    /// Notes an accepted mail. A server that does not relay calls outside addresses dead, and still accepts its own domain.
+    fn outlasts(&mut self, accepted: &Candidate) -> bool {
+        let is_other_domain = self.refused_domain.is_some_and(|domain| domain != accepted.domain);
+        let may_be_local = is_other_domain && *self.local_domain.get_or_insert(accepted.domain) == accepted.domain;
+        may_be_local && self.witnesses.len() == WITNESSES
+    }
 }
 
 impl Refusals {
@@ -45,28 +56,23 @@ impl Refusals {
             return Blame::Mail;
         }
         let seems_dead = why.hint == Some(Hint::PerhapsNoMailbox);
-        // A relay can begin to refuse all mail in the middle of a newsletter, which newer mail has long overtaken.
-        if seems_dead && mail.is_retry && mail.is_urgent() && self.has_accepted_newer_than(mail) {
-            return Blame::Mail;
-        }
         // The retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded;
         let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && why.is_final());
-        let new = Streak { since: now, mails: 0, witnesses: Vec::new() };
-        let Streak { since, mails, witnesses } = self.streaks.entry((why.step, why.is_final())).or_insert(new);
+        let new = Streak { since: now, mails: 0, witnesses: Vec::new(), refused_domain: None, local_domain: None };
+        let Streak { since, mails, witnesses, refused_domain, .. } =
+            self.streaks.entry((why.step, why.is_final())).or_insert(new);
+        *refused_domain = seems_dead.then_some(mail.domain);
 
         let is_other_person = witnesses.iter().all(|other| other.recipient != mail.recipient);
-        let is_same_burst = |other: &Candidate| {
-            seems_dead && other.recorded.is_some() && other.age(now).abs_diff(mail.age(now)) < BURST
-        };
-        let is_independent =
-            is_other_person && witnesses.iter().all(|other| other.call != mail.call && !is_same_burst(other));
+        let is_independent = is_other_person && witnesses.iter().all(|other| other.call != mail.call);
         // Before the dot the relay has seen no content, so the recipients of one call raise a doubt too.
         *mails += usize::from((is_other_person && why.step < Step::Dot) || is_independent || is_weak_witness);
         if is_independent && !is_weak_witness && witnesses.len() < WITNESSES {
             witnesses.push(*mail);
         }
-        let blame = if witnesses.len() == WITNESSES {
+        let may_be_burst = seems_dead && now - *since < SEEMS_DEAD_FOR;
+        let blame = if witnesses.len() == WITNESSES && !may_be_burst {
             Blame::Relay
         } else if *mails >= WITNESSES {
             Blame::Unclear
@@ -89,14 +95,9 @@ impl Refusals {
         blame
     }
 
-    fn has_accepted_newer_than(&self, mail: &Candidate) -> bool {
-        mail.recorded.is_some_and(|recorded| self.newest_accepted > Some(recorded + SAME_MOMENT))
-    }
-
     /// An accepted mail refutes the refusals from before it `began`.
     pub(super) fn accepted(&mut self, mail: &Candidate, began: Instant) {
-        self.streaks.retain(|_, streak| streak.since > began);
+        self.streaks.retain(|_, streak| streak.since > began || streak.outlasts(mail));
         self.accepted_at = Some(began);
-        self.newest_accepted = self.newest_accepted.max(mail.recorded);
     }
 }

@@ -86,7 +86,11 @@ pub async fn check_matching(choices: &[u8]) {
 }
 
 pub(super) fn message(number: usize) -> Message {
-    let address = |name: &str| EmailAddress::parse(&format!("{name}-{number}@mail.example")).unwrap();
+    message_at(number, "mail.example")
+}
+
+pub(super) fn message_at(number: usize, domain: &str) -> Message {
+    let address = |name: &str| EmailAddress::parse(&format!("{name}-{number}@{domain}")).unwrap();
     let draft = Draft {
         delivery: DeliveryId::from_uuid(uuid::Uuid::nil()),
         date: chrono::DateTime::UNIX_EPOCH,

@@ -142,7 +142,10 @@ impl Smtp {
 
     async fn visit_all(&self, message: &Message, term: &Term<'_>) -> Tried {
         let (facts, order) = (term.context.facts(), self.relay_order.order());
-        let mail = facts.candidate(message.bytes().len(), self.hasher.hash_one(message.to().to_string()));
+        let recipient = message.to().to_string();
+        let domain = recipient.rsplit('@').next().map(str::to_ascii_lowercase);
+        let mail =
+            facts.candidate(message.bytes().len(), self.hasher.hash_one(recipient), self.hasher.hash_one(domain));
         let is_ready = |relay: &&usize| {
             !self.relay_order.has_failed(**relay)
                 && !self.sharing.budgets[**relay].admission().is_stopped(&mail, Instant::now())

@@ -200,7 +200,7 @@ impl Admission {
     /// Urgent mail uses no attempt for its first try or for a probe. In a backoff, it would miss the relay's next share.
     fn met_limit(&mut self, mail: &Candidate, why: Refused, now: Instant) -> Advice {
         let is_probe = self.throttle.is_some_and(|throttle| throttle.keeps_share_for(mail));
-        self.slow_down(why, now);
+        self.slow_down(mail, why, now);
         if !mail.is_urgent() {
             Advice::Defer
         } else if mail.is_first_try || is_probe {
@@ -238,14 +238,14 @@ impl Admission {
             self.last_bulk_put_off = Some(now);
             self.bulk_put_off += 1;
             if self.bulk_put_off >= BULK_IN_A_ROW {
-                self.slow_down(why, now);
+                self.slow_down(mail, why, now);
             }
         }
         Advice::Count
     }
 
-    fn slow_down(&mut self, why: Refused, now: Instant) {
-        self.throttle = Some(Throttle::after(self.throttle, why, self.connections.in_use(), now));
+    fn slow_down(&mut self, mail: &Candidate, why: Refused, now: Instant) {
+        self.throttle = Some(Throttle::after(self.throttle, mail, why, self.connections.in_use(), now));
     }
 
     pub(crate) fn is_in_use(&self) -> bool {

@@ -74,6 +74,7 @@ fn mail(priority: Priority, recipient: u64) -> Candidate {
     Candidate {
         priority,
         recipient,
+        domain: 0,
         call: uuid::Uuid::nil(),
         recorded: None,
         is_first_try: true,

@@ -17,8 +17,10 @@ const REST: Duration = Duration::from_secs(1);
 /// The longest time between the probes of young urgent mail, and of urgent mail that follows its backoff.
 const BETWEEN_URGENT_PROBES: Duration = Duration::from_secs(2);
 const BETWEEN_BULK_PROBES: Duration = Duration::from_secs(300);
-/// Older mail holds up no bulk mail, because the limit may concern only that one mail.
+/// Older mail holds up no bulk mail, because the limit may concern only a few mails.
 const SHARE_IS_KEPT_FOR: Duration = Duration::from_secs(3600);
+/// Applies while the relay has refused only one recipient, and outlasts a limit by the minute.
+const SHARE_IS_KEPT_FOR_ONE: Duration = Duration::from_secs(120);
 const DOUBLES_IN: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy)]
@@ -27,6 +29,8 @@ pub(super) struct Throttle {
     refused_at: Instant,
     /// The first of the refusals in a row. `None` once the relay has accepted a mail again.
     stopped_since: Option<Instant>,
+    /// The recipient of all those refusals. `None` if there were several.
+    only_recipient: Option<u64>,
     /// The last refusal or probe.
     tried_at: Instant,
     /// The mails that may be under way at once when mail goes on.
@@ -35,9 +39,20 @@ pub(super) struct Throttle {
 
 impl Throttle {
     /// The throttle after a refusal, which came while `under_way` mails were at the relay.
-    pub(super) fn after(earlier: Option<Self>, why: Refused, under_way: usize, now: Instant) -> Self {
+    pub(super) fn after(earlier: Option<Self>, mail: &Candidate, why: Refused, under_way: usize, now: Instant) -> Self {
         let stopped_since = earlier.and_then(|earlier| earlier.stopped_since).or(Some(now));
-        Self { why, refused_at: now, stopped_since, tried_at: now, first_window: (under_way / 2).max(1) }
+        let only_recipient = match earlier.filter(|earlier| earlier.stopped_since.is_some()) {
+            Some(stop) => stop.only_recipient.filter(|recipient| *recipient == mail.recipient),
+            None => Some(mail.recipient),
+        };
+        Self {
+            why,
+            refused_at: now,
+            stopped_since,
+            only_recipient,
+            tried_at: now,
+            first_window: (under_way / 2).max(1),
+        }
     }
 
     /// Urgent mail waits only for a limit that the relay has named.
@@ -49,7 +64,9 @@ impl Throttle {
     pub(super) fn keeps_share_for(&self, mail: &Candidate) -> bool {
         let counts_messages = matches!(self.why.limit(), Some(Limit::Rate | Limit::UnknownRate | Limit::Quota));
         let is_spent = counts_messages && self.why.is_senders_limit() && self.stopped_since.is_some();
-        is_spent && mail.is_urgent() && mail.age(self.tried_at) < SHARE_IS_KEPT_FOR
+        let is_alone = self.only_recipient == Some(mail.recipient);
+        let kept_for = if is_alone { SHARE_IS_KEPT_FOR_ONE } else { SHARE_IS_KEPT_FOR };
+        is_spent && mail.is_urgent() && mail.age(self.tried_at) < kept_for
     }
 
     /// The end of the stop, or the time of the next probe.

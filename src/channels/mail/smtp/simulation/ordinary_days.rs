@@ -27,21 +27,30 @@ fn a_mail_that_waits_for_the_next_share_probes_at_growing_intervals() {
 }
 
 #[test]
-fn a_limit_that_only_one_mail_meets_does_not_hold_bulk_mail_for_its_whole_life() {
-    let world = World::empty(0).with_calls(1, 0..1, Kind::Batch, Fate::Unwanted(Step::Dot, KNOWN[1]));
-    let ours = queue::run(&world.with_calls(1, 60..61, Kind::Newsletter, Fate::Welcome), false);
-    assert!(ours.seen[1].arrived.unwrap() < Duration::from_secs(2 * 3600), "{:?}", ours.seen[1]);
+fn a_limit_that_only_one_mail_meets_holds_bulk_mail_for_minutes() {
+    let ours = queue::run(&scorecard::limit_of_one_mail(0), false);
+    assert!(ours.seen[1].arrived.unwrap() < Duration::from_secs(900), "{:?}", ours.seen[1]);
 }
 
 #[test]
-fn a_burst_of_dead_addresses_stays_off_the_spare_and_fails_once_newer_mail_is_accepted() {
+fn a_burst_of_dead_addresses_stays_off_the_spare_once_two_domains_get_mail() {
     let world =
         World::empty(0).with_spares(1).with_calls(20, 0..10, Kind::Reset, Fate::Unwanted(Step::Rcpt, UNAVAILABLE));
-    let ours = queue::run(&world.with_resets(1, 15..16), false);
+    let ours = queue::run(&world.with_resets(2, 90..91), false);
     assert_eq!(ours.logs[1].len(), 0);
-    let accepted = ours.seen[20].arrived.unwrap();
-    for attempts in &ours.attempts {
-        assert!(attempts.iter().filter(|tried| tried.began > accepted).count() <= 1, "{attempts:?}");
+}
+
+#[test]
+fn local_mail_neither_fails_waiting_resets_nor_keeps_them_from_the_spare() {
+    let ours = queue::run(&scorecard::only_local_mail(0).with_spares(1), false);
+    assert_eq!(ours.seen.iter().filter(|seen| seen.arrived.is_none()).count(), 2);
+}
+
+#[test]
+fn refused_resets_reach_the_spare_although_no_mail_follows() {
+    for resets in [3, 10] {
+        let ours = queue::run(&scorecard::last_resets_refused(0, resets), false);
+        assert_eq!(ours.seen.iter().filter(|seen| seen.arrived.is_none()).count(), 2, "of {resets}");
     }
 }
 

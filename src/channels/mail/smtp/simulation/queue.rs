@@ -175,7 +175,7 @@ impl Queue {
         let plan = relays.world.mails[mail];
         let (is_bulk, last_at) = (plan.kind == Kind::Newsletter, plan.recorded + plan.max_age);
         let (channel, changed) = &self.channels[usize::from(is_bulk)];
-        let message = self.replicas.as_ref().map(|_| model::message(mail));
+        let message = self.replicas.as_ref().map(|_| model::message_at(mail, relays.world.domain_of(mail)));
         // Both rules draw the same backoffs for this mail.
         let mut jitter = Dice(relays.world.seed << 16 | mail as u64);
         let (mut attempts, mut retries, mut wait) = (Vec::<Tried>::new(), 0, plan.recorded);

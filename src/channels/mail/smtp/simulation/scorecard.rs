@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::queue::{self, Run};
-use super::world::{Act, Fate, Fault, Greylist, KNOWN, Kind, Mail, Relay, Share, Step, World};
+use super::world::{Act, Fate, Fault, Greylist, KNOWN, Kind, Mail, NO_SUCH_USER, Relay, Share, Step, World};
 use crate::model::dice::Dice;
 use crate::model::scorecard::{Journey, Row, Score, check_rows};
 
@@ -122,6 +122,26 @@ pub(super) fn all_refused(seed: u64, reply: &'static str) -> World {
     World::empty(seed).with_outage(15, Step::Rcpt, Act::Refuse(reply)).with_resets(24, 0..1000)
 }
 
+/// Fifty resets wait at a relay that accepts only its own domain for a quarter of an hour. That domain gets a mail each minute.
+pub(super) fn only_local_mail(seed: u64) -> World {
+    let mut world = World::empty(seed).with_outage(15, Step::Rcpt, Act::Refuse(NO_SUCH_USER)).with_resets(50, 0..60);
+    for minute in 1..15 {
+        world = world.with_calls(1, 60 * minute..60 * minute + 1, Kind::Reset, Fate::Local);
+    }
+    world
+}
+
+/// The relay refuses all mail for longer than these resets last, and no mail follows them.
+pub(super) fn last_resets_refused(seed: u64, resets: usize) -> World {
+    World::empty(seed).with_spares(1).with_outage(70, Step::Rcpt, Act::Refuse(UNAVAILABLE)).with_resets(resets, 0..110)
+}
+
+/// One urgent mail gets the words of a limit for a whole day. Bulk mail follows it after a minute.
+pub(super) fn limit_of_one_mail(seed: u64) -> World {
+    let world = World::empty(seed).with_calls(1, 0..1, Kind::Batch, Fate::Unwanted(Step::Dot, KNOWN[1]));
+    world.with_calls(5, 60..61, Kind::Newsletter, Fate::Welcome)
+}
+
 fn add(score: &mut Score, world: &World, run: &Run) {
     let wanted = world.mails.iter().zip(&run.seen).filter(|(mail, _)| !matches!(mail.fate, Fate::Unwanted(..)));
     let journeys = wanted.map(|(mail, seen)| Journey {
@@ -168,6 +188,7 @@ fn limits() -> Vec<Row> {
         row("daily quota, known words", 0..3, |seed| daily_quota(seed, KNOWN[1])),
         row("daily quota, unknown words", 0..3, |seed| daily_quota(seed, UNKNOWN_LIMIT)),
         row("rolling daily quota, known words", 0..3, |seed| rolling_quota(seed, KNOWN[1])),
+        row("a quota that only one mail meets", 0..3, limit_of_one_mail),
         row("greylisting, known words", 0..2, |seed| greylisting(seed, GREYLISTED)),
         row("greylisting, unknown words", 0..2, |seed| greylisting(seed, "451 4.7.1 Try again later")),
     ]
@@ -187,7 +208,10 @@ fn refused_recipients() -> Vec<Row> {
         let world =
             |seed| all_refused(seed, INVALID).with_calls(2, 0..900, Kind::Reset, Fate::Local).with_spares(spares);
         rows.push(row(&format!("all but local mail refused: \"invalid recipient\"{suffix}"), 0..3, world));
+        let world = |seed| only_local_mail(seed).with_spares(spares);
+        rows.push(row(&format!("all but local mail refused: \"no such user\"{suffix}"), 0..3, world));
     }
+    rows.push(row("ten resets refused, then no mail, with a spare", 0..3, |seed| last_resets_refused(seed, 10)));
     rows
 }
 

@@ -21,6 +21,8 @@ const NO_RELAYING: [&str; 4] = [
     "550 Invalid recipient",
     "550 5.1.2 Relay not allowed.",
 ];
+/// A refusal to relay in the words for a dead address.
+pub(super) const NO_SUCH_USER: &str = "550 No such user here";
 /// How Stalwart, OpenSMTPD and Exim end the messages of a session.
 const SESSION_ENDS: [(Step, &str); 3] = [
     (Step::Data, "452 4.4.5 This session has carried enough"),
@@ -60,7 +62,7 @@ pub(super) struct Fault {
 
 impl Fault {
     pub(super) fn denies_relaying(&self) -> bool {
-        matches!(self.act, Act::Refuse(reply) if NO_RELAYING.contains(&reply))
+        matches!(self.act, Act::Refuse(reply) if NO_RELAYING.contains(&reply) || reply == NO_SUCH_USER)
     }
 }
 
@@ -188,6 +190,13 @@ impl Dice {
 }
 
 impl World {
+    pub(super) fn domain_of(&self, index: usize) -> &'static str {
+        match self.mails[index].fate {
+            Fate::Local => "company.example",
+            _ => ["a.example", "b.example", "c.example", "d.example", "e.example"][index % 5],
+        }
+    }
+
     pub(super) fn call_of(&self, index: usize) -> usize {
         let mail = self.mails[index];
         if mail.shares_call { self.mails.len() + mail.kind as usize } else { index }
