@@ -7,6 +7,7 @@ pub mod delivery;
 pub(crate) mod diagnosis;
 #[cfg(test)]
 pub(crate) mod dice;
+pub(crate) mod directory;
 pub mod event;
 pub(crate) mod functions;
 pub(crate) mod hold;

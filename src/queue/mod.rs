@@ -53,6 +53,8 @@ use self::channel_state::{ChannelState, ChannelStates};
 use self::claim::Claiming;
 use self::claim::give_back::{Mark, Returned};
 use self::claim::standby::Standby;
+#[cfg(any(feature = "embed", feature = "http"))]
+pub(crate) use self::connection::database_error::cause_in_words;
 use self::connection::database_error::{fault_of, queue_error};
 use self::connection::guard::ConnectionGuard;
 use self::connection::plans::Plans;
@@ -61,8 +63,8 @@ use self::connection::pool::Pool;
 pub(crate) use self::connection::pool::SHARED_PLACES;
 pub(crate) use self::connection::purpose::Hurry;
 use self::connection::purpose::{Purpose, Use};
-pub(crate) use self::connection::reads::UNTIL_READABLE;
 pub use self::connection::reads::{Reading, Reads};
+pub(crate) use self::connection::reads::{UNTIL_READABLE, unreadable};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
 pub(crate) use self::connection::rights::check_privileges;
 pub use self::connection::rights::{MissingRights, check_function_privileges, check_rights};

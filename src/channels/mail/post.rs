@@ -18,7 +18,7 @@ use crate::channels::mail::{Letter, Mailer, Message};
 use crate::identity::directory::Directory;
 use crate::model::boxed::Boxed;
 use crate::model::names;
-use crate::queue::{Effect, Reads, UNTIL_READABLE, was_served};
+use crate::queue::{Effect, Reads, unreadable, was_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
 
 /// By then, this process has usually stopped claiming.
@@ -180,10 +180,7 @@ async fn post(transport: &MailTransport, lease: &Lease, running: Option<&Running
         }
         Ok(Prepared::LeftToOthers) => Outcome::Deferred { reason: Reason::declared(&NO_RELAY), wait: UNTIL_HEARTBEAT },
         Ok(Prepared::Impossible(reason)) => Outcome::failed(reason),
-        Err(error) => {
-            tracing::warn!(delivery = %lease.delivery.id, %channel, error = %error, "cannot read the e-mail's data; the delivery waits and is tried again");
-            Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }
-        }
+        Err(error) => unreadable("the e-mail's data", Some(lease), &error),
     };
     outcome.into()
 }

@@ -34,6 +34,7 @@ use sqlx::PgPool;
 
 use crate::channels::mail::links::LinkKeys;
 use crate::identity::directory::Directory;
+use crate::queue::cause_in_words;
 
 /// The form field that asks to unsubscribe (RFC 8058 3.2).
 const FIELD: &str = "List-Unsubscribe";
@@ -107,7 +108,8 @@ async fn opt_out(
         match tokio::time::timeout(DATABASE_TIMEOUT, acting).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::warn!(error = %error, "cannot unsubscribe an account");
+                tracing::warn!(error = %cause_in_words(&error), "cannot unsubscribe an account");
+                tracing::debug!(%error, "the whole error of the unsubscribe");
                 return try_again();
             }
             Err(_) => {

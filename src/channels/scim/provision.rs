@@ -24,7 +24,7 @@ use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::names;
 use crate::outbound::Method;
-use crate::queue::{Reads, UNTIL_READABLE, under_way};
+use crate::queue::{Reads, under_way};
 
 /// A step's result, or the outcome that ends the attempt early.
 pub(super) type Step<T> = Result<T, Outcome>;
@@ -489,8 +489,7 @@ pub(super) async fn compare(
 }
 
 pub(super) fn unreadable(error: QueueError) -> Outcome {
-    tracing::warn!(error = %error, "cannot read the account or group; the delivery waits and is tried again");
-    Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }
+    crate::queue::unreadable("the account or group", None, &error)
 }
 
 pub(super) fn succeeded(answer: &Answer) -> Step<()> {

@@ -25,7 +25,7 @@ use crate::model::limits::Limits;
 use crate::model::names;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, origin_of, pass_on_trace};
-use crate::queue::{Effect, Reads, UNTIL_READABLE};
+use crate::queue::{Effect, Reads, unreadable};
 
 /// Each attempt reads the database first, so more would only wait for a connection.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(64).unwrap();
@@ -149,10 +149,7 @@ impl Transport<Effect> for PushTransport {
                 sent(lease, &payload, sending.push(lease, &payload, &stream, header).await)
             }
             Ok(Turn::Not(attempted)) => attempted,
-            Err(error) => {
-                tracing::warn!(delivery = %lease.delivery.id, error = %error, "cannot read the event stream; the delivery waits and is tried again");
-                Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }.into()
-            }
+            Err(error) => unreadable("the event stream", Some(lease), &error).into(),
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::model::limits::Limits;
 use crate::model::names;
 use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
-use crate::queue::{Effect, Reads, UNTIL_READABLE};
+use crate::queue::{Effect, Reads, unreadable};
 
 /// Enough to keep two cores busy with endpoints that take 100 ms. The largest messages must fit into 512 MiB.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
@@ -148,10 +148,7 @@ impl WebhookTransport {
                 Attempted { outcome, effect }
             }
             Ok(None) => Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
-            Err(error) => {
-                tracing::warn!(delivery = %lease.delivery.id, error = %error, "cannot read the endpoint; the delivery waits and is tried again");
-                Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }.into()
-            }
+            Err(error) => unreadable("the endpoint", Some(lease), &error).into(),
         }
     }
 }

@@ -21,6 +21,7 @@ pub use self::provisioning::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser
 pub use self::streams::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
 pub use self::token_digest::TokenDigest;
 use crate::identity::directory::ids::{AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId};
+use crate::model::directory::NotImplemented;
 
 /// The host's own tables, as channels read them.
 ///
@@ -131,6 +132,6 @@ pub trait Directory: Send + Sync + 'static {
     }
 }
 
-fn not_served(method: &str) -> sqlx::Error {
-    sqlx::Error::Configuration(format!("the host's Directory does not implement {method}").into())
+fn not_served(method: &'static str) -> sqlx::Error {
+    sqlx::Error::Configuration(Box::new(NotImplemented(method)))
 }

@@ -6,6 +6,7 @@ use postrider_actors::{DatabaseFault, QueueError};
 use sqlx::error::DatabaseError;
 use sqlx::postgres::PgDatabaseError;
 
+use crate::model::directory::NotImplemented;
 use crate::primary::{NoPrimary, Unfit};
 use crate::queue::claim::standby::Unconfirmed;
 use crate::queue::connection::session::Replica;
@@ -46,6 +47,19 @@ pub(in crate::queue) fn fault(error: &sqlx::Error) -> DatabaseFault {
         E::Protocol(_) => DatabaseFault::unreachable("the server does not answer as PostgreSQL does"),
         E::Configuration(_) => DatabaseFault::unreachable("a connection setting is not valid"),
         _ => DatabaseFault::refusal("the answer does not fit this release; a table may have been changed by hand"),
+    }
+}
+
+/// Like [`fault`], for an error that the host's code may have made: in a directory or in an effect.
+pub(crate) fn cause_in_words(error: &sqlx::Error) -> String {
+    use sqlx::Error as E;
+    match error {
+        E::Database(_) | E::Io(_) | E::Tls(_) | E::PoolTimedOut | E::PoolClosed => fault(error).to_string(),
+        E::RowNotFound => "a statement that must return a row returned none".to_owned(),
+        E::ColumnNotFound(_) | E::ColumnIndexOutOfBounds { .. } => error.to_string(),
+        E::ColumnDecode { index, .. } => format!("column {index} does not fit its Rust type"),
+        E::Configuration(source) if source.is::<NotImplemented>() => source.to_string(),
+        _ => "the error may quote data, so the log has it only at DEBUG".to_owned(),
     }
 }
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider_actors::QueueError;
+use postrider_actors::{Lease, Outcome, QueueError, Reason};
 use sqlx::{PgConnection, PgPool};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::queue::connection::database_error::cause_in_words;
 use crate::queue::connection::guard::ConnectionGuard;
 use crate::queue::connection::plans::Plans;
 use crate::queue::connection::pool::Pool;
@@ -20,6 +21,20 @@ const READING_CONNECTIONS: usize = 2;
 pub(crate) const UNTIL_READABLE: Duration = Duration::from_secs(5);
 
 const DURING: &str = "reading what is sent";
+
+/// Logs why an attempt could not read `what`, and defers the delivery. The database's own message can quote a row, so it is
+/// logged at DEBUG.
+pub(crate) fn unreadable(what: &str, lease: Option<&Lease>, error: &QueueError) -> Outcome {
+    let delivery = lease.map(|lease| tracing::field::display(lease.delivery.id));
+    let channel = lease.map(|lease| tracing::field::display(&lease.delivery.channel));
+    let source = std::error::Error::source(error);
+    let cause = source.and_then(|source| source.downcast_ref()).map_or_else(|| error.to_string(), cause_in_words);
+    tracing::warn!(delivery, channel, error = %cause, "cannot read {what}; the delivery waits and is tried again");
+    if let Some(source) = source {
+        tracing::debug!(delivery, channel, error = %source, "the whole error of the read");
+    }
+    Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }
+}
 
 /// Lends connections to transports that read before they send. They come from Postrider's own pool, so a host that
 /// exhausts its pool delays no message. Only two are lent at once, so readers never take the connections that claims

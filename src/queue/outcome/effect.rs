@@ -11,7 +11,7 @@ use sqlx::PgConnection;
 use crate::model::answer::Answer;
 use crate::model::cause;
 use crate::outbound::LastRequest;
-use crate::queue::connection::database_error::fault;
+use crate::queue::connection::database_error::cause_in_words;
 use crate::queue::outcome::transaction_guard::NotCommitted;
 
 /// An effect could not be applied. The outcome is rolled back with it, and the delivery is tried again after its lease.
@@ -51,7 +51,7 @@ impl EffectFailed {
     /// The cause in words for the log, which quote no value.
     pub(in crate::queue) fn cause(&self) -> String {
         match &self.0 {
-            Cause::Database(error) => fault(error).to_string(),
+            Cause::Database(error) => cause_in_words(error),
             Cause::NotCommitted(error) => error.to_string(),
         }
     }
