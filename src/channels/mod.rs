@@ -11,6 +11,7 @@ pub mod holds;
 pub mod logout;
 pub mod mail;
 mod old_url;
+pub(crate) mod origin;
 mod receivers;
 pub mod scim;
 pub mod ssf;

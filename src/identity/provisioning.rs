@@ -38,6 +38,10 @@ pub(super) async fn groups_of(connection: &mut PgConnection, account: AccountId)
 /// Every destination receives every account. Disabled and closed accounts are inactive there.
 #[async_trait]
 impl ProvisioningDirectory for ReferenceDirectory {
+    fn reads_reference_tables(&self) -> bool {
+        true
+    }
+
     async fn user(
         &self,
         connection: &mut PgConnection,

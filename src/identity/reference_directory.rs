@@ -20,6 +20,10 @@ pub struct ReferenceDirectory;
 
 #[async_trait]
 impl Directory for ReferenceDirectory {
+    fn reads_reference_tables(&self) -> bool {
+        true
+    }
+
     async fn session_clients(
         &self,
         connection: &mut PgConnection,

@@ -72,6 +72,10 @@ async fn recipients(
 
 #[async_trait]
 impl StreamDirectory for ReferenceDirectory {
+    fn reads_reference_tables(&self) -> bool {
+        true
+    }
+
     async fn streams_for(
         &self,
         connection: &mut PgConnection,

@@ -1,5 +1,38 @@
 //! The queue's view of directories: whose tables a process reads, and why a delivery waits for another process.
 
+use postrider_actors::ErrorKind;
+
+pub(crate) const LEFT_TO_HOST: ErrorKind =
+    ErrorKind::new("left_to_host", "it waits for a running replica that reads your service's own tables");
+pub(crate) const MISSING_DIRECTORY: ErrorKind = ErrorKind::new(
+    "missing_directory",
+    "it needs your service's own tables, and the replica reads only Postrider's; start the service that has the directory",
+);
+pub(crate) const MISSING_REFERENCE_TABLES: ErrorKind = ErrorKind::new(
+    "missing_reference_tables",
+    "it needs Postrider's tables, and the replica reads your service's own; start `postrider serve` with this channel",
+);
+
+/// The meaning of `error`, if it is one of these kinds. A replica of an earlier release does not declare them.
+pub(crate) fn meaning(error: &str) -> Option<&'static str> {
+    let all = [LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES];
+    all.iter().find(|kind| kind.name() == error).map(ErrorKind::meaning)
+}
+
+/// The tables that a directory reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tables {
+    /// Those of the schema `postrider_identity`.
+    Reference,
+    Host,
+}
+
+impl Tables {
+    pub(crate) const fn of(reads_reference_tables: bool) -> Self {
+        if reads_reference_tables { Self::Reference } else { Self::Host }
+    }
+}
+
 /// The error of a directory's method that the host has left out.
 #[derive(thiserror::Error)]
 #[error("the host's Directory does not implement {0}")]

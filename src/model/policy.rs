@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use postrider_actors::{Backoff, ChannelName, ChannelTiming, ErrorKind};
 
+use crate::model::directory::Tables;
 use crate::model::limits::Limits;
 use crate::model::service::{Service, SharedSetting};
 
@@ -101,6 +102,12 @@ impl ChannelPolicy {
     /// claims nothing, unless it `drops` the deliveries.
     pub(crate) fn lacking(mut self, what: &str, drops: bool) -> Self {
         (self.service.lacks, self.service.drops) = (Some(what.to_owned()), drops);
+        self
+    }
+
+    /// Tells other processes whose tables this one reads when it sends. `None` if it reads no directory.
+    pub(crate) fn reading(mut self, tables: Option<Tables>) -> Self {
+        self.service.reads_host_tables = tables == Some(Tables::Host);
         self
     }
 

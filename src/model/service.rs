@@ -14,6 +14,9 @@ pub(crate) struct Service {
     pub(crate) lacks: Option<String>,
     /// It claims deliveries although it lacks something, and fails them.
     pub(crate) drops: bool,
+    /// Its directory reads the host's own tables.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) reads_host_tables: bool,
     pub(crate) settings: Vec<SharedSetting>,
     /// Named lists, such as senders' domains. The channel's SQL function refuses a value that no running process lists.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

@@ -18,7 +18,9 @@ use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
 use crate::channels::mail::smtp::ERRORS;
 use crate::channels::mail::{Letter, Mailer};
+use crate::channels::origin::marked;
 use crate::host::channel::{Channel, ChannelPolicy, Page};
+use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::AnnouncementSent;
 use crate::identity::directory::ids::{AccountId, AnnouncementId};
@@ -89,6 +91,7 @@ impl Channel for Announcement {
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_max_age(Self::MAX_AGE)
             .with_errors(ERRORS)
+            .reading(self.directory.as_ref().map(|directory| directory.tables()))
             .for_people();
         match &self.mailer {
             Some(mailer) => mailer.describe(policy.offering(mailer.offers()), self.links.as_ref()),
@@ -112,7 +115,8 @@ impl Channel for Announcement {
         let after = after.map(AccountId);
         let recipients = directory.announcement_recipients(connection, announcement, after, PAGE).await?;
         let Some(last) = recipients.last().copied() else { return Ok(None) };
-        let deliveries = recipients.into_iter().map(|account| delivery(account, announcement));
+        let deliveries =
+            recipients.into_iter().map(|account| marked(delivery(account, announcement)?, directory.tables()));
         Ok(Some(Page { deliveries: deliveries.collect::<Result<_, _>>()?, last: last.0 }))
     }
 
@@ -159,7 +163,12 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
         };
         Ok(mail.map(|mail| (mail, language.unwrap_or_default())))
     });
-    let Some((mail, language)) = found.await? else { return Ok(Prepared::Moot(&NOT_A_RECIPIENT)) };
+    let Some((mail, language)) = found.await? else {
+        let prepared = transport.without_recipient(lease, directory.tables(), &NOT_A_RECIPIENT, move |connection| {
+            ReferenceDirectory.announcement(connection, announcement, account)
+        });
+        return prepared.await;
+    };
     let unsubscribe = (!mail.essential).then(|| {
         let token = links.keys.unsubscribe_token(account);
         links.pages.unsubscribe(&token)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use chrono::{DateTime, Utc};
 use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport};
+use sqlx::PgConnection;
 use tokio::time::Instant;
 
 use crate::channels::left_for_newer;
@@ -15,8 +16,10 @@ use crate::channels::mail::mailer::{no_relay, unmade};
 use crate::channels::mail::smtp::{AttemptContext, Facts, LARGE, NO_RELAY, Pace};
 use crate::channels::mail::unsent::{MISSING_LINK_KEY, NoMessage};
 use crate::channels::mail::{Letter, Mailer, Message};
+use crate::channels::origin::{is_foreign, leave_to_others};
 use crate::identity::directory::Directory;
 use crate::model::boxed::Boxed;
+use crate::model::directory::Tables;
 use crate::model::names;
 use crate::queue::{Effect, Reads, unreadable, was_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
@@ -34,6 +37,8 @@ pub(super) enum Prepared {
     Message(Result<Message, NoMessage>),
     /// There is nothing to send any more, for this reason.
     Moot(&'static ErrorKind),
+    /// The recipient is in other tables than these, which this process reads.
+    Foreign(Tables),
     /// This process has no relay, and no other is expected to send it.
     Dropped,
     /// This process has no relay, and another one has started with one since the last heartbeat.
@@ -69,6 +74,21 @@ pub(super) struct MailTransport {
     pub(super) reads: Reads,
     /// Reads and composes the channel's letter. No connection is held when this returns.
     pub(super) prepare: for<'a> fn(&'a Self, &'a Lease) -> Boxed<'a, Result<Prepared, QueueError>>,
+}
+
+impl MailTransport {
+    /// Decides about a mail whose recipient is not in this process's `own` tables. See [`is_foreign`].
+    pub(super) async fn without_recipient<T>(
+        &self,
+        lease: &Lease,
+        own: Tables,
+        why: &'static ErrorKind,
+        in_reference: impl for<'c> FnOnce(&'c mut PgConnection) -> Boxed<'c, Result<Option<T>, sqlx::Error>>,
+    ) -> Result<Prepared, QueueError> {
+        let mut reading = self.reads.connection().await?;
+        let answer = is_foreign(reading.get()?, lease, own, in_reference).await;
+        Ok(if reading.end(answer)? { Prepared::Foreign(own) } else { Prepared::Moot(why) })
+    }
 }
 
 #[async_trait]
@@ -174,6 +194,7 @@ async fn post(transport: &MailTransport, lease: &Lease, running: Option<&Running
             count_unsent(channel, Unsent::Moot);
             return Effect::not_sent(why, None);
         }
+        Ok(Prepared::Foreign(own)) => leave_to_others(reads, lease, own),
         Ok(Prepared::Dropped) => {
             count_unsent(channel, Unsent::NoRelay);
             no_relay()

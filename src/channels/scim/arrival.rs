@@ -16,6 +16,7 @@ use super::subject::Subject;
 use super::synchronise::SynchronisationRequested;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::delivery::json_text;
+use crate::model::directory::Tables;
 use crate::model::event::{Event, RecordError};
 use crate::model::names;
 use crate::queue::Effect;
@@ -30,6 +31,7 @@ pub(super) async fn refresh_groups(
     subject: Subject,
     doubted: &[&str],
     lost: &[String],
+    tables: Tables,
 ) -> Result<Option<Effect>, sqlx::Error> {
     let select = match subject {
         Subject::User(_) => {
@@ -62,7 +64,7 @@ pub(super) async fn refresh_groups(
     Ok((!subjects.is_empty()).then(|| {
         Effect::built_in(move |connection| {
             let subjects = subjects.clone();
-            Box::pin(async move { Ok(request(connection, id, subjects).await?) })
+            Box::pin(async move { Ok(request(connection, id, subjects, tables).await?) })
         })
     }))
 }
@@ -72,6 +74,7 @@ async fn request(
     connection: &mut PgConnection,
     id: DestinationId,
     mut subjects: Vec<Subject>,
+    tables: Tables,
 ) -> Result<(), sqlx::Error> {
     let waiting: Vec<Uuid> = sqlx::query_scalar(
         "select d.subject::uuid from postrider.deliveries d
@@ -97,7 +100,7 @@ async fn request(
     let event = SynchronisationRequested { destination: id, subjects };
     let payload = json_text("event", &event).map_err(|error| unfit(error.into()))?;
     let channel = names::named(names::SCIM);
-    let deliveries = new_deliveries(connection, &[destination], &event.subjects).await.map_err(unfit)?;
+    let deliveries = new_deliveries(connection, &[destination], &event.subjects, tables).await.map_err(unfit)?;
     let deliveries: Vec<_> = deliveries.into_iter().map(|delivery| (channel.clone(), delivery)).collect();
     let event = NewEvent { kind: SynchronisationRequested::KIND, payload: &payload };
     insert(connection, Uuid::now_v7(), Some(&event), &deliveries).await.map(drop)

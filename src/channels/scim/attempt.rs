@@ -12,12 +12,14 @@ use super::body::Keep;
 use super::content::is_enabled;
 use super::destinations::{ChangeMethod, ScimDestination, with_method};
 use super::doubts::{Heeded, doubt_memberships};
+use super::foreign::needs_other_tables;
 use super::links::{Learnt, write_all};
 use super::order::StoredPayload;
 use super::peer::{Peer, Purpose};
 use super::provision::{Compared, Provisioner, compare, unreadable};
 use super::quirks::Quirks;
 use super::subject::Subject;
+use crate::channels::origin::leave_to_others;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::{SecretError, Secrets};
@@ -62,6 +64,7 @@ impl Sending {
         let looked = reads.run(async |connection| look(connection, directory, lease, subject).await);
         let (destination, method, compared) = match reads.while_visible(super::TABLES, looked).await {
             Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
+            Ok(Look::Foreign) => return leave_to_others(reads, lease, directory.tables()).into(),
             Ok(Look::End(outcome)) => return outcome.into(),
             Err(error) => return unreadable(error).into(),
         };
@@ -166,7 +169,7 @@ impl Sending {
             write_all(&mut *connection, lease, id, &learnt, heeded).await?;
             doubted.extend(enabled.filter(|_| !may_be_disabled && lease.attempt > 1));
             match concerns_groups {
-                true => refresh_groups(connection, id, subject, &doubted, &left_out).await,
+                true => refresh_groups(connection, id, subject, &doubted, &left_out, directory.tables()).await,
                 false => Ok(None),
             }
         });
@@ -237,6 +240,8 @@ fn owner(lease: &Lease) -> DestinationId {
 enum Look {
     /// Send to this destination. Also has the wanted state and the link, so that they are read only once.
     Send(ScimDestination, ChangeMethod, Box<Compared>),
+    /// The subject is in other tables than this process reads.
+    Foreign,
     End(Outcome),
 }
 
@@ -254,6 +259,10 @@ async fn look(
     // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
     // changed the resource without noting it.
     let compared = compare(&mut *connection, directory, id, subject).await?;
+    let (wanted, _) = &compared;
+    if needs_other_tables(connection, directory, lease, id, subject, wanted.is_some()).await? {
+        return Ok(Look::Foreign);
+    }
     let may_be_superseded = lease.attempt == 1 && lease.age < LONGEST_SUPERSEDED && compared.1.is_some();
     if may_be_superseded && newer_waits(connection, &lease.delivery).await? {
         return Ok(Look::End(Outcome::Cancelled { reason: Reason::Superseded }));

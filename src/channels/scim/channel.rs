@@ -84,7 +84,8 @@ impl Channel for Scim {
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
-            .with_limits(self.limits);
+            .with_limits(self.limits)
+            .reading(self.sending.is_some().then(|| self.directory.tables()));
         policy.with_least_slots_per_sender(Self::LEAST_SLOTS_PER_SENDER).with_errors(ERRORS)
     }
 
@@ -113,7 +114,7 @@ impl Channel for Scim {
         };
         let mut destinations = destinations(connection).await?;
         destinations.retain(|destination| only.is_none_or(|only| only == destination.id));
-        new_deliveries(connection, &destinations, &subjects).await
+        new_deliveries(connection, &destinations, &subjects, self.directory.tables()).await
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {

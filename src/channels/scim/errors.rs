@@ -2,6 +2,7 @@
 
 use postrider_actors::ErrorKind;
 
+use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES};
 use crate::model::not_sent::UP_TO_DATE;
 
 pub(super) const WAITING_FOR_MEMBERS: ErrorKind =
@@ -20,5 +21,14 @@ pub(super) const UNCONFIRMED_DELETION: ErrorKind = ErrorKind::new(
 );
 
 /// All of them, for the channel's policy.
-pub(crate) const ERRORS: &[ErrorKind] =
-    &[WAITING_FOR_MEMBERS, WAITING_FOR_NAME, COMPRESSED_ANSWER, ANSWER_TOO_LARGE, UNCONFIRMED_DELETION, UP_TO_DATE];
+pub(crate) const ERRORS: &[ErrorKind] = &[
+    WAITING_FOR_MEMBERS,
+    WAITING_FOR_NAME,
+    COMPRESSED_ANSWER,
+    ANSWER_TOO_LARGE,
+    UNCONFIRMED_DELETION,
+    UP_TO_DATE,
+    LEFT_TO_HOST,
+    MISSING_DIRECTORY,
+    MISSING_REFERENCE_TABLES,
+];

@@ -28,6 +28,7 @@ mod content;
 mod destinations;
 mod doubts;
 pub(crate) mod errors;
+mod foreign;
 mod links;
 mod member_list;
 mod members;

@@ -7,7 +7,9 @@ use sqlx::PgConnection;
 
 use super::destinations::ScimDestination;
 use super::subject::Subject;
+use crate::channels::origin::marked;
 use crate::model::delivery::NewDelivery;
+use crate::model::directory::Tables;
 use crate::model::event::RecordError;
 use crate::model::names;
 use crate::queue::pooler::statement;
@@ -35,6 +37,7 @@ pub(crate) async fn new_deliveries(
     connection: &mut PgConnection,
     destinations: &[ScimDestination],
     subjects: &[Subject],
+    tables: Tables,
 ) -> Result<Vec<NewDelivery>, RecordError> {
     let shared = in_shared_keys(connection, destinations, subjects).await?;
     let mut deliveries = Vec::with_capacity(destinations.len() * subjects.len());
@@ -45,7 +48,7 @@ pub(crate) async fn new_deliveries(
             let is_shared = !shared.is_empty() && shared.contains(&(owner.clone(), about.clone()));
             let key = if is_shared { owner.clone() } else { format!("{owner}/{about}") };
             let delivery = NewDelivery::new(&owner, base_url, &ScimPayload { subject: *subject })?;
-            deliveries.push(delivery.about(about)?.ordered_by(key)?);
+            deliveries.push(marked(delivery.about(about)?.ordered_by(key)?, tables)?);
         }
     }
     Ok(deliveries)

@@ -8,6 +8,7 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use super::doubts::doubt_everything;
+use super::foreign::unknown_to;
 use super::links::{last_without_link, linked, subjects_of};
 use super::provision::compare;
 use super::subject::Subject;
@@ -146,7 +147,8 @@ pub(super) async fn synchronise_others(
     let unlinked = last_without_link(connection, destination, &before).await?;
     let kept: HashSet<Uuid> =
         unlinked.into_iter().filter(|(_, subject)| !replaced.contains(subject)).map(|(id, _)| id).collect();
-    before.retain(|id| !kept.contains(id));
+    let foreign = unknown_to(connection, directory, &before).await?;
+    before.retain(|id| !kept.contains(id) && !foreign.contains(id));
     done.superseded = cancel_listed(connection, &channel, &before, InFlight::Leave, Reason::Superseded).await?;
     Ok(done)
 }

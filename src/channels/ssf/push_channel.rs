@@ -9,16 +9,19 @@ use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reaso
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::channels::origin::{is_foreign, leave_to_others, marked};
 use crate::channels::ssf::stream_key::{SEALED_HEADER, StreamKey, sealed_header};
 use crate::channels::ssf::{EARLIER_EVENT, StoredSet, in_order, judge_push, sent, told, unsent};
 use crate::channels::{left_for_newer, signing_settings};
 use crate::host::channel::{Channel, ChannelPolicy};
+use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
 use crate::keys::secrets::refused::RefusedSecrets;
 use crate::keys::secrets::{SecretText, Secrets};
 use crate::keys::signing::SigningKeys;
 use crate::model::delivery::NewDelivery;
+use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES};
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 use crate::model::limits::Limits;
@@ -97,7 +100,8 @@ impl Channel for SsfPush {
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
-            .with_errors(&[EARLIER_EVENT])
+            .reading(self.sending.is_some().then(|| self.directory.tables()))
+            .with_errors(&[EARLIER_EVENT, LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES])
             .sharing(self.sending.iter().flat_map(|sending| signing_settings(&sending.issuer, &sending.keys)))
     }
 
@@ -108,7 +112,8 @@ impl Channel for SsfPush {
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
         let told = told(&*self.directory, connection, event, pushed).await?;
-        in_order(connection, &told).await
+        let deliveries = in_order(connection, &told).await?;
+        deliveries.into_iter().map(|delivery| Ok(marked(delivery, self.directory.tables())?)).collect()
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
@@ -169,6 +174,10 @@ impl PushTransport {
         let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };
         let turn = self.reads.run(async |connection| {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
+let own = self.directory.tables();
+if is_foreign(connection, lease, own, move |connection| ReferenceDirectory.stream(connection, StreamId(id))).await? {
+ return Ok(Turn::Not(leave_to_others(&self.reads, lease, own).into()));
+}
                 return Ok(removed());
             };
             if let Some(unsent) = unsent(&mut *connection, lease, payload, stream.status).await? {

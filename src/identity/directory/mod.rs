@@ -21,7 +21,7 @@ pub use self::provisioning::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser
 pub use self::streams::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
 pub use self::token_digest::TokenDigest;
 use crate::identity::directory::ids::{AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId};
-use crate::model::directory::NotImplemented;
+use crate::model::directory::{NotImplemented, Tables};
 
 /// The host's own tables, as channels read them.
 ///
@@ -130,8 +130,21 @@ pub trait Directory: Send + Sync + 'static {
         let _ = (connection, account);
         Err(not_served("unsubscribe"))
     }
+
+    /// Whether this directory reads Postrider's own tables. Return true if yours only wraps
+    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with `postrider serve`, and the
+    /// `None` of either ends one. By default, each leaves the other's deliveries alone.
+    fn reads_reference_tables(&self) -> bool {
+        false
+    }
 }
 
 fn not_served(method: &'static str) -> sqlx::Error {
     sqlx::Error::Configuration(Box::new(NotImplemented(method)))
+}
+
+impl dyn Directory {
+    pub(crate) fn tables(&self) -> Tables {
+        Tables::of(self.reads_reference_tables())
+    }
 }

@@ -5,6 +5,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
+use crate::model::directory::Tables;
 
 /// An e-mail address of an account.
 #[derive(Clone, PartialEq, Eq)]
@@ -120,4 +121,17 @@ pub trait ProvisioningDirectory: Send + Sync + 'static {
         after: Option<GroupId>,
         limit: u32,
     ) -> Result<Vec<GroupId>, sqlx::Error>;
+
+    /// Whether this directory reads Postrider's own tables. Return true if yours only wraps
+    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with `postrider serve`, and the
+    /// `None` of either ends one. By default, each leaves the other's deliveries alone.
+    fn reads_reference_tables(&self) -> bool {
+        false
+    }
+}
+
+impl dyn ProvisioningDirectory {
+    pub(crate) fn tables(&self) -> Tables {
+        Tables::of(self.reads_reference_tables())
+    }
 }

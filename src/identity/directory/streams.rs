@@ -7,6 +7,7 @@ use crate::identity::directory::ids::{AccountId, StreamId};
 use crate::identity::directory::signals::{EventType, RiscEvent, StreamStatus, SubjectClaim, SubjectFormat};
 use crate::keys::secrets::SecretRef;
 use crate::keys::signing::SigningAlgorithm;
+use crate::model::directory::Tables;
 
 /// How a stream's tokens reach its receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,4 +92,17 @@ pub trait StreamDirectory: Send + Sync + 'static {
     /// removed.
     async fn stream(&self, connection: &mut PgConnection, stream: StreamId)
     -> Result<Option<EventStream>, sqlx::Error>;
+
+    /// Whether this directory reads Postrider's own tables. Return true if yours only wraps
+    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with `postrider serve`, and the
+    /// `None` of either ends one. By default, each leaves the other's deliveries alone.
+    fn reads_reference_tables(&self) -> bool {
+        false
+    }
+}
+
+impl dyn StreamDirectory {
+    pub(crate) fn tables(&self) -> Tables {
+        Tables::of(self.reads_reference_tables())
+    }
 }

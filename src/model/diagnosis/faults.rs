@@ -6,11 +6,11 @@ use postrider_actors::Reason;
 
 use super::Party;
 use crate::model::cause::Cause;
-use crate::model::{names, not_sent};
+use crate::model::{directory, names, not_sent};
 
 /// With these deferrals, a built-in channel only waits for its turn. Any other deferral of a built-in channel is trouble.
 pub(crate) const ORDINARY_DEFERRALS: &[&str] =
-    &["timeout", "unfetched", "earlier_event", "waiting_for_members", "waiting_for_name"];
+    &["timeout", "unfetched", "earlier_event", "waiting_for_members", "waiting_for_name", "left_to_host"];
 
 /// The error of an attempt, as it is stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, sqlx::FromRow)]
@@ -100,6 +100,7 @@ impl Fault {
             (None, Ok(reason), _) => (words(reason), party_of(&self.error).unwrap_or(far_party)),
             (None, Err(_), _) => {
                 let meaning = self.meaning.as_deref().or_else(|| not_sent::meaning(&self.error));
+                let meaning = meaning.or_else(|| directory::meaning(&self.error));
                 (meaning.unwrap_or(&self.error), party_of(&self.error).unwrap_or(far_party))
             }
         };
@@ -133,6 +134,9 @@ fn party_of(error: &str) -> Option<Party> {
         | "missing_link_key"
         | "missing_mail_domain"
         | "missing_template"
+        | "missing_directory"
+        | "missing_reference_tables"
+        | "left_to_host"
         | "template_fields"
         | "invalid_message"
         | "invalid_content"

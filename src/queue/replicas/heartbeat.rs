@@ -8,20 +8,22 @@ use std::time::Duration;
 use postrider_actors::{ChannelName, QueueError, TreeHealth};
 use sqlx::types::Json;
 use sqlx::{Connection, PgConnection};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::vitals::{PROGRAM, StoredActor, host_name};
 use super::{GONE_AFTER, Replica, Replicas};
 use crate::model::mutex::IgnorePoison;
 use crate::model::service::Service;
-use crate::queue::PgQueue;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::rows::interval;
+use crate::queue::{PgQueue, Reads};
 
 const INTERVAL: Duration = Duration::from_secs(3);
 /// If the row cannot be deleted in this time, the replica is shown as silent.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time for which a process claims nothing after it has met a delivery that a running host must send.
+const HOSTS_TURN: Duration = Duration::from_secs(3);
 
 /// This process's entry in the list.
 #[derive(Debug, Default)]
@@ -30,6 +32,10 @@ pub(in crate::queue) struct Membership {
     is_registered: AtomicBool,
     /// The channels that it leaves to others, as of the last heartbeat.
     left: Mutex<HashSet<String>>,
+    /// The channels in which a replica with the host's own tables sends, as of the last heartbeat.
+    sent_by_host: Mutex<HashSet<String>>,
+    /// The end of [`HOSTS_TURN`], by channel.
+    hosts_turns: Mutex<HashMap<String, Instant>>,
     /// The faults that the next heartbeat reports, by channel.
     faults: Mutex<HashMap<String, String>>,
     /// The actors that the next heartbeat reports.
@@ -44,6 +50,7 @@ impl Membership {
     pub(in crate::queue) fn claims_in(&self, channel: &ChannelName) -> bool {
         self.services.get(channel.as_str()).is_none_or(|service| !service.is_off)
             && !self.left.locked().contains(channel.as_str())
+            && self.hosts_turns.locked().get(channel.as_str()).is_none_or(|end| *end <= Instant::now())
     }
 
     async fn renew(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
@@ -53,6 +60,8 @@ impl Membership {
         };
         self.is_registered.store(true, Ordering::Relaxed);
         let Some(own) = replicas.iter().find(|replica| replica.id == id) else { return Ok(()) };
+        *self.sent_by_host.locked() =
+            self.services.keys().filter(|channel| replicas.host_sends_in(channel)).cloned().collect();
         let mut left = BTreeMap::new();
         for (channel, service) in self.services.iter().filter(|(_, service)| !service.is_off && !service.drops) {
             if let Some(why) = replicas.why_idle(own, channel)
@@ -142,6 +151,19 @@ pub(crate) async fn was_served(connection: &mut PgConnection, channel: &str) -> 
     .bind(channel)
     .fetch_one(connection)
     .await
+}
+
+impl Reads {
+    /// Stops this process's claims in `channel` for a moment, if a replica with the host's own tables sends there. Returns
+    /// whether one does. Deferring is faster than sending, so this process would otherwise keep a backlog from that replica.
+    pub(crate) fn give_way_to_host(&self, channel: &ChannelName) -> bool {
+        let membership = &self.queue().membership;
+        let host_sends = membership.sent_by_host.locked().contains(channel.as_str());
+        if host_sends {
+            membership.hosts_turns.locked().insert(channel.to_string(), Instant::now() + HOSTS_TURN);
+        }
+        host_sends
+    }
 }
 
 impl PgQueue {

@@ -105,6 +105,13 @@ impl Replicas {
         })
     }
 
+    /// Whether a replica that reads the host's own tables sends in `channel`.
+    pub(crate) fn host_sends_in(&self, channel: &str) -> bool {
+        let senders = self.iter().filter(|replica| self.why_idle(replica, channel).is_none());
+        let mut services = senders.filter_map(|replica| replica.channels.get(channel));
+        services.any(|service| service.reads_host_tables && service.fault.is_none())
+    }
+
     /// Whether each replica that sends in `channel` has `value` for the setting `flag`. `None` if none sends.
     pub(crate) fn all_have(&self, channel: &str, flag: &str, value: &str) -> Option<bool> {
         let senders = self.iter().filter(|replica| self.why_idle(replica, channel).is_none());

@@ -5,6 +5,7 @@ use sqlx::PgConnection;
 use super::notices::content_of;
 use super::payload::{EmailMessage, EmailPayload};
 use crate::channels::mail::links::Pages;
+use crate::channels::origin::marked;
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::{Notified, RecoveryRequested, VerificationRequested};
 use crate::identity::directory::ids::{AccountId, AddressId};
@@ -20,11 +21,13 @@ pub(super) async fn deliveries(
 ) -> Result<Vec<NewDelivery>, RecordError> {
     if let Some(VerificationRequested { account, address }) = event.of().copied() {
         let message = EmailMessage::VerificationLink { address };
-        return Ok(vec![delivery(account, address, message)?.about(address.to_string())?]);
+        let link = delivery(account, address, message)?.about(address.to_string())?;
+        return Ok(vec![marked(link, directory.tables())?]);
     }
     if let Some(RecoveryRequested { account, recovery, address }) = event.of().copied() {
         let message = EmailMessage::RecoveryLink { recovery, address };
-        return Ok(vec![delivery(account, address, message)?.about(recovery.to_string())?]);
+        let link = delivery(account, address, message)?.about(recovery.to_string())?;
+        return Ok(vec![marked(link, directory.tables())?]);
     }
     let Some(Notified { notification, .. }) = event.of().copied() else { return Ok(Vec::new()) };
     let Some(mail) = directory.notification(connection, notification).await? else { return Ok(Vec::new()) };

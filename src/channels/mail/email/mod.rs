@@ -20,6 +20,7 @@ use crate::channels::mail::content::{RecoveryLink, VerificationLink};
 use crate::channels::mail::links::Links;
 use crate::channels::mail::smtp::ERRORS;
 use crate::host::channel::{Channel, ChannelPolicy};
+use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
@@ -69,6 +70,7 @@ impl Channel for Email {
             .with_max_age(Self::MAX_AGE)
             .with_errors(ERRORS)
             .for_people()
+            .reading(self.linking.as_ref().map(|linking| linking.directory.tables()))
             .offering(self.mailer.offers());
         self.mailer.describe(policy, self.linking.as_ref().map(|linking| &linking.links))
     }
@@ -101,7 +103,13 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
         (EmailMessage::VerificationLink { address }, Some(Linking { directory, links })) => {
             let found =
                 transport.reads.run(async |connection| directory.verification(connection, account, address).await);
-            let Some(to) = found.await? else { return Ok(Prepared::Moot(&VERIFICATION_ENDED)) };
+            let Some(to) = found.await? else {
+                let prepared =
+                    transport.without_recipient(lease, directory.tables(), &VERIFICATION_ENDED, move |connection| {
+                        ReferenceDirectory.verification(connection, account, address)
+                    });
+                return prepared.await;
+            };
             let token = links.keys.verification_token_for(address, &to.token_digest);
             let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
             let link = links.pages.verification(&token);
@@ -109,7 +117,13 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
         }
         (EmailMessage::RecoveryLink { recovery, address }, Some(Linking { directory, links })) => {
             let found = transport.reads.run(async |connection| directory.recovery(connection, recovery, address).await);
-            let Some(found) = found.await? else { return Ok(Prepared::Moot(&RECOVERY_ENDED)) };
+            let Some(found) = found.await? else {
+                let prepared =
+                    transport.without_recipient(lease, directory.tables(), &RECOVERY_ENDED, move |connection| {
+                        ReferenceDirectory.recovery(connection, recovery, address)
+                    });
+                return prepared.await;
+            };
             let (to, expires_at) = (found.to, found.expires_at);
             let token = links.keys.recovery_token_for(recovery, &to.token_digest);
             let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };

@@ -1,0 +1,95 @@
+//! Keeps a process from ending a delivery by a look into the wrong tables.
+//!
+//! A host with its own directory and `postrider serve` can share a queue. To each of them, the other's accounts look deleted. So a
+//! delivery that is recorded with a host's directory has a mark, and only a host's directory can say that its subject is gone.
+//!
+//! The mark is in the metadata, because earlier releases refuse a payload with an unknown member. A delivery without it may be
+//! from an earlier release of the host, so it counts as one of the reference tables only if these have its subject.
+
+use std::time::Duration;
+
+use postrider_actors::{Lease, Outcome, Reason};
+use serde_json::{Value, json};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::model::boxed::Boxed;
+use crate::model::delivery::metadata::Metadata;
+use crate::model::delivery::{InvalidDelivery, NewDelivery};
+use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES, Tables};
+use crate::queue::Reads;
+
+const SHORTEST_WAIT: Duration = Duration::from_secs(1);
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+/// The metadata of a delivery that was recorded with a host's directory.
+pub(crate) fn mark() -> Value {
+    json!({ "directory": "host" })
+}
+
+/// Notes in `delivery` that its sender must read `tables`.
+pub(super) fn marked(delivery: NewDelivery, tables: Tables) -> Result<NewDelivery, InvalidDelivery> {
+    match tables {
+        Tables::Reference => Ok(delivery),
+        Tables::Host => Ok(delivery.with_metadata(Metadata::new(&mark())?)),
+    }
+}
+
+/// The ids and subjects of those among `deliveries` that have the mark.
+pub(super) async fn marked_among(
+    connection: &mut PgConnection,
+    deliveries: &[Uuid],
+) -> Result<Vec<(Uuid, Option<String>)>, sqlx::Error> {
+    sqlx::query_as("select d.id, d.subject from postrider.deliveries d where d.id = any ($1) and d.metadata @> $2")
+        .bind(deliveries)
+        .bind(mark())
+        .persistent(false)
+        .fetch_all(connection)
+        .await
+}
+
+/// Whether the delivery was recorded with a host's directory.
+pub(super) async fn is_marked(connection: &mut PgConnection, lease: &Lease) -> Result<bool, sqlx::Error> {
+    sqlx::query_scalar("select exists (select from postrider.deliveries d where d.id = $1 and d.metadata @> $2)")
+        .bind(lease.delivery.id.as_uuid())
+        .bind(mark())
+        .fetch_one(connection)
+        .await
+}
+
+/// Whether a delivery needs other tables than this process's `own`, which lack its subject. `in_reference` looks for the
+/// subject in the reference tables.
+pub(super) async fn is_foreign<T>(
+    connection: &mut PgConnection,
+    lease: &Lease,
+    own: Tables,
+    in_reference: impl for<'c> FnOnce(&'c mut PgConnection) -> Boxed<'c, Result<Option<T>, sqlx::Error>>,
+) -> Result<bool, sqlx::Error> {
+    if is_marked(connection, lease).await? {
+        return Ok(own == Tables::Reference);
+    }
+    if own == Tables::Reference {
+        return Ok(false);
+    }
+    match in_reference(connection).await {
+        Ok(found) => Ok(found.is_some()),
+        // A host with its own tables needs neither the identity schema nor privileges on it.
+        Err(sqlx::Error::Database(error)) if matches!(error.code().as_deref(), Some("3F000" | "42P01" | "42501")) => {
+            Ok(false)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Defers a delivery for a process that reads other tables than this one's `own`.
+pub(super) fn leave_to_others(reads: &Reads, lease: &Lease, own: Tables) -> Outcome {
+    if own == Tables::Reference && reads.give_way_to_host(&lease.delivery.channel) {
+        return Outcome::Deferred { reason: Reason::declared(&LEFT_TO_HOST), wait: SHORTEST_WAIT };
+    }
+    let kind = match own {
+        Tables::Reference => &MISSING_DIRECTORY,
+        Tables::Host => &MISSING_REFERENCE_TABLES,
+    };
+    // The wait is short at first, because the other process may only be restarting.
+    Outcome::Deferred { reason: Reason::declared(kind), wait: (lease.age / 4).clamp(SHORTEST_WAIT, LONGEST_WAIT) }
+}
