@@ -213,7 +213,14 @@ impl Reason {
     pub const SENDER_DIED: Self =
         Self::declared(&ErrorKind::new("sender_died", "the actor that was sending it died; the log says why"));
 
-    const KINDS: [(Self, &'static str); 40] = [
+    /// The attempt's effect failed, so its outcome was not recorded. The receiver may have the message.
+    pub const EFFECT_FAILED: Self = Self::declared(&ErrorKind::new(
+        "effect_failed",
+        "the outcome cannot be recorded because the channel's effect fails, so the message is sent again and again; \
+         find the cause in the log, and fix the effect",
+    ));
+
+    const KINDS: [(Self, &'static str); 41] = [
         (Self::Dns, "dns"),
         (Self::Connection, "connection"),
         (Self::Timeout, "timeout"),
@@ -242,6 +249,7 @@ impl Reason {
         (Self::Superseded, "superseded"),
         (Self::Panicked, "panicked"),
         (Self::SENDER_DIED, "sender_died"),
+        (Self::EFFECT_FAILED, "effect_failed"),
         (Self::Secret, "secret"),
         (Self::ReceiverPaused, "receiver_paused"),
         (Self::ReceiverDisabled, "receiver_disabled"),

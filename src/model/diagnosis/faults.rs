@@ -128,6 +128,7 @@ fn party_of(error: &str) -> Option<Party> {
         | "unreadable_payload"
         | "panicked"
         | "sender_died"
+        | "effect_failed"
         | "expired"
         | "no_relay"
         | "missing_seal_key"

@@ -1,7 +1,7 @@
 //! Reads the times and the other deliveries that belong to the reason of one delivery.
 
 use chrono::{DateTime, TimeDelta, Utc};
-use postrider_actors::{ChannelPolicy, DeliveryId};
+use postrider_actors::{ChannelPolicy, DeliveryId, Reason};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -174,6 +174,10 @@ fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> 
         (Situation::Failed(fault), _) => {
             let holds_back = (details.behind > 0).then_some(Why::HoldsBack(details.behind));
             return [Why::Failed(since, error_of(fault))].into_iter().chain(holds_back).collect();
+        }
+        // The lease stays after a failed effect, and is the wait for the next attempt.
+        (Situation::Retrying(fault), _) if !facts.is_due && fault.error.parse() == Ok(Reason::EFFECT_FAILED) => {
+            return vec![Why::Backoff(due_at, details.attempt, fault.error.clone())];
         }
         _ if facts.is_claimed && !facts.is_due => return vec![Why::UnderWay(due_at)],
         (_, Some(head)) if !facts.is_head && details.before > 0 => return behind(head, details.before),

@@ -5,6 +5,7 @@
 //! [`locked`].
 
 pub(super) mod effect;
+mod failed_effect;
 pub(super) mod history;
 mod late;
 pub(super) mod locked;
@@ -326,6 +327,7 @@ pub(in crate::queue) async fn record_with_effect(
             let (delivery, channel) = (outcomes[0].delivery, &channel.name);
             tracing::warn!(%channel, %delivery, cause = failed.cause(), "cannot record an outcome because its effect failed");
             tracing::debug!(error = ?failed, %delivery, "effect failed");
+            failed_effect::note(connection, &queue.replica, outcomes).await;
             all_are(Settled::EffectFailed)
         }
     }

@@ -26,7 +26,7 @@ macro_rules! has_fault {
         concat! {
             "(d.status = 'pending' and not (d.due_at < ", late_since!(), " and d.channel = any ($1))
               and (d.attempt - (d.claim_token is not null)::integer > d.attempts_at_retry and d.last_error <> 'unfetched'
-                   or d.last_error = 'receiver_paused'
+                   or d.last_error in ('receiver_paused', 'effect_failed')
                    or d.channel = any ($2) and ", last_attempt!("4"), " = 'deferred' and ", last_attempt!("6"), " = d.last_error
                       and (d.last_error <> all ($3) or ", cause!(), " is not null))) is true"
         }

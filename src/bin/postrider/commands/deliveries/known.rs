@@ -32,7 +32,11 @@ pub(super) async fn refuse_unknown_in(connection: &mut PgConnection, filter: &Fi
     if let Some(channel) = &filter.channel {
         refuse_unknown(connection, "--channel", channel).await?;
     }
-    let Some(Reason::Code(code)) = filter.error.filter(|error| *error != Reason::SENDER_DIED) else { return Ok(()) };
+    let Some(Reason::Code(code)) =
+        filter.error.filter(|error| ![Reason::SENDER_DIED, Reason::EFFECT_FAILED].contains(error))
+    else {
+        return Ok(());
+    };
     let Some(kind) = code.kind() else { return Ok(()) };
     let kinds = declared::error_kinds(connection).await.map_err(super::failed("listing error kinds"))?;
     if kinds.iter().any(|known| known == kind.name()) {
