@@ -3,5 +3,6 @@
 pub mod channel;
 pub mod recorder;
 pub mod subsystem;
+pub(crate) mod switched_off;
 pub mod testing;
 mod wake;

@@ -1,6 +1,7 @@
 //! Records an event and all deliveries that it causes, in the caller's transaction.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use postrider_actors::{ChannelName, DeliveryId, TraceParent};
@@ -8,6 +9,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::host::channel::{ChannelPolicy, Channels, Page};
+use crate::host::switched_off::SwitchedOff;
 use crate::host::wake::Waker;
 use crate::model::delivery::{InvalidDelivery, NewDelivery, json_text};
 use crate::model::event::{Event, Occurred};
@@ -25,6 +27,7 @@ pub struct Recorder {
     channels: Channels,
     waker: Waker,
     traceparent: Option<TraceParent>,
+    switched_off: Arc<[SwitchedOff]>,
 }
 
 impl Recorder {
@@ -36,7 +39,12 @@ impl Recorder {
     }
 
     pub(crate) fn waking(channels: Channels, waker: Waker) -> Self {
-        Self { channels, waker, traceparent: None }
+        Self { channels, waker, traceparent: None, switched_off: Arc::default() }
+    }
+
+    #[cfg(feature = "embed")]
+    pub(crate) fn with_switched_off(self, switched_off: Vec<SwitchedOff>) -> Self {
+        Self { switched_off: switched_off.into(), ..self }
     }
 
     /// Returns a recorder for events within a trace of the host.
@@ -77,6 +85,7 @@ impl Recorder {
     ) -> Result<Recorded, RecordError> {
         let payload =
             json_text("event", event).map_err(|source| RecordError::InvalidEvent { kind: E::KIND, source })?;
+        self.switched_off.iter().filter(|off| off.event == E::KIND).for_each(SwitchedOff::log_once);
         let id = Uuid::now_v7();
         let occurred = Occurred::new(id, event);
         let mut deliveries: Vec<(ChannelName, NewDelivery)> = Vec::new();

@@ -11,9 +11,10 @@ use super::database::{Database, pooler_failure, schema_failure};
 use super::failure::{Exit, Failure};
 use super::http::health::Readiness;
 use super::http::{metrics, routes};
-use super::plan::{HostParts, Plan, engine};
+use super::plan::{HostParts, Plan, engine, switched_off};
 use super::settings::Settings;
 use crate::channels::mail::unsubscribe::{self, Unsubscribe};
+use crate::host::recorder::Recorder;
 use crate::host::subsystem::{SetupError, Subsystem};
 use crate::keys::signing::SigningKeys;
 use crate::primary::Primary;
@@ -24,6 +25,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Generation {
     pub(super) subsystem: Subsystem,
+    pub(super) recorder: Recorder,
     pub(super) outbox: Outbox,
     pub(super) readiness: Readiness,
     pub(super) router: Router,
@@ -67,7 +69,8 @@ impl Generation {
         if parts.installs_metrics {
             beside(&subsystem, metrics::keep_up());
         }
-        Ok(Self { subsystem, outbox, readiness, router, description })
+        let recorder = subsystem.recorder().with_switched_off(switched_off::events(settings, parts));
+        Ok(Self { subsystem, recorder, outbox, readiness, router, description })
     }
 
     pub(super) async fn shut_down(&self) -> ShutdownReport {

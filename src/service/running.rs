@@ -95,7 +95,7 @@ impl Postrider {
 
     /// Records events, which each channel turns into deliveries. Get a new one after a [reload](Self::reload).
     pub fn recorder(&self) -> Recorder {
-        self.current().subsystem.recorder()
+        self.current().recorder.clone()
     }
 
     /// The state of every actor, as `/health/actors` reports it.

@@ -7,6 +7,7 @@ pub(super) mod mail;
 mod released;
 mod scim;
 pub(super) mod ssf;
+pub(super) mod switched_off;
 pub(crate) mod webhooks;
 
 use std::sync::Arc;
