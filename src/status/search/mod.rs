@@ -1,6 +1,7 @@
 //! Turns the filters of the admin page, the API and the command line into a search of the queue. docs/search.md says what
 //! each one matches.
 
+mod host_addresses;
 mod indexes;
 mod meaning;
 mod reading;

@@ -257,7 +257,9 @@ async fn results(
         query(&filters, &[&[("after", next.to_string().as_str())], further.as_slice(), addresses].concat())
     });
     let listed = [page.rows, dropped].concat();
+    let not_searched = criteria.not_searched(connection).await?;
     let around = json!({
+        "not_searched": not_searched.map(sentence),
         "tabs": counts.iter().map(tab).collect::<Value>(),
         "is_partial": counts.iter().any(|(_, count)| count.more),
         "count": Counted { more: false, ..count }.to_string(),

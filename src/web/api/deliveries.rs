@@ -258,6 +258,10 @@ pub(super) struct DeliveryPage {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     warning: Option<String>,
+    /// Only if `to` cannot find all mail, because a service keeps the addresses in its own tables: the advice, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    not_searched: Option<String>,
 }
 
 /// The content of a cursor: the id that the next page begins behind.
@@ -325,6 +329,7 @@ async fn page(
         items,
         held_channels,
         warning,
+        not_searched: criteria.not_searched(connection).await?.map(str::to_owned),
         next: page.next.and_then(cursor),
         searched_back_to: page.back_to,
     }))

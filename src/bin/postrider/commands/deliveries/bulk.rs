@@ -174,6 +174,7 @@ fn capitalized(word: &str) -> String {
 
 async fn known_criteria(connection: &mut PgConnection, arguments: &FilterArguments) -> Result<Criteria, Failure> {
     let mut criteria = arguments.criteria(connection, Purpose::Change).await?;
+    super::list::tell_if_partial(connection, &criteria).await?;
     let filter = &mut criteria.filter;
     known::refuse_unknown_in(connection, filter).await?;
     filter.owner = known::one_owner(connection, filter.channel.as_ref(), filter.owner.as_deref()).await?;

@@ -55,11 +55,16 @@ pub(super) async fn list(
         criteria = with_text(connection, criteria, text).await.map_err(failed("reading the text"))?;
     }
     super::hold::tell_of_held_channels(connection, criteria.filter.channel.as_ref().map(|name| name.as_str())).await?;
+    let is_partial = tell_if_partial(connection, &criteria).await?;
     let now = database_now(connection).await?;
     let rows = search(connection, &criteria, limit).await.map_err(failed("listing deliveries"))?;
     if let Some(to) = arguments.to.as_ref().filter(|_| rows.is_empty())
         && owner_of_mail(connection, to).await.map_err(failed("looking for the recipient"))?.is_none()
     {
+        if is_partial {
+            return Err(Failure::new(Exit::NotFound, format!("found no matching e-mail to {to:?}"))
+                .advise("pass the account's id to --to"));
+        }
         return Err(Failure::new(
             Exit::NotFound,
             format!("no account is called {to:?}, and no matching e-mail went there"),
@@ -74,6 +79,15 @@ pub(super) async fn list(
         return Ok(String::new());
     }
     Ok(if terminal_width().is_some() { for_people(connection, &rows, now).await } else { for_scripts(&rows, now) })
+}
+
+/// Warns if the search cannot see all recipients, and returns whether it has warned.
+pub(super) async fn tell_if_partial(connection: &mut PgConnection, criteria: &Criteria) -> Result<bool, Failure> {
+    let note = criteria.not_searched(connection).await.map_err(failed("looking for the recipient"))?;
+    if let Some(note) = note {
+        tell(format!("warning: {note}"));
+    }
+    Ok(note.is_some())
 }
 
 async fn for_people(connection: &mut PgConnection, rows: &[Listed], now: DateTime<Utc>) -> String {
