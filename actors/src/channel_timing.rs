@@ -13,7 +13,7 @@ use crate::policy::ChannelPolicy;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct ChannelTiming {
-    /// The waits between attempts. `None` means [`EngineConfig::backoff`].
+    /// The waits between attempts. `None` means [`EngineConfig::backoff`], cut to the channel's maximum age.
     pub backoff: Option<Backoff>,
     /// The time limit of one attempt. `None` means [`EngineConfig::send_timeout`].
     pub send_timeout: Option<Duration>,
@@ -43,7 +43,7 @@ impl EngineConfig {
         self.prove_timing()?;
         prove_names(channels.iter().map(|(policy, _)| policy))?;
         for (policy, timing) in channels {
-            let own = self.timed(timing);
+            let own = self.timed(timing, policy.max_age);
             own.prove_timing().map_err(|error| ChannelTimingError { channel: policy.name.clone(), error })?;
             own.prove_max_age(policy)?;
         }
@@ -51,9 +51,12 @@ impl EngineConfig {
     }
 
     /// The engine's settings with this timing applied, for the channel's actors.
-    pub(crate) fn timed(&self, timing: &ChannelTiming) -> Self {
+    pub(crate) fn timed(&self, timing: &ChannelTiming, max_age: Duration) -> Self {
+        // A maximum age of zero cuts nothing, so that the proof refuses it.
+        let longest = if max_age.is_zero() { Duration::MAX } else { max_age };
+        let inherited = Backoff { first: self.backoff.first.min(longest), cap: self.backoff.cap.min(longest) };
         Self {
-            backoff: timing.backoff.unwrap_or(self.backoff),
+            backoff: timing.backoff.unwrap_or(inherited),
             send_timeout: timing.send_timeout.unwrap_or(self.send_timeout),
             slots_per_sender: timing.least_slots_per_sender.unwrap_or(NonZeroUsize::MIN).max(self.slots_per_sender),
             ..self.clone()
@@ -95,13 +98,17 @@ mod tests {
     }
 
     #[test]
-    fn a_channel_may_end_sooner_than_the_engines_backoff_if_its_own_is_shorter() {
+    fn a_channel_may_end_sooner_than_the_engines_backoff() {
         let policy = ChannelPolicy { name: "brief".parse().unwrap(), max_age: seconds(60) };
         let backoff = Some(Backoff { first: seconds(1), cap: seconds(60) });
         let timing = ChannelTiming { backoff, ..ChannelTiming::default() };
         let config = EngineConfig::default();
         assert!(config.prove_timed(&[(policy.clone(), timing)]).is_ok());
-        assert!(config.prove_timed(&[(policy, ChannelTiming::default())]).is_err());
+        assert!(config.prove_timed(&[(policy, ChannelTiming::default())]).is_ok());
+        let inherited = config.timed(&ChannelTiming::default(), seconds(60)).backoff;
+        assert_eq!(inherited, Backoff { first: seconds(10), cap: seconds(60) });
+        let without_time = ChannelPolicy { name: "never".parse().unwrap(), max_age: Duration::ZERO };
+        assert!(config.prove_timed(&[(without_time, ChannelTiming::default())]).is_err());
     }
 
     #[test]
@@ -110,8 +117,8 @@ mod tests {
         let timing = ChannelTiming { least_slots_per_sender: Some(slots(16)), ..ChannelTiming::default() };
         for (of_engine, of_channel) in [(1, 16), (50, 50)] {
             let config = EngineConfig { slots_per_sender: slots(of_engine), ..EngineConfig::default() };
-            assert_eq!(config.timed(&timing).slots_per_sender, slots(of_channel));
-            assert_eq!(config.timed(&ChannelTiming::default()).slots_per_sender, slots(of_engine));
+            assert_eq!(config.timed(&timing, Duration::MAX).slots_per_sender, slots(of_channel));
+            assert_eq!(config.timed(&ChannelTiming::default(), Duration::MAX).slots_per_sender, slots(of_engine));
         }
     }
 
@@ -119,6 +126,9 @@ mod tests {
     fn the_last_look_at_a_lease_leaves_the_channels_own_time_to_send() {
         let timing = ChannelTiming { send_timeout: Some(seconds(15)), ..ChannelTiming::default() };
         let config = EngineConfig::default();
-        assert_eq!((config.latest_start(), config.timed(&timing).latest_start()), (seconds(40), seconds(35)));
+        assert_eq!(
+            (config.latest_start(), config.timed(&timing, Duration::MAX).latest_start()),
+            (seconds(40), seconds(35))
+        );
     }
 }

@@ -170,7 +170,7 @@ impl EngineConfig {
     pub fn prove(&self, channels: &[ChannelPolicy]) -> Result<(), ConfigError> {
         self.prove_timing()?;
         prove_names(channels.iter())?;
-        channels.iter().try_for_each(|channel| self.prove_max_age(channel))
+        channels.iter().try_for_each(|channel| self.timed(&Default::default(), channel.max_age).prove_max_age(channel))
     }
 
     /// Checks all settings but the channels' maximum ages.

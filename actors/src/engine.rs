@@ -134,9 +134,9 @@ impl Engine {
         let channels = channels
             .into_iter()
             .map(|(EngineChannel { policy, transport }, timing)| ConfiguredChannel {
+                config: Arc::new(config.timed(&timing, policy.max_age)),
                 policy,
                 transport,
-                config: Arc::new(config.timed(&timing)),
                 calls: Arc::default(),
             })
             .collect();

@@ -69,6 +69,7 @@ impl ChannelPolicy {
     }
 
     /// Sets the maximum age, counted from creation or the last operator retry. An older delivery fails without a send.
+    /// The engine's backoff is cut to this age.
     pub fn with_max_age(self, max_age: Duration) -> Self {
         Self { max_age, ..self }
     }

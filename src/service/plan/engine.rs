@@ -168,7 +168,7 @@ pub(crate) fn refused(error: &SetupError) -> Failure {
         SetupError::Config(ConfigError::SendOutlivesLease { .. }) => "--send-timeout, --recording-margin or --lease",
         SetupError::Config(ConfigError::RecordingOutlivesMargin { .. }) => "--queue-timeout or --recording-margin",
         SetupError::Config(ConfigError::ShutdownCutsSends { .. }) => "--shutdown-deadline or --send-timeout",
-        SetupError::Config(ConfigError::BackoffOutlivesMaxAge { .. }) => "--backoff-cap, --backoff or --max-age",
+        SetupError::Config(ConfigError::BackoffOutlivesMaxAge { .. }) => "--backoff or --max-age",
         SetupError::Config(ConfigError::BackoffStartsAboveCap { .. }) => "--backoff-first or --backoff-cap",
         SetupError::PoolTooSmall { .. } => "--actors-pool-size",
         _ => "the setting that is named above",

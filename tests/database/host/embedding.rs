@@ -211,7 +211,6 @@ async fn settings_that_cannot_keep_a_guarantee_are_refused_with_both_named() {
         (engine(|engine| engine.send_timeout = seconds(50)), ["send timeout", "lease"]),
         (engine(|engine| engine.queue_timeout = seconds(11)), ["queue timeout", "recording margin"]),
         (engine(|engine| engine.shutdown_deadline = seconds(9)), ["shutdown deadline", "send timeout"]),
-        (engine(|engine| engine.backoff.cap = seconds(3601)), ["backoff cap", "maximum age of channel laws"]),
         (engine(|engine| engine.backoff.first = seconds(3601)), ["first backoff", "backoff cap"]),
         (engine(|engine| engine.poll_interval = seconds(0)), ["poll interval", "zero"]),
     ] {

@@ -63,15 +63,14 @@ async fn only_a_private_network_can_be_opened_to_receivers() {
 async fn timing_that_cannot_hold_is_refused_with_both_settings() {
     let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let key = key(&scratch).await;
-    let cases: [(&[&str], &[&str]); 8] = [
+    let cases: [(&[&str], &[&str]); 7] = [
         (&["--lease", "20s"], &["send timeout (10s)", "recording margin (10s)", "lease (20s)", "--lease"]),
         (&["--queue-timeout", "11s"], &["queue timeout (11s)", "recording margin (10s)", "--queue-timeout"]),
         (&["--shutdown-deadline", "9s"], &["shutdown deadline (9s)", "send timeout (10s)", "--shutdown-deadline"]),
         (
-            &["--backoff-cap", "2h"],
-            &["backoff cap (7200s)", "maximum age of channel backchannel_logout", "--backoff-cap"],
+            &["--max-age", "email=30m", "--backoff", "email=10s..1h"],
+            &["backoff cap (3600s)", "maximum age of channel email (1800s)", "--max-age"],
         ),
-        (&["--max-age", "email=30m"], &["backoff cap (3600s)", "maximum age of channel email (1800s)", "--max-age"]),
         (
             &["--backoff", "email=1m..2d"],
             &["backoff cap (172800s)", "maximum age of channel email (86400s)", "--backoff"],
