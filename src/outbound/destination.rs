@@ -228,7 +228,7 @@ fn authority(is_plain: bool, host: &Host<String>, port: u16) -> String {
 }
 
 /// Whether the host means this machine, whatever a name server says.
-pub(super) fn is_this_machine(host: &Host<String>) -> bool {
+pub(crate) fn is_this_machine(host: &Host<String>) -> bool {
     match host {
         Host::Domain(name) => is_localhost(name),
         Host::Ipv4(v4) => v4.is_loopback(),

@@ -39,6 +39,8 @@ pub(crate) mod tls;
 mod trace;
 
 pub use address::{AddressPolicy, PublicAddr, RefusedAddress};
+#[cfg(feature = "embed")]
+pub(crate) use destination::is_this_machine;
 pub(crate) use destination::origin_of;
 pub use destination::{Destination, DestinationError};
 pub use dns::NameFiles;

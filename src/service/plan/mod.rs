@@ -16,6 +16,7 @@ use url::Url;
 
 use self::mail::MailPlan;
 use super::http::pages::PagesPlan;
+use super::settings::naming::Naming;
 use super::settings::{Settings, secrecy};
 use crate::channels::BackchannelLogout;
 use crate::channels::mail::SealKey;
@@ -27,7 +28,7 @@ use crate::identity::directory::Directory;
 use crate::keys::secrets::LocalSecrets;
 use crate::keys::signing::SigningKeys;
 use crate::keys::text_file::shown;
-use crate::outbound::{AddressPolicy, Destination, HttpsClient, HttpsConfig, HttpsSetupError};
+use crate::outbound::{AddressPolicy, Destination, HttpsClient, HttpsConfig, HttpsSetupError, is_this_machine};
 use crate::primary::Primary;
 use crate::queue::Operator;
 use crate::service::failure::{Exit, Failure};
@@ -194,9 +195,11 @@ struct Identity {
 impl Identity {
     fn new(settings: &Settings) -> Result<Self, Failure> {
         let text = &settings.issuer;
-        // Only the policy of `postrider dev` accepts an http URL, and only one on this machine.
-        let is_local =
-            text.starts_with("http://") && Destination::parse_with(text, &settings.networks.policy()).is_ok();
+        // `serve` is for production, and has `postrider dev` beside it. A host runs the same code on a developer's machine.
+        let is_embedded = settings.naming != Naming::Flags;
+        let is_local = text.starts_with("http://")
+            && (Destination::parse_with(text, &settings.networks.policy()).is_ok()
+                || (is_embedded && is_on_this_machine(text)));
         Ok(Self { issuer: if is_local { text.clone() } else { issuer(text)? }, keys: signing_keys(settings)? })
     }
 }
@@ -226,16 +229,23 @@ pub(super) fn issuer(text: &str) -> Result<String, Failure> {
         let what = "the issuer is missing: logout and security events need --issuer (POSTRIDER_ISSUER)";
         return Err(Failure::new(Exit::Usage, what));
     }
-    let url = Url::parse(text).ok().filter(|url| {
-        let bare = url.query().is_none() && url.fragment().is_none();
-        bare && url.username().is_empty() && url.password().is_none()
-    });
-    let printable = text.bytes().all(|byte| byte.is_ascii_graphic());
-    if url.is_some() && printable && text.starts_with("https://") {
+    if bare_url(text).is_some() && text.starts_with("https://") {
         return Ok(text.to_owned());
     }
     Err(Failure::new(Exit::Usage, format!("--issuer (POSTRIDER_ISSUER) {text:?} is not a valid issuer"))
         .advise("use an https URL without user, query and fragment, exactly as in the `iss` of your ID tokens"))
+}
+
+/// Parses a URL of visible ASCII without user, query and fragment.
+fn bare_url(text: &str) -> Option<Url> {
+    let url = Url::parse(text).ok()?;
+    let is_bare =
+        url.query().is_none() && url.fragment().is_none() && url.username().is_empty() && url.password().is_none();
+    (is_bare && text.bytes().all(|byte| byte.is_ascii_graphic())).then_some(url)
+}
+
+fn is_on_this_machine(issuer: &str) -> bool {
+    bare_url(issuer).is_some_and(|url| url.host().is_some_and(|host| is_this_machine(&host.to_owned())))
 }
 
 pub(super) fn signing_keys(settings: &Settings) -> Result<SigningKeys, Failure> {
