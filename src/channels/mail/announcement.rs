@@ -175,13 +175,9 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
     });
     // RFC 8058 3.1 knows https alone; pages on this machine may have none.
     let one_click = unsubscribe.clone().filter(|link| link.starts_with("https://"));
-    let content = content::Announcement {
-        handle: mail.handle,
-        subject: mail.subject,
-        text: mail.text,
-        page: links.pages.notification(mail.notification),
-        unsubscribe,
-    };
+    let page = if mail.is_in_inbox() { links.pages.notification(mail.notification) } else { String::new() };
+    let content =
+        content::Announcement { handle: mail.handle, subject: mail.subject, text: mail.text, page, unsubscribe };
     let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
     Ok(Prepared::Message(
         transport.mailer.message_in(lease.delivery.id, Duration::ZERO, &letter, &language).map_err(NoMessage::from),

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::identity::directory::ids::{AccountId, AddressId, RecoveryId};
+use crate::identity::directory::ids::{AccountId, AddressId, NotificationId, RecoveryId};
 use crate::identity::directory::token_digest::TokenDigest;
 
 /// The recipient of a link, read from the tables when the link is sent.
@@ -120,6 +120,36 @@ pub struct AnnouncementMail {
     pub text: String,
     /// Essential announcements also go to recipients who opted out. They carry no unsubscribe link.
     pub essential: bool,
-    /// The notification in the recipient's inbox.
-    pub notification: crate::identity::directory::ids::NotificationId,
+    /// The notification in the recipient's inbox. With the nil UUID, the mail links to no inbox.
+    pub notification: NotificationId,
+}
+
+impl AnnouncementMail {
+    /// An announcement that has an unsubscribe link, and links to no inbox.
+    pub fn new(
+        address: impl Into<String>,
+        handle: impl Into<String>,
+        subject: impl Into<String>,
+        text: impl Into<String>,
+    ) -> Self {
+        Self {
+            address: address.into(),
+            handle: handle.into(),
+            subject: subject.into(),
+            text: text.into(),
+            essential: false,
+            notification: NotificationId(uuid::Uuid::nil()),
+        }
+    }
+
+    /// Sets whether the announcement is essential. An essential one has no unsubscribe link.
+    #[must_use]
+    pub fn essential(self, essential: bool) -> Self {
+        Self { essential, ..self }
+    }
+
+    pub(crate) fn is_in_inbox(&self) -> bool {
+        let NotificationId(id) = self.notification;
+        !id.is_nil()
+    }
 }

@@ -106,6 +106,11 @@ impl Facts {
         self.with(name, FactKind::Link, false, link.into())
     }
 
+    /// A link that may be empty. Unlike an optional one, it needs no condition, because operators' templates have none.
+    pub(super) fn link_or_nothing(self, name: &'static str, link: &str) -> Self {
+        self.with(name, FactKind::Link, false, (!link.is_empty()).then_some(link).into())
+    }
+
     pub(super) fn optional_link(self, name: &'static str, link: Option<&str>) -> Self {
         self.with(name, FactKind::Link, true, link.into())
     }

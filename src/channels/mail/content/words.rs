@@ -28,7 +28,7 @@ pub struct Announcement {
     pub subject: String,
     /// The text: plain, in paragraphs. Line breaks are kept, and simple https links become links in HTML.
     pub text: String,
-    /// The URL of the notification's page.
+    /// The URL of the notification's page. It is empty if the service has no inbox.
     pub page: String,
     /// The URL at which the recipient can opt out (RFC 8058). `None` if the announcement is essential.
     pub unsubscribe: Option<String>,
@@ -62,7 +62,7 @@ impl Stated for Announcement {
         let Self { handle, subject, text, page, unsubscribe } = self;
         let facts = Facts::default().word("handle", handle);
         let facts = facts.authored_word("subject", subject).authored_text("text", text);
-        facts.link("page", page).optional_link("unsubscribe", unsubscribe.as_deref())
+        facts.link_or_nothing("page", page).optional_link("unsubscribe", unsubscribe.as_deref())
     }
 
     fn samples() -> Vec<Self> {
