@@ -57,6 +57,8 @@
 
 // With fewer features, items of `internal` are unreachable too.
 #![cfg_attr(feature = "cli", warn(unreachable_pub))]
+#![warn(missing_debug_implementations)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod channels;
 mod compat;

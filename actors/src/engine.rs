@@ -29,6 +29,12 @@ pub struct EngineChannel<E> {
     pub transport: Arc<dyn Transport<E>>,
 }
 
+impl<E> std::fmt::Debug for EngineChannel<E> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("EngineChannel").field("policy", &self.policy).finish_non_exhaustive()
+    }
+}
+
 /// A channel with the settings that its actors run with.
 pub(crate) struct ConfiguredChannel<E> {
     pub(crate) policy: ChannelPolicy,

@@ -1,5 +1,7 @@
 //! A model of the queue in memory, on tokio's clock. It follows the laws in the simplest way, so that tests can
 //! compare.
+//!
+//! Needs the feature `model`.
 
 mod defect;
 mod harness;

@@ -15,7 +15,7 @@ use crate::running::RunningAttempt;
 use crate::trace::TraceParent;
 
 /// A delivery with everything that an attempt needs, copied into the row when it was recorded.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Delivery {
     /// The id that every attempt carries.
     pub id: DeliveryId,
@@ -33,6 +33,19 @@ pub struct Delivery {
     pub payload: String,
     /// The host's trace that recorded the delivery.
     pub traceparent: Option<TraceParent>,
+}
+
+/// Leaves out the destination and the payload, which can hold a phone number or a code.
+impl std::fmt::Debug for Delivery {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Delivery")
+            .field("id", &self.id)
+            .field("channel", &self.channel)
+            .field("owner", &self.owner)
+            .field("subject", &self.subject)
+            .field("ordering_key", &self.ordering_key)
+            .finish_non_exhaustive()
+    }
 }
 
 /// The right to send one delivery until the lease ends.

@@ -1,4 +1,6 @@
 //! A throw-away certificate authority for local servers.
+//!
+//! Needs the feature `cli`.
 #![allow(clippy::expect_used)] // names and parameters are constants in the caller's code
 
 use std::fs::File;
@@ -20,12 +22,24 @@ pub struct Ca {
     path: PathBuf,
 }
 
+impl std::fmt::Debug for Ca {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Ca").field("path", &self.path).finish_non_exhaustive()
+    }
+}
+
 /// The certificate that a server presents, with its key.
 pub struct Identity {
     /// The certificate.
     pub certificate: CertificateDer<'static>,
     /// Its private key.
     pub key: PrivateKeyDer<'static>,
+}
+
+impl std::fmt::Debug for Identity {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Identity").finish_non_exhaustive()
+    }
 }
 
 impl Ca {

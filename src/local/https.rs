@@ -1,4 +1,6 @@
 //! Local HTTPS servers: a [`Server`] for any router, and a [`Receiver`] that keeps requests and answers by a script.
+//!
+//! Needs the feature `cli`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,6 +25,12 @@ use crate::model::mutex::IgnorePoison;
 pub struct Server {
     address: SocketAddr,
     _accepting: JoinSet<()>,
+}
+
+impl std::fmt::Debug for Server {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Server").field("address", &self.address).finish_non_exhaustive()
+    }
 }
 
 /// Marks a response that is not sent: the server closes the connection instead.
@@ -107,6 +115,12 @@ impl Answer {
 pub struct Receiver {
     server: Server,
     requests: Arc<Mutex<Vec<Request>>>,
+}
+
+impl std::fmt::Debug for Receiver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Receiver").field("server", &self.server).finish_non_exhaustive()
+    }
 }
 
 impl Receiver {

@@ -81,6 +81,23 @@ pub enum HttpsSetupError {
 /// whatever the environment says, follows no redirect, sends nothing twice and accepts no content coding. A connection
 /// serves only one URL, or the resources [below](Destination::below) one, and only while the current look-up still has
 /// its address. It is kept for [`HttpsConfig::keep_for`] between requests, and for a minute at most in all.
+///
+/// [`judge`](super::judge()) turns the answer into the outcome of an attempt:
+///
+/// ```
+/// use postrider::actors::{Outcome, Reason};
+/// use postrider::outbound::header::{CONTENT_TYPE, HeaderValue};
+/// use postrider::outbound::{Destination, HeaderMap, HttpsClient, judge};
+///
+/// async fn post_json(client: &HttpsClient, url: &str, json: String) -> Outcome {
+///     let Ok(destination) = Destination::parse_with(url, client.policy()) else {
+///         return Outcome::failed(Reason::RefusedDestination);
+///     };
+///     let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+///     let answer = client.post(&destination, headers, json.into()).await;
+///     judge(&answer)
+/// }
+/// ```
 pub struct HttpsClient {
     policy: AddressPolicy,
     names: Names,
@@ -88,6 +105,16 @@ pub struct HttpsClient {
     connect_timeout: Duration,
     total_timeout: Duration,
     kept: IdleConnections,
+}
+
+impl std::fmt::Debug for HttpsClient {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HttpsClient")
+            .field("policy", &self.policy)
+            .field("connect_timeout", &self.connect_timeout)
+            .field("total_timeout", &self.total_timeout)
+            .finish_non_exhaustive()
+    }
 }
 
 impl HttpsClient {

@@ -56,8 +56,11 @@ pub use retry_after::{MAX_RETRY_AFTER, retry_after};
 pub use tls::TlsSetupError;
 pub use trace::pass_on_trace;
 
+#[doc(no_inline)]
 pub use hyper::body::Bytes;
+#[doc(no_inline)]
 pub use hyper::header;
+#[doc(no_inline)]
 pub use hyper::{HeaderMap, Method};
 
 /// The entry point of `fuzz/`, compiled only for it: handles a peer's bytes without a network.

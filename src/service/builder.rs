@@ -164,6 +164,12 @@ pub struct Prepared {
     server: Option<Server>,
 }
 
+impl std::fmt::Debug for Prepared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Prepared").finish_non_exhaustive()
+    }
+}
+
 impl Prepared {
     /// The rest of the start. The future may be dropped until it calls `joining`. After that, this process may be registered
     /// as a replica and hold leases, so it should finish the start and shut down.

@@ -1,5 +1,7 @@
 //! All of Postrider inside your process: [`Settings`], start, routes and shutdown.
 //!
+//! Needs the feature `embed`.
+//!
 //! ```no_run
 //! # async fn host() -> Result<(), postrider::Failure> {
 //! let post = postrider::Postrider::from_env()?.start().await?;

@@ -1,5 +1,7 @@
 //! Checks the history of a run: no delivery is lost, none is out of order, and every repeat has a cause.
 //!
+//! Needs the feature `model`.
+//!
 //! The simulation and the chaos run call [`check`] at their end. It is a pure function of a [`History`] and knows only
 //! what the queue promises, not how the queue works.
 

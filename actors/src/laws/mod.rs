@@ -1,6 +1,8 @@
 //! One law suite for every queue. The laws of the queue test the promises of [`Queue`]; the laws of the
 //! tree test the actors on such a queue.
 //!
+//! Needs the feature `model`.
+//!
 //! The laws are generic over a [`Harness`]. [`queue_laws!`](crate::queue_laws) and [`tree_laws!`](crate::tree_laws)
 //! turn them into tests: against the model under paused time, against PostgreSQL in real time.
 

@@ -49,6 +49,12 @@ pub struct BackchannelLogout {
     limits: Limits,
 }
 
+impl std::fmt::Debug for BackchannelLogout {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("BackchannelLogout").field("limits", &self.limits).finish_non_exhaustive()
+    }
+}
+
 impl BackchannelLogout {
     /// Past this age a delivery fails unsent: a logout that comes an hour late is of no use.
     pub const MAX_AGE: Duration = Duration::from_secs(3600);

@@ -57,6 +57,12 @@ pub struct Announcement {
     mailer: Option<Arc<Mailer>>,
 }
 
+impl std::fmt::Debug for Announcement {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Announcement").finish_non_exhaustive()
+    }
+}
+
 impl Announcement {
     /// Past this age a delivery fails unsent.
     pub const MAX_AGE: Duration = Duration::from_secs(3 * 24 * 3600);

@@ -1,5 +1,7 @@
 //! One-click unsubscribe (RFC 8058): the pages that a host mounts.
 //!
+//! Needs the feature `embed` or `http`.
+//!
 //! A mail client posts `List-Unsubscribe=One-Click` to the link in the header, without login, cookie or question. A GET
 //! changes nothing, because link scanners send GETs. It shows a form that posts the same field. An invalid token
 //! changes nothing and gets the same answer as a valid one, so the answer does not reveal which addresses exist.

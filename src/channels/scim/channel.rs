@@ -42,6 +42,12 @@ pub struct Scim {
     pub(super) limits: Limits,
 }
 
+impl std::fmt::Debug for Scim {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Scim").field("limits", &self.limits).finish_non_exhaustive()
+    }
+}
+
 impl Scim {
     /// Past this age a delivery fails unsent.
     pub const MAX_AGE: Duration = Duration::from_secs(24 * 3600);

@@ -69,7 +69,7 @@ const WAITING: usize = 4;
 /// hands nothing out.
 pub(super) const BY_ACCESS_TOKEN: &str = "receiver:token";
 
-/// The settings and state of the endpoint.
+/// The settings and state of the endpoint. Needs the feature `http`.
 #[derive(Clone)]
 pub struct Poll(pub(super) Arc<Parts>, pub(super) Option<Arc<dyn AccessTokens>>);
 
@@ -106,7 +106,7 @@ impl std::fmt::Debug for Poll {
 }
 
 /// Routes `/{stream}` below the path at which the host mounts it. Give each receiver the URL of its stream as its
-/// endpoint.
+/// endpoint. Needs the feature `http`.
 pub fn router(poll: Poll) -> Router {
     Router::new()
         .route("/{stream}", post(answer))

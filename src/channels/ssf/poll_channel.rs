@@ -30,6 +30,12 @@ pub struct SsfPoll {
     directory: Arc<dyn StreamDirectory>,
 }
 
+impl std::fmt::Debug for SsfPoll {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SsfPoll").finish_non_exhaustive()
+    }
+}
+
 impl SsfPoll {
     /// How long a token is there to be fetched.
     pub const MAX_AGE: Duration = Duration::from_secs(24 * 3600);

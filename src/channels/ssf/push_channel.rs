@@ -44,6 +44,12 @@ pub struct SsfPush {
     stream_key: Option<StreamKey>,
 }
 
+impl std::fmt::Debug for SsfPush {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SsfPush").field("limits", &self.limits).finish_non_exhaustive()
+    }
+}
+
 struct Sending {
     client: HttpsClient,
     issuer: String,

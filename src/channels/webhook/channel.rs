@@ -39,6 +39,12 @@ pub struct Webhook {
     limits: Limits,
 }
 
+impl std::fmt::Debug for Webhook {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Webhook").field("limits", &self.limits).finish_non_exhaustive()
+    }
+}
+
 #[derive(Clone)]
 struct Sending {
     client: Arc<HttpsClient>,

@@ -50,6 +50,16 @@ pub struct WebhookEvent<'a> {
     reference: Option<&'a str>,
 }
 
+impl std::fmt::Debug for WebhookEvent<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WebhookEvent")
+            .field("owner", &self.owner)
+            .field("event_type", &self.event_type)
+            .field("delay", &self.delay)
+            .finish_non_exhaustive()
+    }
+}
+
 impl<'a> WebhookEvent<'a> {
     /// Takes the arguments of [`send`].
     pub fn new(owner: &'a str, event_type: &'a str, data: &'a Value) -> Self {

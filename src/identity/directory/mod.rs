@@ -29,6 +29,52 @@ use crate::model::directory::{NotImplemented, Tables};
 /// need. The default of each method returns an error. If a channel calls it while an event is recorded, the recording
 /// fails. If a channel calls it at send time, the delivery stays pending and is tried again. Either way the gap is seen
 /// and no message is lost.
+///
+/// # A host with integer ids
+///
+/// Ids are UUIDs, but Postrider only passes them back to you. So put your number into one, and take it out again. This keeps the
+/// order of positive numbers, which [`announcement_recipients`](Self::announcement_recipients) needs.
+///
+/// ```
+/// use postrider::identity::directory::{Directory, LinkRecipient, TokenDigest};
+/// use postrider::identity::{AccountId, AddressId, VerificationRequested};
+/// use sqlx::PgConnection;
+/// use uuid::Uuid;
+///
+/// fn uuid_of(user: i64) -> Uuid {
+///     Uuid::from_u64_pair(0, user.cast_unsigned())
+/// }
+///
+/// fn user_of(AccountId(id): AccountId) -> Option<i64> {
+///     id.as_u128().try_into().ok()
+/// }
+///
+/// struct Tables;
+///
+/// #[async_trait::async_trait]
+/// impl Directory for Tables {
+///     async fn verification(
+///         &self,
+///         db: &mut PgConnection,
+///         account: AccountId,
+///         address: AddressId,
+///     ) -> sqlx::Result<Option<LinkRecipient>> {
+///         let row = sqlx::query_as(
+///             "select email, name, link_digest from users where id = $1 and link_id = $2 and not verified",
+///         );
+///         let row = row.bind(user_of(account)).bind(address).fetch_optional(db).await?;
+///         Ok(row.map(|(address, handle, digest)| LinkRecipient { address, handle, token_digest: TokenDigest(digest) }))
+///     }
+/// }
+///
+/// // The link's token is derived from the address's id. So draw a new `link_id` for each address of a user,
+/// // or the link to an old address would verify the new one.
+/// let link_id = AddressId(Uuid::new_v4());
+/// let event = VerificationRequested { account: AccountId(uuid_of(7)), address: link_id };
+/// assert_eq!(user_of(event.account), Some(7));
+/// ```
+///
+/// Pass the directory to `Builder::directory`, and record the event with `Postrider::recorder`.
 #[async_trait]
 pub trait Directory: Send + Sync + 'static {
     /// Returns the clients to notify when `session` ends. Called in the transaction that records the end.

@@ -16,6 +16,12 @@ pub struct ProvisionedEmail {
     pub is_primary: bool,
 }
 
+impl std::fmt::Debug for ProvisionedEmail {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ProvisionedEmail").field("is_primary", &self.is_primary).finish_non_exhaustive()
+    }
+}
+
 /// An account in the form that a destination receives.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ProvisionedUser {

@@ -75,6 +75,12 @@ pub struct Mailbox {
     _listening: JoinSet<()>,
 }
 
+impl std::fmt::Debug for Mailbox {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Mailbox").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
 impl Mailbox {
     /// Starts the server on 127.0.0.1, at a port that the system chooses. With `tls`, connections use TLS from the
     /// first byte.

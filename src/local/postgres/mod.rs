@@ -1,6 +1,8 @@
 //! Runs a private PostgreSQL for the process that needs it, so that you can try Postrider without a server or an
 //! administrator.
 //!
+//! Needs the feature `cli`.
+//!
 //! Guarantees:
 //! - The server listens on a Unix socket in a folder that only its own user and root can enter. It does not listen on a
 //!   network.

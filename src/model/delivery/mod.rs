@@ -91,7 +91,7 @@ fn too_long(field: &str, got: usize, limit: usize) -> String {
 }
 
 /// One message to one destination, before it is recorded.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct NewDelivery {
     pub(crate) owner: String,
     pub(crate) subject: Option<String>,
@@ -104,6 +104,19 @@ pub struct NewDelivery {
     /// The recorder sets this.
     pub(crate) traceparent: Option<TraceParent>,
     payload: String,
+}
+
+/// Leaves out the destination and the payload, which can hold a phone number or a code.
+impl std::fmt::Debug for NewDelivery {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("NewDelivery")
+            .field("owner", &self.owner)
+            .field("subject", &self.subject)
+            .field("ordering_key", &self.ordering_key)
+            .field("delay", &self.delay)
+            .field("max_age", &self.max_age)
+            .finish_non_exhaustive()
+    }
 }
 
 impl NewDelivery {

@@ -27,6 +27,12 @@ pub struct Database {
     is_private: bool,
 }
 
+impl std::fmt::Debug for Database {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Database").field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}
+
 impl Database {
     /// The one that the host has `given` in code, or else the one that the settings name.
     pub(super) async fn of(settings: &Settings, given: Option<Primary>) -> Result<Self, Failure> {

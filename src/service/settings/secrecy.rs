@@ -86,6 +86,7 @@ pub fn hide(text: &str) -> String {
 }
 
 /// Standard error for the log, which writes each line in one call.
+#[derive(Debug)]
 pub struct Stderr;
 
 impl Write for Stderr {

@@ -2,6 +2,8 @@
 //! retry, cancel and hold deliveries and change receivers there. The server renders complete pages that work without
 //! JavaScript and load nothing from other servers.
 //!
+//! Needs the feature `http`.
+//!
 //! The host mounts the page behind its own login and identifies each visitor:
 //!
 //! ```no_run

@@ -2,6 +2,8 @@
 //! mail. It calls the same functions as the command line and the admin page.
 //! The reference is the OpenAPI document at `/openapi.json`.
 //!
+//! Needs the feature `http`.
+//!
 //! Every request needs one of the [`tokens`], and the API answers 404 until one exists.
 //!
 //! ```no_run

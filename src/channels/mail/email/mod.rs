@@ -41,6 +41,12 @@ pub struct Email {
     mailer: Arc<Mailer>,
 }
 
+impl std::fmt::Debug for Email {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Email").finish_non_exhaustive()
+    }
+}
+
 impl Email {
     /// Past this age a delivery fails unsent.
     pub const MAX_AGE: Duration = Duration::from_secs(24 * 3600);

@@ -20,6 +20,7 @@ use crate::channels::mail::Message;
 use crate::outbound::NameFiles;
 
 /// A client without a network.
+#[allow(missing_debug_implementations)] // only the fuzz targets see it
 pub struct Session(Opener);
 
 impl Session {

@@ -1,6 +1,8 @@
 //! Lets receivers set up their own streams: the transmitter's metadata, and the endpoints for configuration, status and
 //! verification (OpenID SSF 1.0, 7 and 8; CAEP Interoperability Profile 1.0).
 //!
+//! Needs the feature `http`.
+//!
 //! A receiver is an OAuth client of the host's issuer. The streams are stored in the reference domain.
 //!
 //! ```no_run
