@@ -83,7 +83,8 @@ pub(super) async fn is_foreign<T>(
 
 /// Defers a delivery for a process that reads other tables than this one's `own`.
 pub(super) fn leave_to_others(reads: &Reads, lease: &Lease, own: Tables) -> Outcome {
-    if own == Tables::Reference && reads.give_way_to_host(&lease.delivery.channel) {
+    if own == Tables::Reference && reads.host_sends_in(&lease.delivery.channel) {
+        reads.give_way_to_host(&lease.delivery.channel);
         return Outcome::Deferred { reason: Reason::declared(&LEFT_TO_HOST), wait: SHORTEST_WAIT };
     }
     let kind = match own {

@@ -61,7 +61,7 @@ impl Sending {
         StoredPayload { subject, external_id }: StoredPayload,
         linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
-        let looked = reads.run(async |connection| look(connection, directory, lease, subject).await);
+        let looked = reads.run(async |connection| look(connection, directory, reads, lease, subject).await);
         let (destination, method, compared) = match reads.while_visible(super::TABLES, looked).await {
             Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
             Ok(Look::Foreign) => return leave_to_others(reads, lease, directory.tables()).into(),
@@ -249,6 +249,7 @@ enum Look {
 async fn look(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
+    reads: &Reads,
     lease: &Lease,
     subject: Subject,
 ) -> Result<Look, sqlx::Error> {
@@ -260,7 +261,7 @@ async fn look(
     // changed the resource without noting it.
     let compared = compare(&mut *connection, directory, id, subject).await?;
     let (wanted, _) = &compared;
-    if needs_other_tables(connection, directory, lease, id, subject, wanted.is_some()).await? {
+    if needs_other_tables(connection, directory, reads, lease, id, subject, wanted.is_some()).await? {
         return Ok(Look::Foreign);
     }
     let may_be_superseded = lease.attempt == 1 && lease.age < LONGEST_SUPERSEDED && compared.1.is_some();

@@ -13,17 +13,23 @@ use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
 use crate::model::directory::Tables;
+use crate::queue::Reads;
 
 /// Whether another process must send the delivery. `is_wanted` says that `directory` has `subject` for this destination.
 pub(super) async fn needs_other_tables(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
+    reads: &Reads,
     lease: &Lease,
     destination: DestinationId,
     subject: Subject,
     is_wanted: bool,
 ) -> Result<bool, sqlx::Error> {
     if directory.reads_reference_tables() {
+        // `scim sync` records deliveries without the mark for the host's accounts. Only the host can look into both tables.
+        if !is_wanted && reads.host_sends_in(&lease.delivery.channel) {
+            return Ok(true);
+        }
         // Even if these tables have the account, an old copy must not overwrite the host's data.
         return is_marked(connection, lease).await;
     }

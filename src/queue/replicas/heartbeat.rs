@@ -154,15 +154,15 @@ pub(crate) async fn was_served(connection: &mut PgConnection, channel: &str) -> 
 }
 
 impl Reads {
-    /// Stops this process's claims in `channel` for a moment, if a replica with the host's own tables sends there. Returns
-    /// whether one does. Deferring is faster than sending, so this process would otherwise keep a backlog from that replica.
-    pub(crate) fn give_way_to_host(&self, channel: &ChannelName) -> bool {
-        let membership = &self.queue().membership;
-        let host_sends = membership.sent_by_host.locked().contains(channel.as_str());
-        if host_sends {
-            membership.hosts_turns.locked().insert(channel.to_string(), Instant::now() + HOSTS_TURN);
-        }
-        host_sends
+    /// Whether a replica with the host's own tables sent in `channel` at the last heartbeat.
+    pub(crate) fn host_sends_in(&self, channel: &ChannelName) -> bool {
+        self.queue().membership.sent_by_host.locked().contains(channel.as_str())
+    }
+
+    /// Stops this process's claims in `channel` for a moment. Deferring is faster than sending, so this process would otherwise
+    /// keep a backlog from the host.
+    pub(crate) fn give_way_to_host(&self, channel: &ChannelName) {
+        self.queue().membership.hosts_turns.locked().insert(channel.to_string(), Instant::now() + HOSTS_TURN);
     }
 }
 
