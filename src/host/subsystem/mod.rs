@@ -228,6 +228,8 @@ impl Subsystem {
         if let Err(error) = in_time(queue.declare(&channels.declared())).await {
             tracing::warn!(%error, "could not store the channels' settings; `explain` may show older ones");
         }
+        let services = channels.registered().map(|(_, policy)| (policy.name().to_string(), policy.service().clone()));
+        let queue = queue.serving(services.collect());
         let (reads, pauses) = (Reads::of(&queue), Pauses::default());
         let engine_channels = channels
             .registered()
@@ -242,8 +244,6 @@ impl Subsystem {
             })
             .collect();
         let (observer_queues, observer_tasks) = ObserverQueues::of(&config.observers);
-        let services = channels.registered().map(|(_, policy)| (policy.name().to_string(), policy.service().clone()));
-        let queue = queue.serving(services.collect());
         if let Err(error) = in_time(queue.heartbeat()).await {
             tracing::warn!(%error, "could not register this process among the replicas; trying again soon");
         }
