@@ -13,6 +13,7 @@ mod large_groups;
 mod late_members;
 mod mock;
 mod ordering;
+mod other_tables;
 mod played;
 mod profiles;
 mod provisioning;

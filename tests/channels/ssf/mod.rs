@@ -6,6 +6,7 @@ mod fetching;
 mod hosts_pool;
 mod okta;
 mod order;
+mod other_tables;
 mod request;
 mod streams;
 mod world;

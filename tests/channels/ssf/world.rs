@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use postrider::channels::{SsfPoll, SsfPush};
-use postrider::directory::StreamDelivery;
+use postrider::directory::{StreamDelivery, StreamDirectory};
 use postrider::identity::{
     AccountId, NewStream, ReferenceDirectory, RevokedBy, SessionId, Sessions, StreamId, StreamOptions, add_stream,
     add_stream_with, create_account, create_session, revoke_sessions, set_stream_status,
@@ -75,23 +75,26 @@ impl World {
         Arc::new(LocalSecrets::new(Some(self.secrets.clone())))
     }
 
-    fn channels(&self) -> Channels {
+    pub fn channels_over(&self, directory: Arc<dyn StreamDirectory>) -> Channels {
         let client = HttpsClient::new(config(&self.ca)).unwrap();
-        let directory = Arc::new(ReferenceDirectory);
         let push = SsfPush::new(directory.clone(), client, ISSUER.into(), self.keys.clone(), self.secrets());
         let channels: Vec<Arc<dyn Channel>> = vec![Arc::new(push), Arc::new(SsfPoll::new(directory))];
         Channels::new(channels).unwrap()
     }
 
     pub fn recorder(&self) -> Recorder {
-        Recorder::new(self.channels())
+        Recorder::new(self.channels_over(Arc::new(ReferenceDirectory)))
     }
 
     /// Starts the subsystem with waits short enough for a test.
     pub async fn start(&self) -> Subsystem {
+        self.start_over(Arc::new(ReferenceDirectory)).await
+    }
+
+    pub async fn start_over(&self, directory: Arc<dyn StreamDirectory>) -> Subsystem {
         let engine = EngineConfig { slots_per_sender: 4.try_into().unwrap(), ..patient_engine() };
         let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
-        Subsystem::spawn(self.database.options(), self.channels(), config).await.unwrap()
+        Subsystem::spawn(self.database.options(), self.channels_over(directory), config).await.unwrap()
     }
 
     pub async fn receiver(&self, scripts: Vec<Vec<Step>>) -> Receiver {

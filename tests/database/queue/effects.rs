@@ -7,6 +7,7 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{Ended, Queue, Search, Settled, Status, Verdict};
 
 use crate::queue::harness::{Postgres, postgres};
+use support::program::run;
 use support::{eventually, sized};
 
 fn running(statement: &'static str) -> Effect {
@@ -99,4 +100,19 @@ async fn an_effect_that_ends_the_transaction_it_runs_in_has_failed_and_stored_no
 async fn an_effect_that_takes_too_long_fails_alone_and_in_time() {
     let postgres = postgres().await;
     assert_eq!(record_around(&postgres, running("select pg_sleep(3600)")).await, ALONE);
+}
+
+#[tokio::test]
+async fn the_summary_and_the_explanation_name_an_effect_that_fails() {
+    let postgres = postgres().await;
+    assert_eq!(record_around(&postgres, running("select from nowhere")).await, ALONE);
+    let pending = "update postrider.deliveries set due_at = now() + interval '1 hour' where status = 'pending' returning id::text";
+    let id: String = sqlx::query_scalar(pending).fetch_one(postgres.database.pool()).await.unwrap();
+    let url = postgres.database.url();
+    let ask = async |words: &[&str]| run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await.stdout;
+    let summary = ask(&["summary"]).await;
+    assert!(summary.contains("effect fails"), "{summary}");
+    let explanation = ask(&["explain", &id]).await;
+    assert!(explanation.contains("effect fails") && explanation.contains("The next attempt is"), "{explanation}");
+    assert!(ask(&["list", "--error", "effect_failed"]).await.contains(&id));
 }

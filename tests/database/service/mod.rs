@@ -2,6 +2,7 @@
 
 mod guest;
 mod linked;
+mod own_mistakes;
 mod routes;
 mod sending;
 mod starting;

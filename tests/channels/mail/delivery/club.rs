@@ -146,13 +146,8 @@ impl Directory for Club {
         .bind(account)
         .fetch_optional(connection)
         .await?;
-        Ok(found.map(|(handle, address, subject, text, essential)| AnnouncementMail {
-            address,
-            handle,
-            subject,
-            text,
-            essential,
-            notification: NotificationId(announcement.0),
+        Ok(found.map(|(handle, address, subject, text, essential)| {
+            AnnouncementMail::new(address, handle, subject, text).essential(essential)
         }))
     }
 

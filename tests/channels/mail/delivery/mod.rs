@@ -2,6 +2,7 @@
 
 mod announcements;
 mod attempts;
+mod beside_serve;
 mod budgets;
 mod club;
 mod idp;

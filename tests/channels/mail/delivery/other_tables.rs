@@ -10,7 +10,8 @@ use sqlx::{AssertSqlSafe, Row};
 use uuid::Uuid;
 
 use crate::mail::delivery::club::Club;
-use crate::mail::delivery::world::World;
+use crate::mail::delivery::world::{SOON, World};
+use support::outbound::Captured;
 
 async fn club() -> World {
     let world = World::new(Arc::new(Club)).await;
@@ -91,6 +92,8 @@ async fn a_host_with_tables_of_its_own_announces_and_unsubscribes() {
     assert_eq!(mail.field("List-Unsubscribe"), Some(format!("<{link}>")));
     assert_eq!(mail.field("List-Unsubscribe-Post").as_deref(), Some("List-Unsubscribe=One-Click"));
     assert_eq!(mail.field("Subject").as_deref(), Some("Summer party"));
+    let html = world.mailbox.received()[0].html().unwrap();
+    assert!(!mail.text.contains("inbox") && !html.contains("inbox"), "the club has no inbox: {mail:?}");
     assert_eq!(world.mailbox.received().len(), 1);
     assert_eq!(world.counts("announcement").await["succeeded"], 2);
 }
@@ -105,7 +108,7 @@ async fn what_a_host_does_not_implement_is_deferred_and_not_lost() {
     let (account, address) = (AccountId(Uuid::new_v4()), AddressId(Uuid::new_v4()));
     let delivery = world.record(&VerificationRequested { account, address }).await[0];
     let subsystem = world.start().await;
-    support::eventually(crate::mail::delivery::world::SOON, "it was deferred", async || {
+    support::eventually(SOON, "it was deferred", async || {
         world.row(delivery).await.last_error.as_deref() == Some("database")
     })
     .await;
@@ -119,4 +122,28 @@ async fn what_a_host_does_not_implement_is_deferred_and_not_lost() {
     assert!(format!("{error:?}").contains("does not implement notification"), "{error:?}");
     let rows = sqlx::query("select from postrider.deliveries").fetch_all(world.database.pool()).await.unwrap();
     assert!(rows.len() == 1 && rows[0].is_empty());
+}
+
+#[tokio::test]
+async fn a_mistake_in_the_directory_is_logged_with_its_sqlstate_and_with_data_only_at_debug() {
+    let with_a_bad_cast = "alter table members rename to people;
+        create view members as select number, name, mail::integer::text as mail, link, false as mail_is_theirs, expelled from people";
+    for (mistake, warning, detail) in [
+        ("alter table members drop column link", "SQLSTATE 42703", "does not exist"),
+        (with_a_bad_cast, "SQLSTATE 22P02", "ada@club.example"),
+        ("update members set mail_is_theirs = false", "column 2 does not fit its Rust type", "unexpected null"),
+    ] {
+        let world = club().await;
+        let account = Club::join(&mut world.connect().await, "ada", "ada@club.example").await;
+        sqlx::raw_sql(mistake).execute(world.database.pool()).await.unwrap();
+        let log = Captured::default();
+        let _capturing = log.everything_of_ours();
+        let delivery = world.record(&VerificationRequested { account, address: AddressId(account.0) }).await[0];
+        let subsystem = world.start().await;
+        support::eventually(SOON, "it was deferred", async || world.row(delivery).await.last_error.is_some()).await;
+        subsystem.shut_down().await;
+        let log = log.text();
+        let has = |level, words| log.lines().any(|line| line.contains(level) && line.contains(words));
+        assert!(has("WARN", warning) && has("DEBUG", detail) && !has("WARN", "ada@club.example"), "{log}");
+    }
 }

@@ -335,3 +335,17 @@ async fn a_customer_cannot_tell_how_many_deliveries_others_get() {
         );
     }
 }
+
+#[tokio::test]
+async fn the_page_and_the_api_say_that_they_cannot_see_a_hosts_addresses() {
+    let (site, serve) = site().await;
+    let token = site.token(&["backend"]).await;
+    let api = Client { serve: &serve, token: &token };
+    for has_own_tables in [false, true] {
+        let page = typed(&serve, "zoe@rcpt.example").await;
+        assert_eq!(page.contains("cannot see the addresses"), has_own_tables, "{page}");
+        let answer = api.ask("GET /deliveries?to=zoe@rcpt.example").await.is(200);
+        assert_eq!(answer["not_searched"].is_string(), has_own_tables, "{answer}");
+        site.sql(r#"update postrider.deliveries set metadata = '{"directory": "host"}' where channel = 'email'"#).await;
+    }
+}

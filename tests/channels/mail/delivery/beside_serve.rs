@@ -1,0 +1,217 @@
+//! A host with its own tables shares the queue with `postrider serve`, which reads the reference tables.
+
+use std::collections::BTreeSet;
+
+use postrider::identity::{
+    AddressId, AnnouncementId, AnnouncementSent, RecoveryId, RecoveryRequested, VerificationRequested,
+};
+use postrider::{Key, Postrider, Recorder, Settings};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::mail::delivery::club::Club;
+use crate::mail::delivery::idp::Idp;
+use crate::mail::delivery::world::{PAGES, SOON, key};
+use support::eventually;
+use support::outbound::dns::without_names;
+use support::program::{Done, Scratch, Serve, run};
+
+struct Site {
+    idp: Idp,
+    scratch: Scratch,
+}
+
+impl Site {
+    async fn new() -> Self {
+        let site = Self { idp: Idp::new().await, scratch: Scratch::new() };
+        Club::found(&mut site.idp.connect().await).await;
+        key(1).write_file(&site.scratch.path("link.key")).unwrap();
+        site
+    }
+
+    fn relay(&self) -> String {
+        format!("smtp+plain://{}", self.idp.mailbox.address())
+    }
+
+    async fn host(&self) -> Postrider {
+        let mut settings = Settings::default();
+        settings.name_server = Some(without_names());
+        settings.smtp_urls = vec![self.relay()];
+        settings.pages = Some(PAGES.into());
+        settings.link_keys = vec![Key::file(self.scratch.path("link.key"))];
+        settings.without_identity = true;
+        Postrider::builder(settings).database_of(self.idp.database.pool()).directory(Club).start().await.unwrap()
+    }
+
+    /// The recorder of a host whose actors have ended.
+    async fn stopped_host(&self) -> Recorder {
+        let host = self.host().await;
+        host.shut_down().await;
+        host.recorder()
+    }
+
+    async fn serve(&self) -> Serve {
+        let flags = [
+            format!("--database-url={}", self.idp.database.url()),
+            format!("--name-server={}", without_names()),
+            format!("--smtp-url={}", self.relay()),
+            format!("--pages={PAGES}"),
+            format!("--link-key={}", self.scratch.arg("link.key")),
+        ];
+        Serve::start(&self.scratch, &flags.each_ref().map(String::as_str)).await
+    }
+
+    async fn run(&self, arguments: &[&str]) -> Done {
+        run(&[arguments, &["--database-url", &self.idp.database.url()]].concat()).await
+    }
+
+    async fn sign_up(&self, connection: &mut PgConnection, recorder: &Recorder, name: &str) {
+        let account = Club::join(connection, name, &format!("{name}@club.example")).await;
+        let address = AddressId(account.0);
+        let digest = self.idp.links.keys.verification_token(address).digest().0;
+        let unverified = sqlx::query("update members set mail_is_theirs = false, link = $2 where number = $1");
+        unverified.bind(account).bind(digest).execute(&mut *connection).await.unwrap();
+        recorder.record(connection, &VerificationRequested { account, address }).await.unwrap();
+    }
+
+    async fn announce(&self, connection: &mut PgConnection, recorder: &Recorder) {
+        let announcement = AnnouncementId(Uuid::new_v4());
+        let insert = sqlx::query("insert into newsletters values ($1, 'New rules', 'Please read them.', true)");
+        insert.bind(announcement).execute(&mut *connection).await.unwrap();
+        recorder.record(connection, &AnnouncementSent { announcement }).await.unwrap();
+    }
+
+    /// Waits until each delivery was tried, and returns their distinct statuses and errors.
+    async fn ends(&self) -> Vec<String> {
+        let pool = self.idp.database.pool();
+        let tried = "select bool_and(status <> 'pending' or last_error is not null) from postrider.deliveries";
+        eventually(SOON, "each was tried", async || sqlx::query_scalar(tried).fetch_one(pool).await.unwrap()).await;
+        let ends = "select distinct concat_ws(' ', status, last_error) from postrider.deliveries order by 1";
+        sqlx::query_scalar(ends).fetch_all(pool).await.unwrap()
+    }
+}
+
+#[tokio::test]
+async fn all_200_mails_of_a_host_arrive_beside_serve() {
+    let site = Site::new().await;
+    let host = site.host().await;
+    let serve = site.serve().await;
+    let mut transaction = site.idp.database.pool().begin().await.unwrap();
+    for number in 0..100 {
+        site.sign_up(&mut transaction, &host.recorder(), &format!("new{number}")).await;
+        Club::join(&mut transaction, "old", &format!("old{number}@club.example")).await;
+    }
+    site.announce(&mut transaction, &host.recorder()).await;
+    site.idp.execute("update postrider.channels set held_since = now(), held_by = 'a test'").await;
+    transaction.commit().await.unwrap();
+    // The host's reads wait for this lock, so `serve` claims some of the mail on any machine.
+    let mut lock = site.idp.database.pool().begin().await.unwrap();
+    sqlx::query("lock table members").execute(&mut *lock).await.unwrap();
+    site.idp.execute("update postrider.channels set held_since = null, held_by = null").await;
+    let met = "select count(distinct channel) = 2 from postrider.deliveries where last_error = 'left_to_host' or status = 'succeeded'";
+    eventually(SOON, "serve has met mail of both channels", async || {
+        sqlx::query_scalar(met).fetch_one(&mut *lock).await.unwrap()
+    })
+    .await;
+    lock.rollback().await.unwrap();
+
+    site.idp.settled().await;
+    let recipients: BTreeSet<String> = site.idp.mailbox.received().into_iter().map(|mail| mail.to).collect();
+    assert_eq!(recipients.len(), 200);
+    serve.terminate().await;
+    host.shut_down().await;
+}
+
+#[tokio::test]
+async fn mail_waits_with_its_reason_while_the_host_is_down_and_a_deleted_account_gets_none() {
+    let site = Site::new().await;
+    let recorder = site.stopped_host().await;
+    let mut transaction = site.idp.database.pool().begin().await.unwrap();
+    site.sign_up(&mut transaction, &recorder, "ada").await;
+    site.sign_up(&mut transaction, &recorder, "gone").await;
+    let account = Club::join(&mut transaction, "bob", "bob@club.example").await;
+    let recovery = RecoveryId(Uuid::new_v4());
+    let digest = site.idp.links.keys.recovery_token(recovery).digest().0;
+    let reset = sqlx::query("insert into resets (number, member, link) values ($1, $2, $3)");
+    reset.bind(recovery).bind(account).bind(digest).execute(&mut *transaction).await.unwrap();
+    let event = RecoveryRequested { account, recovery, address: AddressId(account.0) };
+    recorder.record(&mut transaction, &event).await.unwrap();
+    site.announce(&mut transaction, &recorder).await;
+    transaction.commit().await.unwrap();
+    site.idp.execute("delete from members where name = 'gone'").await;
+
+    let serve = site.serve().await;
+    assert_eq!(site.ends().await, ["pending missing_directory"]);
+    let summary = site.run(&["deliveries", "summary"]).await;
+    assert!(summary.stdout.contains("needs your service's own tables"), "{summary:?}");
+
+    let host = site.host().await;
+    site.idp.settled().await;
+    assert_eq!(site.ends().await, ["succeeded", "succeeded verification_ended"]);
+    assert_eq!(site.idp.mailbox.received().len(), 3);
+    serve.terminate().await;
+    host.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_host_leaves_the_mail_of_the_reference_tables_to_serve() {
+    let site = Site::new().await;
+    let (ada, _) = site.idp.account_with_address("ada").await;
+    let second = site.idp.unverified(ada, "second@rcpt.example").await;
+    site.idp.ask_to_verify(second).await;
+    site.idp.ask_to_recover(ada).await;
+    site.idp.announce("News", true).await;
+    let host = site.host().await;
+    assert_eq!(site.ends().await, ["pending missing_reference_tables"]);
+    site.idp.deliver().await;
+    assert_eq!(site.idp.mailbox.received().len(), 3);
+    host.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_host_sends_and_ends_the_links_of_an_earlier_release_even_without_the_identity_schema() {
+    let site = Site::new().await;
+    let recorder = site.stopped_host().await;
+    for name in ["ada", "gone"] {
+        site.sign_up(&mut *site.idp.pooled().await, &recorder, name).await;
+    }
+    site.idp.execute("update postrider.deliveries set metadata = null; delete from members where name = 'gone'").await;
+    site.idp.execute("drop schema postrider_identity cascade").await;
+    let host = site.host().await;
+    assert_eq!(site.ends().await, ["succeeded", "succeeded verification_ended"]);
+    host.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_site_that_moves_to_the_reference_tables_sends_the_links_that_it_has_copied() {
+    let site = Site::new().await;
+    let account = site.idp.account("ada").await;
+    let address = site.idp.unverified(account, "ada@rcpt.example").await;
+    site.idp.ask_to_verify(address).await;
+    site.idp.forget().await;
+    let before = VerificationRequested { account, address };
+    site.stopped_host().await.record(&mut *site.idp.pooled().await, &before).await.unwrap();
+    site.idp.record(&VerificationRequested { account, address: AddressId(Uuid::new_v4()) }).await;
+    let subsystem = site.idp.start().await;
+    assert_eq!(site.ends().await, ["succeeded", "succeeded verification_ended"]);
+    site.idp.only_mail("ada@rcpt.example");
+    subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_search_by_address_says_that_it_cannot_see_the_hosts_tables() {
+    let site = Site::new().await;
+    let warns = async |to: &str| {
+        site.run(&["deliveries", "list", "--to", to]).await.stderr.contains("cannot see the addresses")
+    };
+    assert!(!warns("ada@club.example").await);
+    let host = site.host().await;
+    assert!(warns("ada@club.example").await);
+    site.sign_up(&mut *site.idp.pooled().await, &host.recorder(), "ada").await;
+    host.shut_down().await;
+    assert!(warns("ada@club.example").await);
+    let id: String =
+        sqlx::query_scalar("select number::text from members").fetch_one(site.idp.database.pool()).await.unwrap();
+    assert!(!warns(&id).await);
+    assert!(site.run(&["deliveries", "list", "--to", &id]).await.ok().contains(&id));
+}

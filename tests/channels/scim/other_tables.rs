@@ -1,0 +1,121 @@
+//! An account that is in another process's tables is not a deleted one.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use postrider::channels::Scim;
+use postrider::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
+use postrider::identity::{AccountChanged, AccountId, DestinationId, GroupId};
+use postrider::{Channels, Recorder};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use crate::scim::mock::PLAIN;
+use crate::scim::world::{Imitated, SOON, World};
+use support::eventually;
+
+/// A host with one account.
+#[derive(Clone, Copy)]
+struct Host {
+    account: AccountId,
+    is_provisioned: bool,
+}
+
+const ZOE: Host = Host { account: AccountId(Uuid::from_u128(7)), is_provisioned: true };
+
+#[async_trait]
+impl ProvisioningDirectory for Host {
+    async fn user(
+        &self,
+        _: &mut PgConnection,
+        _: DestinationId,
+        account: AccountId,
+    ) -> sqlx::Result<Option<ProvisionedUser>> {
+        let user = ProvisionedUser { user_name: "zoe".into(), is_active: true, display_name: None, emails: Vec::new() };
+        Ok((account == self.account && self.is_provisioned).then_some(user))
+    }
+
+    async fn group(
+        &self,
+        _: &mut PgConnection,
+        _: DestinationId,
+        _: GroupId,
+    ) -> sqlx::Result<Option<ProvisionedGroup>> {
+        Ok(None)
+    }
+
+    async fn accounts(&self, _: &mut PgConnection, after: Option<AccountId>, _: u32) -> sqlx::Result<Vec<AccountId>> {
+        Ok(Vec::from_iter((after < Some(self.account)).then_some(self.account)))
+    }
+
+    async fn groups(&self, _: &mut PgConnection, _: Option<GroupId>, _: u32) -> sqlx::Result<Vec<GroupId>> {
+        Ok(Vec::new())
+    }
+}
+
+impl Host {
+    async fn record_change(self, world: &World) {
+        let recorder = Recorder::new(Channels::new(vec![Arc::new(Scim::recording(Arc::new(self)))]).unwrap());
+        recorder.record(&mut world.database.connect().await, &AccountChanged { account: self.account }).await.unwrap();
+    }
+
+    async fn deliver(self, world: &World) {
+        let subsystem = world.start_over(Arc::new(self)).await;
+        world.settled().await;
+        subsystem.shut_down().await;
+    }
+}
+
+/// The status and the error of the newest delivery, once it was tried.
+async fn last_end(world: &World) -> String {
+    eventually(SOON, "it was tried", async || world.ends().await.last().unwrap() != "pending").await;
+    world.ends().await.pop().unwrap()
+}
+
+#[tokio::test]
+async fn only_the_host_deletes_an_account_of_its_own_tables() {
+    let site = Imitated::new(PLAIN).await;
+    ZOE.record_change(&site.world).await;
+    ZOE.deliver(&site.world).await;
+    ZOE.record_change(&site.world).await;
+    let serve = site.world.start().await;
+    assert_eq!(last_end(&site.world).await, "pending missing_directory");
+    serve.shut_down().await;
+    assert_eq!(site.mock.resources("Users").len(), 1);
+    assert_eq!(site.world.sync(site.destination).await.superseded, 0);
+
+    Host { is_provisioned: false, ..ZOE }.deliver(&site.world).await;
+    assert!(site.mock.resources("Users").is_empty());
+}
+
+#[tokio::test]
+async fn a_sync_with_the_reference_tables_deletes_no_account_of_a_running_host() {
+    let site = Imitated::new(PLAIN).await;
+    ZOE.record_change(&site.world).await;
+    ZOE.deliver(&site.world).await;
+    assert_eq!(site.world.sync(site.destination).await.recorded, 1);
+    // A real host could claim the delivery first.
+    let host = r#"insert into postrider.replicas (id, release, channels, started_at, seen_at)
+                  values ('host', '1', '{"scim": {"reads_host_tables": true}}', now(), now() + interval '1 hour')"#;
+    site.world.execute(host).await;
+    let serve = site.world.start().await;
+    assert_eq!(last_end(&site.world).await, "pending left_to_host");
+    ZOE.deliver(&site.world).await;
+    serve.shut_down().await;
+    assert_eq!(site.mock.resources("Users").len(), 1);
+}
+
+#[tokio::test]
+async fn a_host_deletes_an_account_of_the_reference_tables_only_if_it_lists_that_account() {
+    let site = Imitated::new(PLAIN).await;
+    let ada = site.world.account("ada").await;
+    site.world.deliver().await;
+    site.world.change(ada, "update postrider_identity.accounts set handle = 'ida' where id = $1").await;
+    let host = site.world.start_over(Arc::new(ZOE)).await;
+    assert_eq!(last_end(&site.world).await, "pending missing_reference_tables");
+    host.shut_down().await;
+    assert_eq!(site.mock.resources("Users").len(), 1);
+
+    Host { account: ada, is_provisioned: false }.deliver(&site.world).await;
+    assert!(site.mock.resources("Users").is_empty());
+}
