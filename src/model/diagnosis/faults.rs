@@ -67,6 +67,10 @@ impl Fault {
         self.read(channel).whole()
     }
 
+    pub(crate) fn is_failed_effect(&self) -> bool {
+        self.error.parse() == Ok(Reason::EFFECT_FAILED)
+    }
+
     pub(crate) fn is_pause(&self) -> bool {
         self.error.parse() == Ok(Reason::ReceiverPaused)
     }

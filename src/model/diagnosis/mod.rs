@@ -248,6 +248,8 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
         (true, _) => ("failed", Some(Remedy::Retry)),
         (false, true) if channel == names::SSF_PUSH => ("paused", Some(Remedy::Resume)),
         (false, true) => ("paused", Some(Remedy::Send)),
+        // The delivery keeps its lease, so no command can make it due.
+        (false, false) if fault.is_failed_effect() => ("retrying", None),
         (false, false) => ("retrying", Some(Remedy::Send)),
     };
     let severity = if is_ordinary { Severity::Notice } else { Severity::Warning };

@@ -1,7 +1,7 @@
 //! Reads the times and the other deliveries that belong to the reason of one delivery.
 
 use chrono::{DateTime, TimeDelta, Utc};
-use postrider_actors::{ChannelPolicy, DeliveryId, Reason};
+use postrider_actors::{ChannelPolicy, DeliveryId};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -176,7 +176,7 @@ fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> 
             return [Why::Failed(since, error_of(fault))].into_iter().chain(holds_back).collect();
         }
         // The lease stays after a failed effect, and is the wait for the next attempt.
-        (Situation::Retrying(fault), _) if !facts.is_due && fault.error.parse() == Ok(Reason::EFFECT_FAILED) => {
+        (Situation::Retrying(fault), _) if !facts.is_due && fault.is_failed_effect() => {
             return vec![Why::Backoff(due_at, details.attempt, fault.error.clone())];
         }
         _ if facts.is_claimed && !facts.is_due => return vec![Why::UnderWay(due_at)],

@@ -111,7 +111,7 @@ async fn the_summary_and_the_explanation_name_an_effect_that_fails() {
     let url = postgres.database.url();
     let ask = async |words: &[&str]| run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await.stdout;
     let summary = ask(&["summary"]).await;
-    assert!(summary.contains("effect fails"), "{summary}");
+    assert!(summary.contains("fix the effect") && !summary.contains("make-due"), "{summary}");
     let explanation = ask(&["explain", &id]).await;
     assert!(explanation.contains("effect fails") && explanation.contains("The next attempt is"), "{explanation}");
     assert!(ask(&["list", "--error", "effect_failed"]).await.contains(&id));
