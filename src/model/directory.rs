@@ -1,4 +1,4 @@
-//! The queue's view of directories: whose tables a process reads, and why a delivery waits for another process.
+//! Names the tables that a directory reads, and the reasons why a delivery waits for another directory.
 
 use postrider_actors::ErrorKind;
 

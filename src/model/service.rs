@@ -14,7 +14,7 @@ pub(crate) struct Service {
     pub(crate) lacks: Option<String>,
     /// It claims deliveries although it lacks something, and fails them.
     pub(crate) drops: bool,
-    /// Its directory reads the host's own tables.
+    /// The process's directory reads the host's own tables.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) reads_host_tables: bool,
     pub(crate) settings: Vec<SharedSetting>,
