@@ -1,4 +1,4 @@
-//! Seals the content of a mail before it reaches the database, and opens it for the send. docs/mail.md has the format.
+//! Seals the content of a mail or a simple message before it reaches the database, and opens it for the send. docs/mail.md has the format.
 
 use std::fmt;
 use std::path::Path;
@@ -13,6 +13,7 @@ use crate::keys::hex;
 const VERSION: u8 = 1;
 const ID_BYTES: usize = 8;
 const OF_KEY: &[u8] = b"postrider mail key";
+const OF_SIMPLE_KEY: &[u8] = b"postrider simple message key";
 const OF_ID: &[u8] = b"postrider mail key id";
 
 /// An AES-256-GCM key that the host and the senders share, and that the database never sees. `Debug` shows its id.
@@ -70,7 +71,16 @@ impl SealKey {
         recipients: &[String],
         plaintext: &[u8],
     ) -> Result<Vec<u8>, CryptographyFailed> {
-        let body = sealing::seal(&self.key, OF_KEY, &self.bound(sender, recipients), plaintext.to_vec());
+        self.seal_as(OF_KEY, &addresses(sender, recipients), plaintext)
+    }
+
+    /// Seals a simple message, which then opens in no other channel, and not as a mail.
+    pub(crate) fn seal_for_channel(&self, channel: &str, plaintext: &[u8]) -> Result<Vec<u8>, CryptographyFailed> {
+        self.seal_as(OF_SIMPLE_KEY, channel.as_bytes(), plaintext)
+    }
+
+    fn seal_as(&self, purpose: &[u8], binding: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, CryptographyFailed> {
+        let body = sealing::seal(&self.key, purpose, &self.bound(binding), plaintext.to_vec());
         Ok([&[VERSION][..], &self.id, &body.ok_or(CryptographyFailed)?].concat())
     }
 
@@ -79,24 +89,36 @@ impl SealKey {
         keys: &[Self],
         sender: Option<&str>,
         recipients: &[String],
-        mut sealed: Vec<u8>,
+        sealed: Vec<u8>,
     ) -> Result<Vec<u8>, Unopened> {
+        Self::open_as(keys, OF_KEY, &addresses(sender, recipients), sealed)
+    }
+
+    pub(crate) fn open_for_channel(keys: &[Self], channel: &str, sealed: Vec<u8>) -> Result<Vec<u8>, Unopened> {
+        Self::open_as(keys, OF_SIMPLE_KEY, channel.as_bytes(), sealed)
+    }
+
+    fn open_as(keys: &[Self], purpose: &[u8], binding: &[u8], mut sealed: Vec<u8>) -> Result<Vec<u8>, Unopened> {
         let Some((&VERSION, rest)) = sealed.split_first() else { return Err(Unopened::OtherVersion) };
         let (id, _) = rest.split_first_chunk::<ID_BYTES>().ok_or(Unopened::Broken)?;
         let key = keys.iter().find(|key| key.id == *id).ok_or_else(|| Unopened::MissingKey(hex(id)))?;
         sealed.drain(..=ID_BYTES);
-        sealing::open(&key.key, OF_KEY, &key.bound(sender, recipients), sealed).ok_or(Unopened::Broken)
+        sealing::open(&key.key, purpose, &key.bound(binding), sealed).ok_or(Unopened::Broken)
     }
 
     /// The associated data. With it, someone who can write to the database cannot have a secret sent to themselves.
-    fn bound(&self, sender: Option<&str>, recipients: &[String]) -> Vec<u8> {
-        let mut data = [&[VERSION][..], &self.id].concat();
-        for address in [sender.unwrap_or_default()].into_iter().chain(recipients.iter().map(String::as_str)) {
-            data.extend_from_slice(address.as_bytes());
-            data.push(b'\n');
-        }
-        data
+    fn bound(&self, binding: &[u8]) -> Vec<u8> {
+        [&[VERSION][..], &self.id, binding].concat()
     }
+}
+
+fn addresses(sender: Option<&str>, recipients: &[String]) -> Vec<u8> {
+    let mut data = Vec::new();
+    for address in [sender.unwrap_or_default()].into_iter().chain(recipients.iter().map(String::as_str)) {
+        data.extend_from_slice(address.as_bytes());
+        data.push(b'\n');
+    }
+    data
 }
 
 impl fmt::Debug for SealKey {
