@@ -32,11 +32,13 @@
 //! | start, send, mount routes, reload and shut down | [`Postrider`], from a [`Builder`](service::Builder) |
 //! | set it up in code | [`Settings`], [`Key`] |
 //! | write a message | [`Mail`], [`WebhookEvent`], [`Logout`] |
+//! | send text messages, or call a provider's API | a [simple channel](channels::simple) |
 //! | record with another driver than sqlx 0.9 | [`Statement`] |
 //! | only record, and let another process send | [`Outbox`](send::Outbox) |
 //! | handle errors | [`Failure`] at the start; [`SendError`] and [`Refusal`] in a request |
 //!
-//! The guide is `docs/embedding.md`, which begins with `examples/reset_mail.rs`.
+//! The guide is `docs/embedding.md`, which begins with `examples/reset_mail.rs`. `docs/auth-service.md` adds your own tables
+//! and a channel.
 //!
 //! # Features
 //!

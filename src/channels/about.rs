@@ -31,7 +31,7 @@ pub struct Topic {
 pub enum Withheld {
     /// The content is sealed, or was sealed and has been erased.
     Sealed,
-    /// The content of an e-mail can hold a link or a code that signs its reader in.
+    /// The content of an e-mail or a simple message can hold a link or a code that signs its reader in.
     Secret,
 }
 
@@ -97,8 +97,8 @@ pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashM
     Ok(rows.into_iter().map(|(id, event_type, address)| (id, Topic { event_type, address })).collect())
 }
 
-/// Reads the topic and the payload of a delivery; `None` if there is no such delivery. The content of an e-mail is always
-/// left out.
+/// Reads the topic and the payload of a delivery; `None` if there is no such delivery. The content of an e-mail or a simple
+/// message is always left out.
 ///
 /// # Errors
 /// The database failed.
@@ -122,6 +122,11 @@ fn without_secrets(channel: &str, text: &str, is_erased: bool) -> (Value, Option
         Err(_) if is_email || channel == names::ANNOUNCEMENT => return (Value::Null, Some(Withheld::Secret)),
         Err(_) => return (text.into(), None),
     };
+    if payload.get(super::simple::payload::MARK).is_some() {
+        // Views say of `Sealed` that a cancel erases the content, which is true only of mail.
+        let reason = if is_erased { Withheld::Sealed } else { Withheld::Secret };
+        return (Value::Object(serde_json::Map::new()), Some(reason));
+    }
     // An operator may have moved an e-mail to a channel with another name.
     let is_email = is_email || (payload["message"]["kind"].is_string() && payload["message"]["address"].is_string());
     if !is_email {

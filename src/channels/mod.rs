@@ -14,12 +14,13 @@ mod old_url;
 pub(crate) mod origin;
 mod receivers;
 pub mod scim;
+pub mod simple;
 pub mod ssf;
 pub mod webhook;
 
 use std::time::Duration;
 
-use postrider_actors::{ChannelPolicy, Outcome, Reason};
+use postrider_actors::{ChannelPolicy, ErrorKind, Outcome, Reason};
 
 pub use self::about::{About, Topic, Withheld, about, topics};
 pub use self::again::{can_send_again, send_again};
@@ -61,6 +62,13 @@ pub fn policies() -> [ChannelPolicy; 6] {
 fn signing_settings(issuer: &str, keys: &SigningKeys) -> [SharedSetting; 2] {
     let kids = keys.iter().map(|key| key.kid());
     [SharedSetting::binding("--issuer", issuer), SharedSetting::advised("--signing-key", kids)]
+}
+
+/// Defers a delivery for which this process lacks a setting. The wait is short at first, because another replica may have the
+/// setting and a code is wanted now.
+fn until_set(missing: &'static ErrorKind, age: Duration) -> Outcome {
+    let wait = (age / 4).clamp(Duration::from_secs(1), Duration::from_secs(60));
+    Outcome::Deferred { reason: Reason::declared(missing), wait }
 }
 
 /// How long a delivery that this process cannot send is left to others.

@@ -32,6 +32,8 @@ pub struct ChannelPolicy {
     limits: Limits,
     timing: ChannelTiming,
     errors: &'static [ErrorKind],
+    /// The kinds that a simple channel reports beside those of its host.
+    built_in_errors: &'static [ErrorKind],
     service: Service,
     default_slots_per_sender: NonZeroUsize,
     adapts: bool,
@@ -52,6 +54,7 @@ impl ChannelPolicy {
             limits,
             timing,
             errors: &[],
+            built_in_errors: &[],
             service: Service::default(),
             default_slots_per_sender: NonZeroUsize::MIN,
             adapts: false,
@@ -215,6 +218,14 @@ impl ChannelPolicy {
     /// See [`ChannelPolicy::with_least_slots_per_sender`]. `None` means the engine's number.
     pub fn least_slots_per_sender(&self) -> Option<NonZeroUsize> {
         self.timing.least_slots_per_sender
+    }
+
+    pub(crate) fn with_built_in_errors(self, built_in_errors: &'static [ErrorKind]) -> Self {
+        Self { built_in_errors, ..self }
+    }
+
+    pub(crate) fn all_errors(&self) -> Vec<ErrorKind> {
+        [self.built_in_errors, self.errors].concat()
     }
 
     pub(crate) fn renamed(self, name: &ChannelName) -> Self {

@@ -13,7 +13,7 @@ use super::interval;
 /// Writes what `channels` declare.
 pub(super) async fn declare(
     connection: &mut PgConnection,
-    channels: &[(ChannelPolicy, &[ErrorKind])],
+    channels: &[(ChannelPolicy, Vec<ErrorKind>)],
 ) -> Result<(), sqlx::Error> {
     let names: Vec<&str> = channels.iter().map(|(policy, _)| policy.name.as_str()).collect();
     let ages: Vec<_> = channels.iter().map(|(policy, _)| interval(policy.max_age)).collect();

@@ -296,7 +296,7 @@ impl PgQueue {
     }
 
     /// Stores what channels declare, for operators' tools that run without the program that knows the channels.
-    pub(crate) async fn declare(&self, channels: &[(ChannelPolicy, &[ErrorKind])]) -> Result<(), QueueError> {
+    pub(crate) async fn declare(&self, channels: &[(ChannelPolicy, Vec<ErrorKind>)]) -> Result<(), QueueError> {
         let mut held = self.connection("declaring channels").await?;
         let answer = declared::declare(held.get()?, channels).await;
         held.end(answer)

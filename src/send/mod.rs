@@ -1,4 +1,4 @@
-//! Records a [`Mail`], a [`WebhookEvent`] or a [`Logout`] in your transaction, with any driver.
+//! Records a [`Mail`], a [`WebhookEvent`], a [`Logout`] or a [`SimpleMessage`] in your transaction, with any driver.
 //!
 //! ```no_run
 //! use postrider::send::{Logout, Mail, Outbox, SendError};
@@ -17,6 +17,7 @@ pub use postrider_actors::DeliveryId;
 
 pub use crate::channels::logout::record::Logout;
 pub use crate::channels::mail::Mail;
+use crate::channels::simple::{self, SimpleMessage};
 pub use crate::channels::webhook::WebhookEvent;
 use crate::keys::seal_key::SealKey;
 use crate::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
@@ -24,6 +25,18 @@ pub use crate::queue::record::refusal::Refusal;
 pub use crate::queue::record::statement::Statement;
 
 /// Records messages. It has no connection and no actors, so it also suits a process that leaves sending to another one.
+///
+/// A process that also sends uses [`Postrider::send`](crate::Postrider::send), which takes the keys from its settings.
+///
+/// ```no_run
+/// use postrider::channels::mail::SealKey;
+/// use postrider::send::{Mail, Outbox};
+///
+/// # async fn host(transaction: &mut sqlx::PgConnection) -> Result<(), Box<dyn std::error::Error>> {
+/// let outbox = Outbox::new().with_seal_key(SealKey::from_file("seal.key".as_ref())?);
+/// outbox.send(transaction, Mail::new("Your code", "It is 493 817.").to("ada@example.com")).await?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug, Clone, Default)]
 pub struct Outbox {
     seal_key: Option<SealKey>,
@@ -36,7 +49,7 @@ impl Outbox {
         Self::default()
     }
 
-    /// Seals each mail that has no [key of its own](Mail::sealed). The process that sends needs the same key.
+    /// Seals each [`SimpleMessage`], and each mail that has no [key of its own](Mail::sealed). The process that sends needs the same key.
     #[must_use]
     pub fn with_seal_key(self, key: SealKey) -> Self {
         Self { seal_key: Some(key), ..self }
@@ -81,6 +94,17 @@ impl Outbox {
 }
 
 /// The reason why [`Outbox::send`] failed.
+///
+/// ```no_run
+/// # async fn host(post: postrider::send::Outbox, welcome: postrider::Mail<'_>, transaction: &mut sqlx::PgConnection) -> Result<(), Box<dyn std::error::Error>> {
+/// match post.send(transaction, welcome).await {
+///     Ok(_) => {}
+///     // The sign-up can commit without its mail.
+///     Err(postrider::SendError::Refused(refusal)) => eprintln!("no welcome mail: {refusal}"),
+///     Err(error) => return Err(error.into()),
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendError {
@@ -92,15 +116,16 @@ pub enum SendError {
     Database(#[from] sqlx::Error),
 }
 
-/// A [`Mail`], a [`WebhookEvent`] or a [`Logout`]. For messages of your own, write a [`Channel`](crate::Channel).
+/// A [`Mail`], a [`WebhookEvent`], a [`Logout`], or a type of yours that implements [`SimpleMessage`].
 pub trait Message: private::IntoStatement + Send {}
 
 impl Message for Mail<'_> {}
 impl Message for WebhookEvent<'_> {}
 impl Message for Logout {}
+impl<M: SimpleMessage> Message for M {}
 
 mod private {
-    use super::{Logout, Mail, Outbox, Refusal, Statement, WebhookEvent};
+    use super::{Logout, Mail, Outbox, Refusal, SimpleMessage, Statement, WebhookEvent, simple};
 
     pub trait IntoStatement {
         fn statement_for(self, outbox: &Outbox) -> Result<Statement, Refusal>;
@@ -115,6 +140,12 @@ mod private {
     impl IntoStatement for WebhookEvent<'_> {
         fn statement_for(self, _: &Outbox) -> Result<Statement, Refusal> {
             self.into_statement()
+        }
+    }
+
+    impl<M: SimpleMessage> IntoStatement for M {
+        fn statement_for(self, outbox: &Outbox) -> Result<Statement, Refusal> {
+            simple::record::statement(&self, outbox.seal_key.as_ref())
         }
     }
 

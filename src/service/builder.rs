@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use axum::Router;
+use postrider_actors::Outcome;
 use ractor::ActorCell;
 use sqlx::PgPool;
 use tokio::net::TcpListener;
@@ -14,17 +15,25 @@ use super::generation::Generation;
 use super::http::metrics;
 use super::http::server::{LAST_ANSWERS, Server, bind};
 use super::http::switch::Switch;
-use super::plan::{HostParts, Plan};
+use super::plan::{HostParts, Plan, own};
 use super::running::Postrider;
 use super::settings::naming::Naming;
 use super::settings::{Settings, variables};
+use crate::channels::simple::{Attempt, SimpleMessage};
 use crate::host::channel::Channel;
 use crate::identity::directory::Directory;
+use crate::outbound::HttpsClient;
 use crate::primary::Primary;
 use crate::queue::Operator;
 use crate::telemetry::observers::Observer;
 
 /// The settings, and the parts that only code can give. [`Postrider::from_env`] and [`Postrider::builder`] create one.
+///
+/// ```no_run
+/// # async fn host(pool: sqlx::PgPool, tables: impl postrider::identity::directory::Directory) -> Result<(), Box<dyn std::error::Error>> {
+/// let post = postrider::Postrider::from_env()?.database_of(&pool).directory(tables).install_metrics().start().await?;
+/// # Ok(()) }
+/// ```
 #[must_use = "nothing runs before `start`"]
 pub struct Builder {
     settings: Settings,
@@ -68,9 +77,30 @@ impl Builder {
         self
     }
 
-    /// Adds a channel. It replaces a built-in channel of the same name.
+    /// Adds a [simple channel](crate::channels::simple): `send` makes one attempt for one message of the type `M`.
+    pub fn simple_channel<M, F>(mut self, send: impl Fn(M, Attempt) -> F + Send + Sync + 'static) -> Self
+    where
+        M: SimpleMessage,
+        F: Future<Output = Outcome> + Send + 'static,
+    {
+        self.parts.channels.push(own::simple::<M>(Arc::new(move |message, attempt| Box::pin(send(message, attempt)))));
+        self
+    }
+
+    /// Adds a channel that turns events into deliveries. It replaces a built-in channel of the same name.
     pub fn channel(mut self, channel: impl Channel) -> Self {
-        self.parts.channels.push(Arc::new(channel));
+        let channel: Arc<dyn Channel> = Arc::new(channel);
+        self.parts.channels.push(Box::new(move |_, _| Ok(Arc::clone(&channel))));
+        self
+    }
+
+    /// Like [`channel`](Self::channel), for a channel that sends by HTTPS. `make` gets the [guarded client](Postrider::https_client)
+    /// at the start, and again at each reload.
+    pub fn channel_with_client<C: Channel>(
+        mut self,
+        make: impl Fn(Arc<HttpsClient>) -> C + Send + Sync + 'static,
+    ) -> Self {
+        self.parts.channels.push(Box::new(move |_, client| Ok(Arc::new(make(client.get()?)))));
         self
     }
 

@@ -10,12 +10,16 @@ use super::checks::settings::watch_relays;
 use super::database::{Database, pooler_failure, schema_failure};
 use super::failure::{Exit, Failure};
 use super::http::health::Readiness;
+#[cfg(feature = "service")]
+use super::http::host_admin::HostAdmin;
 use super::http::{metrics, routes};
+use super::plan::own::HostClient;
 use super::plan::{HostParts, Plan, engine, switched_off};
 use super::settings::Settings;
 use crate::channels::mail::unsubscribe::{self, Unsubscribe};
 use crate::host::recorder::Recorder;
 use crate::host::subsystem::{SetupError, Subsystem};
+use crate::identity::link_keys::LinkKeys;
 use crate::keys::signing::SigningKeys;
 use crate::primary::Primary;
 use crate::send::Outbox;
@@ -27,6 +31,10 @@ pub(super) struct Generation {
     pub(super) subsystem: Subsystem,
     pub(super) recorder: Recorder,
     pub(super) outbox: Outbox,
+    pub(super) link_keys: Option<LinkKeys>,
+    pub(super) host_client: HostClient,
+    #[cfg(feature = "service")]
+    pub(super) host_admin: HostAdmin,
     pub(super) readiness: Readiness,
     pub(super) router: Router,
     /// Lines for people about the channels, the keys and the relays.
@@ -41,14 +49,16 @@ impl Generation {
         plan: Plan,
     ) -> Result<Self, Failure> {
         let description = plan.description(settings);
-        let Plan { channels, config, keys, link_keys, pages, .. } = plan;
+        let Plan { channels, config, keys, link_keys, host_channels, host_client, pages, .. } = plan;
         let primary = &database.primary.apart();
         // Everything else that can fail comes before the actors, so that a failure leaves none running.
         let (relays, outbox) = (settings.relays_alone()?, outbox(settings, keys.as_ref())?);
         let pages = pages.open(settings, primary)?;
+        #[cfg(feature = "service")]
+        let host_admin = HostAdmin::new(settings, primary)?;
         let mut router =
             routes::key_set(keys.as_ref()).merge(metrics::router(parts.installs_metrics)).merge(parts.pages.clone());
-        if let Some(keys) = link_keys {
+        if let Some(keys) = link_keys.clone() {
             let unsubscribe = Unsubscribe::new(parts.directory(), keys, routes::pool(settings, primary));
             router = router.nest("/unsubscribe", unsubscribe::router(unsubscribe));
         }
@@ -69,8 +79,19 @@ impl Generation {
         if parts.installs_metrics {
             beside(&subsystem, metrics::keep_up());
         }
-        let recorder = subsystem.recorder().with_switched_off(switched_off::events(settings, parts));
-        Ok(Self { subsystem, recorder, outbox, readiness, router, description })
+        let recorder = subsystem.recorder().with_switched_off(switched_off::events(settings, &host_channels));
+        Ok(Self {
+            subsystem,
+            recorder,
+            outbox,
+            link_keys,
+            host_client,
+            #[cfg(feature = "service")]
+            host_admin,
+            readiness,
+            router,
+            description,
+        })
     }
 
     pub(super) async fn shut_down(&self) -> ShutdownReport {

@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
+#[cfg(feature = "service")]
+use axum::{extract::Request, http::request::Parts, routing::any};
 use postrider_actors::{DeliveryId, ShutdownReport};
 use sqlx::PgConnection;
 use tokio::sync::{Mutex, watch};
@@ -22,12 +24,33 @@ use super::plan::{HostParts, Plan};
 use super::settings::Settings;
 use crate::host::recorder::Recorder;
 use crate::host::subsystem::{Health, Subsystem};
+use crate::identity::link_keys::LinkKeys;
+use crate::outbound::HttpsClient;
 use crate::send::{Message, Refusal, SendError, Statement};
+#[cfg(feature = "service")]
+use crate::web::admin::Visitor;
+
+#[cfg(feature = "service")]
+const ADMIN_PATHS: [&str; 3] = ["/admin", "/admin/", "/admin/{*rest}"];
 
 /// Postrider, running in this process. Cheap to clone, so keep one in your application's state.
 ///
 /// End it with [`shut_down`](Self::shut_down). If it is only dropped, it runs until its runtime ends. The actors'
 /// connections close when the actors end, in whichever way.
+///
+/// ```no_run
+/// use postrider::{Mail, Postrider};
+///
+/// # async fn host(pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
+/// let post = Postrider::from_env()?.start().await?;
+///
+/// let mut transaction = pool.begin().await?;
+/// post.send(&mut transaction, Mail::new("Welcome", "Hello, Ada.").to("ada@example.com")).await?;
+/// transaction.commit().await?;
+///
+/// post.shut_down().await;
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 pub struct Postrider(Arc<Shared>);
 
@@ -72,8 +95,8 @@ impl Postrider {
         Arc::clone(&self.0.current.borrow())
     }
 
-    /// Records a mail, a webhook or a logout in your transaction, and returns the ids of its deliveries. They are sent after
-    /// the commit. A mail is sealed if there is a seal key.
+    /// Records a mail, a webhook, a logout or a [simple message](crate::channels::simple) in your transaction, and returns the ids of its
+    /// deliveries. They are sent after the commit. Mail and simple messages are sealed if there is a seal key.
     ///
     /// # Errors
     /// The message was refused, which leaves your transaction usable, or the database failed.
@@ -96,6 +119,28 @@ impl Postrider {
     /// Records events, which each channel turns into deliveries. Get a new one after a [reload](Self::reload).
     pub fn recorder(&self) -> Recorder {
         self.current().recorder.clone()
+    }
+
+    /// The keys that the tokens of links are derived from. Call this for each link, because a [reload](Self::reload) replaces them.
+    /// `None` without [`Settings::link_keys`], or if this process has no mail channels.
+    ///
+    /// ```
+    /// # fn host(post: postrider::Postrider, address: postrider::identity::AddressId) -> Result<(), &'static str> {
+    /// let keys = post.link_keys().ok_or("set POSTRIDER_LINK_KEY")?;
+    /// let digest: [u8; 32] = keys.verification_token(address).digest().0; // store this, and never the token
+    /// # Ok(()) }
+    /// ```
+    pub fn link_keys(&self) -> Option<LinkKeys> {
+        self.current().link_keys.clone()
+    }
+
+    /// The guarded client, with the networks, roots, name server and send timeout of the settings. Call this for each request,
+    /// because a [reload](Self::reload) replaces the client. The first call after a start or a reload may block while it reads the roots.
+    ///
+    /// # Errors
+    /// The root certificates cannot be read.
+    pub fn https_client(&self) -> Result<Arc<HttpsClient>, Failure> {
+        self.current().host_client.get()
     }
 
     /// The state of every actor, as `/health/actors` reports it.
@@ -130,10 +175,41 @@ impl Postrider {
     }
 
     /// The admin page at `/admin`. It answers 404 unless [`Settings::admin_credentials`] is set. For your own logins, use
-    /// [`Admin`](crate::web::admin::Admin).
+    /// [`admin_routes_for`](Self::admin_routes_for).
     #[cfg(feature = "service")]
     pub fn admin_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
-        self.0.switch.only(&["/admin", "/admin/", "/admin/{*rest}"])
+        self.0.switch.only(&ADMIN_PATHS)
+    }
+
+    /// The admin page at `/admin`, behind your own login. `who` identifies the visitor of each request, and `None` refuses the request.
+    /// The page follows a [reload](Self::reload), and answers 404 while [`Settings::admin_page`] is off. Needs the feature `service`.
+    ///
+    /// ```
+    /// use postrider::queue::Operator;
+    /// use postrider::web::admin::{Role, Visitor};
+    ///
+    /// # struct Colleague { name: String }
+    /// # fn host(post: postrider::Postrider) {
+    /// let admin: axum::Router = post.admin_routes_for(|request| {
+    ///     let colleague = request.extensions.get::<Colleague>()?; // left there by your login
+    ///     Some(Visitor { operator: Operator::new(&colleague.name)?, role: Role::Operator })
+    /// });
+    /// # }
+    /// ```
+    #[cfg(feature = "service")]
+    pub fn admin_routes_for<S: Clone + Send + Sync + 'static>(
+        &self,
+        who: impl Fn(&Parts) -> Option<Visitor> + Send + Sync + 'static,
+    ) -> Router<S> {
+        let post = self.clone();
+        let who = Arc::new(who);
+        let page = any(move |request: Request| async move {
+            let (parts, body) = request.into_parts();
+            let visitor = who(&parts);
+            let current = post.current();
+            current.host_admin.answer(&current.subsystem, visitor, Request::from_parts(parts, body)).await
+        });
+        ADMIN_PATHS.iter().fold(Router::new(), |router, path| router.route(path, page.clone()))
     }
 
     /// The HTTP API at `/api/v1`. It needs a token from `postrider tokens add NAME`.

@@ -127,7 +127,9 @@ begin
                         else d.subject = any (names) end) as m (is_theirs)
      where d.id = any (ids || shared)
        -- The subject of a webhook is a customer, not a person.
-       and (d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)) is true
+       and (d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)
+            -- The subject of a simple message is an account. An earlier call leaves an ordered one without its payload.
+            or d.payload ? 'postrider_simple' or (d.destination = 'erased' and d.payload = '{}')) is true
        and (m.is_theirs or d.id in (select unnest(shared)));
     if remaining = 0 and not has_account then
         -- This is no error, because a host repeats the call, and many of its users have had no mail lately.

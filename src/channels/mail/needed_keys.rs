@@ -1,8 +1,9 @@
-//! Finds the seal keys that waiting mail needs.
+//! Finds the seal keys that waiting mail and simple messages need.
 
 use sqlx::PgConnection;
 
 use super::unsent::MISSING_SEAL_KEY;
+use crate::channels::simple::payload::MARK;
 use crate::model::names;
 use crate::queue::replicas;
 
@@ -32,7 +33,9 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
     // seal is in a body, and the payload has an empty text for it.
     let found: Vec<(String, String, i64)> = sqlx::query_as(
         "select pg_catalog.encode(pg_catalog.substr(s.head, 2, 8), 'hex'), c.name, pg_catalog.count(*)
-           from pg_catalog.unnest($1::text[]) as c (name)
+           from (select pg_catalog.unnest($1::text[])
+                 union
+                 select o.name from postrider.channels o where o.name <> all (postrider.built_in_channels())) as c (name)
           cross join lateral (
                 (select d.id from postrider.deliveries d where d.channel = c.name and d.status = 'pending'
                   order by d.status_since, d.id limit $3)
@@ -48,7 +51,7 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
                             when p.start ~ '^[A-Za-z0-9+/]{12}$' then pg_catalog.decode(p.start, 'base64') end as head
                   from postrider.deliveries d,
                        lateral (select pg_catalog.left(d.payload #>> '{message,sealed}', 12) as start offset 0) as p
-                 where d.id = w.id
+                 where d.id = w.id and (d.channel = any ($1) or d.payload ? $4)
                 offset 0) as s
           where s.head is not null
           group by 1, 2
@@ -57,6 +60,7 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
     .bind([names::EMAIL, names::ANNOUNCEMENT].as_slice())
     .bind(MISSING_SEAL_KEY.name())
     .bind(SAMPLE)
+    .bind(MARK)
     .fetch_all(&mut *connection)
     .await?;
     let replicas = replicas(connection).await?;

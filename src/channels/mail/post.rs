@@ -9,7 +9,6 @@ use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, QueueError, Reason,
 use sqlx::PgConnection;
 use tokio::time::Instant;
 
-use crate::channels::left_for_newer;
 use crate::channels::mail::content::Content;
 use crate::channels::mail::links::Links;
 use crate::channels::mail::mailer::{no_relay, unmade};
@@ -17,6 +16,7 @@ use crate::channels::mail::smtp::{AttemptContext, Facts, LARGE, NO_RELAY, Pace};
 use crate::channels::mail::unsent::{MISSING_LINK_KEY, NoMessage};
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::channels::origin::{is_foreign, leave_to_others};
+use crate::channels::{left_for_newer, until_set};
 use crate::identity::directory::Directory;
 use crate::model::boxed::Boxed;
 use crate::model::directory::Tables;
@@ -26,8 +26,6 @@ use crate::telemetry::metrics::{Unsent, count_unsent};
 
 /// By then, this process has usually stopped claiming.
 const UNTIL_HEARTBEAT: Duration = Duration::from_secs(3);
-/// The shortest and the longest wait of a mail that needs a setting which this process lacks.
-const UNTIL_SET: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// The result of preparing a letter.
 pub(super) enum Prepared {
@@ -224,8 +222,7 @@ async fn send(attempt: &Attempt<'_>, message: Result<Message, NoMessage>) -> Out
         Err(NoMessage::Unreadable) => left_for_newer(),
         Err(NoMessage::Missing(kind, next)) => {
             mailer.name_missing(lease.delivery.id, kind, &next);
-            // Soon at first, because another replica may have the setting and a code is wanted now.
-            Outcome::Deferred { reason: Reason::declared(kind), wait: (lease.age / 4).clamp(UNTIL_SET.0, UNTIL_SET.1) }
+            until_set(kind, lease.age)
         }
     }
 }

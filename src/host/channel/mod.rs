@@ -20,8 +20,56 @@ use crate::queue::{Effect, Reads};
 
 /// A kind of delivery with its own policy, its own workers and its own transport.
 ///
+/// Implement it to turn one event into several deliveries, or to write an [`Effect`]. For anything else, a
+/// [simple channel](crate::channels::simple) is shorter, and seals its content. An event is stored in clear, and by default for ever.
+///
 /// Implement [`policy`](Channel::policy). Channels that were written before it implement [`name`](Channel::name),
 /// [`max_age`](Channel::max_age) and perhaps [`limits`](Channel::limits) instead. Either way all four answer.
+///
+/// This channel tells each partner of a disabled account.
+/// [`Builder::channel_with_client`](crate::service::Builder::channel_with_client) gives it the client.
+///
+/// ```
+/// use std::sync::Arc;
+///
+/// use postrider::actors::{Attempted, Lease, Outcome, Reason, Transport};
+/// use postrider::identity::AccountDisabled;
+/// use postrider::outbound::{Destination, HeaderMap, HttpsClient, judge};
+/// use postrider::queue::{Effect, Reads};
+/// use postrider::{Channel, ChannelPolicy, NewDelivery, Occurred, RecordError};
+///
+/// #[derive(Clone)]
+/// struct Partners {
+///     client: Arc<HttpsClient>,
+/// }
+///
+/// #[async_trait::async_trait]
+/// impl Channel for Partners {
+///     fn policy(&self) -> ChannelPolicy {
+///         ChannelPolicy::named("partners")
+///     }
+///
+///     async fn deliveries(&self, db: &mut sqlx::PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
+///         let Some(disabled) = event.of::<AccountDisabled>() else { return Ok(Vec::new()) };
+///         let partners: Vec<(String, String)> = sqlx::query_as("select name, url from partners").fetch_all(db).await?;
+///         partners.into_iter().map(|(name, url)| Ok(NewDelivery::new(name, url, disabled)?)).collect()
+///     }
+///
+///     fn transport(&self, _: &Reads) -> Arc<dyn Transport<Effect>> {
+///         Arc::new(self.clone())
+///     }
+/// }
+///
+/// #[async_trait::async_trait]
+/// impl Transport<Effect> for Partners {
+///     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+///         let Ok(url) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
+///             return Outcome::failed(Reason::RefusedDestination).into();
+///         };
+///         judge(&self.client.post(&url, HeaderMap::new(), lease.delivery.payload.clone().into()).await).into()
+///     }
+/// }
+/// ```
 #[async_trait]
 pub trait Channel: Send + Sync + 'static {
     /// The channel's name and the rules that its deliveries follow. Read once, when the channel is registered.
@@ -148,8 +196,8 @@ impl Channels {
     }
 
     /// Each channel with its own error kinds.
-    pub(crate) fn declared(&self) -> Vec<(postrider_actors::ChannelPolicy, &'static [ErrorKind])> {
-        self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.errors())).collect()
+    pub(crate) fn declared(&self) -> Vec<(postrider_actors::ChannelPolicy, Vec<ErrorKind>)> {
+        self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.all_errors())).collect()
     }
 }
 

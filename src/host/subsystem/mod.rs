@@ -140,6 +140,17 @@ impl SubsystemConfig {
 
 /// A running subsystem. End it with [`Subsystem::shut_down`]. If it is only dropped, the actors run until their runtime
 /// ends. The connections close when the actors end, in whichever way.
+///
+/// Most hosts start a [`Postrider`](crate::Postrider) instead, which adds settings, routes and reloads.
+///
+/// ```no_run
+/// # async fn host(pool: sqlx::PgPool, channel: impl postrider::Channel) -> Result<(), Box<dyn std::error::Error>> {
+/// let subsystem = postrider::Subsystem::builder(&pool).channel(channel).start().await?;
+/// let recorder = subsystem.recorder();
+/// // At the end:
+/// subsystem.shut_down().await;
+/// # Ok(()) }
+/// ```
 #[derive(Debug, Clone)]
 pub struct Subsystem {
     pub(super) engine: Engine,
@@ -157,6 +168,8 @@ impl Subsystem {
     /// Starts the subsystem on the database of `options`, with a pool of its own. The database must be migrated.
     /// Install a metrics recorder before this call, because a later one misses metrics.
     ///
+    /// Most hosts start a [`Postrider`](crate::Postrider) instead, which adds settings, routes and reloads.
+    ///
     /// # Errors
     /// If settings cannot keep a guarantee, the pool is too small, or the database is unreachable or does not fit this
     /// release.
@@ -170,6 +183,8 @@ impl Subsystem {
 
     /// Like [`Subsystem::spawn`], but linked to `parent`, an actor of the host. The parent's supervision is told when
     /// the subsystem ends. A supervisor that dies is not restarted: that is up to the parent.
+    ///
+    /// Most hosts use [`Builder::supervised_by`](crate::service::Builder::supervised_by) instead.
     ///
     /// # Errors
     /// Those of [`Subsystem::spawn`], and an error if `parent` is stopping.
@@ -185,6 +200,8 @@ impl Subsystem {
     /// Like [`Subsystem::spawn`], and cleanup also deletes rows of `postrider.events` at the age `keep_events`. That
     /// includes the acts of operators. No delivery depends on its event. `None` keeps them for ever.
     ///
+    /// Most hosts use [`Settings::keep_events`](crate::Settings::keep_events) instead.
+    ///
     /// # Errors
     /// Those of [`Subsystem::spawn`], and an error if the role may not delete events.
     pub async fn spawn_with_event_retention(
@@ -197,6 +214,8 @@ impl Subsystem {
     }
 
     /// Like [`Subsystem::spawn_with_event_retention`], on the server that `primary` finds, also after a failover.
+    ///
+    /// Most hosts use [`Builder::following`](crate::service::Builder::following) instead.
     ///
     /// # Errors
     /// Those of [`Subsystem::spawn_with_event_retention`].
@@ -224,9 +243,9 @@ impl Subsystem {
 
         let queue = PgQueue::following(pool.clone(), primary.clone(), channels.len()).keeping_events(keep_events);
         let queue = slots::schedule(queue, &channels, config.engine.slots_per_sender);
-        // Only operators' tools read it, so a failure delays no delivery.
+        // The actors do not read it, so a failure delays no delivery.
         if let Err(error) = in_time(queue.declare(&channels.declared())).await {
-            tracing::warn!(%error, "could not store the channels' settings; `explain` may show older ones");
+            tracing::warn!(%error, "could not store the channels' settings; until a restart, `explain` may show older ones, and messages for a new channel may be refused");
         }
         let services = channels.registered().map(|(_, policy)| (policy.name().to_string(), policy.service().clone()));
         let queue = queue.serving(services.collect());

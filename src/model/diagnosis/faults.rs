@@ -149,6 +149,8 @@ fn party_of(error: &str) -> Option<Party> {
         | "invalid_header"
         | "invalid_attachment"
         | "invalid_line"
+        | "unreadable_message"
+        | "unsendable_request"
         | "broken_seal"
         | "erased"
         | "too_large"

@@ -9,6 +9,8 @@ mod connections;
 pub(crate) mod credentials;
 pub(super) mod health;
 #[cfg(feature = "service")]
+pub(super) mod host_admin;
+#[cfg(feature = "service")]
 mod logins;
 pub(super) mod metrics;
 #[cfg_attr(not(feature = "service"), path = "no_pages.rs")]

@@ -45,10 +45,14 @@ impl PagesPlan {
         }
         let admin = self.admin.map(|access| access.page(settings, primary)).transpose()?;
         Ok(move |subsystem: &Subsystem| match admin {
-            Some(admin) => router
-                .nest("/admin", web::admin::router(admin.with_subsystem(subsystem.clone())))
-                .route("/admin/", get(async || Redirect::to("../admin"))),
+            Some(admin) => router.merge(admin_router(admin, subsystem)),
             None => router,
         })
     }
+}
+
+pub(super) fn admin_router(admin: web::admin::Admin, subsystem: &Subsystem) -> Router {
+    Router::new()
+        .nest("/admin", web::admin::router(admin.with_subsystem(subsystem.clone())))
+        .route("/admin/", get(async || Redirect::to("../admin")))
 }

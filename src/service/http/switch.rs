@@ -35,12 +35,20 @@ impl Switch {
     }
 }
 
-async fn pass_on(State(switch): State<Switch>, mut request: Request) -> Response {
+async fn pass_on(State(switch): State<Switch>, request: Request) -> Response {
+    let router = switch.0.borrow().clone();
+    call(router, without_outer_routing(request)).await
+}
+
+pub(super) fn without_outer_routing(mut request: Request) -> Request {
     // The outer router's path parameters would count as the inner one's. Links need the prefix that a host has mounted at.
     if let Some(prefix) = std::mem::take(request.extensions_mut()).remove::<NestedPath>() {
         request.extensions_mut().insert(prefix);
     }
-    let router = switch.0.borrow().clone();
+    request
+}
+
+pub(super) async fn call(router: Router, request: Request) -> Response {
     let Ok(response) = TowerToHyperService::new(router).call(request).await;
     response
 }

@@ -3,6 +3,7 @@
 pub(crate) mod custom_mail;
 pub(super) mod engine;
 pub(super) mod mail;
+pub(super) mod own;
 #[cfg(test)]
 mod released;
 mod scim;
@@ -12,9 +13,11 @@ pub(crate) mod webhooks;
 
 use std::sync::Arc;
 
+use postrider_actors::ChannelName;
 use url::Url;
 
 use self::mail::MailPlan;
+use self::own::{HostClient, MakeChannel};
 use super::http::pages::PagesPlan;
 use super::settings::naming::Naming;
 use super::settings::{Settings, secrecy};
@@ -44,7 +47,7 @@ pub(super) struct HostParts {
     pub(super) pool: Option<sqlx::PgPool>,
     pub(super) primary: Option<Primary>,
     pub(super) directory: Option<Arc<dyn Directory>>,
-    pub(super) channels: Vec<Arc<dyn Channel>>,
+    pub(super) channels: Vec<MakeChannel>,
     pub(super) observers: Vec<Arc<dyn Observer>>,
     pub(super) parent: Option<ractor::ActorCell>,
     pub(super) installs_metrics: bool,
@@ -120,6 +123,8 @@ pub(super) struct Plan {
     pub(super) keys: Option<SigningKeys>,
     /// `None` if this process sends no links and takes no unsubscribes.
     pub(super) link_keys: Option<LinkKeys>,
+    pub(super) host_channels: Vec<ChannelName>,
+    pub(super) host_client: HostClient,
     pub(super) pages: PagesPlan,
     /// A line for people about the sender and the relays.
     pub(super) mail: String,
@@ -153,13 +158,25 @@ impl Plan {
         }
         channels.extend(scim::channel(settings)?);
         channels.extend(webhooks::channel(settings)?);
-        channels.retain(|built_in| parts.channels.iter().all(|own| own.policy().name() != built_in.policy().name()));
-        channels.extend(parts.channels.iter().cloned());
+        let host_client = HostClient::new(settings);
+        let of_host = parts.channels.iter().map(|make| make(settings, &host_client)).collect::<Result<Vec<_>, _>>()?;
+        let host_channels: Vec<ChannelName> = of_host.iter().map(|own| own.policy().name().clone()).collect();
+        channels.retain(|built_in| !host_channels.contains(built_in.policy().name()));
+        channels.extend(of_host);
         let channels = Channels::new(channels).map_err(|error| engine::refused(&error.into()))?;
         settings.refuse_unknown_channels(&channels)?;
         let channels = channels.with_policies(|policy| settings.apply(policy));
         config.prove(&channels).map_err(|error| engine::refused(&error))?;
-        Ok(Self { channels, config, keys: identity.map(|identity| identity.keys), link_keys, pages, mail })
+        Ok(Self {
+            channels,
+            config,
+            keys: identity.map(|identity| identity.keys),
+            link_keys,
+            host_channels,
+            host_client,
+            pages,
+            mail,
+        })
     }
 
     /// Lines for people about the channels, the keys and the relays.

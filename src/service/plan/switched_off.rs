@@ -2,7 +2,8 @@
 
 use std::sync::Once;
 
-use super::HostParts;
+use postrider_actors::ChannelName;
+
 use crate::host::switched_off::SwitchedOff;
 use crate::identity::directory::events::{
     AccountChanged, AccountDisabled, AccountEnabled, AccountPurged, AnnouncementSent, CredentialChangeRequired,
@@ -21,10 +22,10 @@ struct BuiltIn {
     events: &'static [&'static str],
 }
 
-pub(in crate::service) fn events(settings: &Settings, parts: &HostParts) -> Vec<SwitchedOff> {
+pub(in crate::service) fn events(settings: &Settings, host_channels: &[ChannelName]) -> Vec<SwitchedOff> {
     let mut switched_off = Vec::new();
     for BuiltIn { channel, is_on, flags, events } in built_in(settings) {
-        if is_on || parts.channels.iter().any(|own| own.policy().name().as_str() == channel) {
+        if is_on || host_channels.iter().any(|own| own.as_str() == channel) {
             continue;
         }
         let needed = settings.naming.reword(flags);

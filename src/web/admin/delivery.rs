@@ -83,7 +83,7 @@ const fn withheld(reason: Withheld) -> &'static str {
     match reason {
         Withheld::Sealed => "The content was sealed, so this page cannot show it.",
         Withheld::Secret => {
-            "The content of an e-mail is not shown, because it can hold a link or a code that signs in."
+            "The content of this message is not shown, because it can hold a link or a code that signs in."
         }
     }
 }

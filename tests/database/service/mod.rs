@@ -1,10 +1,12 @@
 //! `src/service`: Postrider inside the test's own process. `program/serve` has its health, failover and shutdown.
 
 mod guest;
+mod handed_out;
 mod linked;
 mod own_mistakes;
 mod routes;
 mod sending;
+mod simple;
 mod starting;
 mod tasks;
 mod testing;

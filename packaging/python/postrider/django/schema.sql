@@ -2334,7 +2334,7 @@ declare
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 14 from postrider.compatibility);
+    is_older  boolean := (select queue_functions < 15 from postrider.compatibility);
     one       record;
     holder    record;
 begin
@@ -2345,7 +2345,7 @@ begin
     then
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 14 then
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 15 then
 unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
@@ -3993,7 +3993,9 @@ begin
                         else d.subject = any (names) end) as m (is_theirs)
      where d.id = any (ids || shared)
        -- The subject of a webhook is a customer, not a person.
-       and (d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)) is true
+       and (d.channel = any (array_remove(postrider.built_in_channels(), 'webhook') || channels)
+            -- The subject of a simple message is an account. An earlier call leaves an ordered one without its payload.
+            or d.payload ? 'postrider_simple' or (d.destination = 'erased' and d.payload = '{}')) is true
        and (m.is_theirs or d.id in (select unnest(shared)));
     if remaining = 0 and not has_account then
         -- This is no error, because a host repeats the call, and many of its users have had no mail lately.
@@ -4990,9 +4992,9 @@ begin atomic
 end;
 $text$;
 
-update postrider.compatibility set queue_functions = 14;
+update postrider.compatibility set queue_functions = 15;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 14 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 15 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -5767,7 +5769,7 @@ as $$
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 14;
+update postrider.compatibility set identity_functions = 15;
 end if;
 
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one

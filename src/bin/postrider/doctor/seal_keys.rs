@@ -12,14 +12,14 @@ pub(super) async fn examine(connection: &mut PgConnection, given: &[String]) -> 
     let needed = needed_keys(connection).await?;
     let checks: Vec<Check> = needed.iter().filter_map(|key| judge(key, given.contains(&key.id))).collect();
     Ok(match checks.is_empty() && !needed.is_empty() {
-        true => vec![Check::pass(NAME, "no waiting mail needs a missing seal key")],
+        true => vec![Check::pass(NAME, "no waiting message needs a missing seal key")],
         false => checks,
     })
 }
 
 fn judge(NeededKey { id, channel, deliveries, is_at_hand, .. }: &NeededKey, is_given: bool) -> Option<Check> {
     const ADD: &str = "give `serve` the key that your application has or had in POSTRIDER_SEAL_KEY; separate several \
-                       by commas. If the key is lost, the mail fails at its maximum age";
+                       by commas. If the key is lost, the messages fail at their maximum age";
     let found = |lack| format!("{channel} has at least {deliveries} waiting for the seal key {id}, which {lack}");
     match (is_at_hand, is_given) {
         (Some(true), _) | (None, true) => None,

@@ -31,7 +31,7 @@ async fn bulk_mail_and_mail_with_attachments_show_their_recipient_and_no_content
     ] {
         let record = "postrider.send_mail(array['ada@rcpt.example'], 'Code s3cret', 'It is s3cret.', delay => '1 h'";
         let id = page.sql(&format!("select ({record}, {arguments}))[1]")).await.remove(0);
-        let always = ["<dt>To</dt><dd>ada@rcpt.example", "The content of an e-mail is not shown"];
+        let always = ["<dt>To</dt><dd>ada@rcpt.example", "The content of this message is not shown"];
         let shown = page.get(&format!("/deliveries/{id}?addresses=shown")).await;
         shows(&shown, &[&always, texts].concat(), &["s3cret", "was sealed", "Destination"]);
     }

@@ -1,0 +1,149 @@
+//! The [`Channel`] around a host's function: it opens each message, and hands it to the function.
+
+use std::any::type_name;
+use std::collections::HashSet;
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use postrider_actors::{Attempted, DeliveryId, ErrorKind, Lease, Outcome, Reason, Transport};
+use sqlx::PgConnection;
+
+use super::attempt::{Attempt, UNSENDABLE_REQUEST};
+use super::message::{SimpleMessage, channel_of};
+use super::payload::{Payload, mismatch};
+use crate::channels::{left_for_newer, until_set};
+use crate::host::channel::{Channel, ChannelPolicy};
+use crate::keys::seal_key::{SealKey, Unopened};
+use crate::model::boxed::Boxed;
+use crate::model::delivery::NewDelivery;
+use crate::model::event::{Occurred, RecordError};
+use crate::model::mutex::IgnorePoison;
+use crate::model::service::SharedSetting;
+use crate::outbound::HttpsClient;
+use crate::queue::{Effect, Reads};
+
+/// With the engine's single slot, two slow answers would delay every other code.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(8).unwrap();
+
+const MISSING_SEAL_KEY: ErrorKind = ErrorKind::new(
+    "missing_seal_key",
+    "the replica lacks the key that the message is sealed with (Settings.seal_keys); the log has the key's id",
+);
+const BROKEN_SEAL: ErrorKind =
+    ErrorKind::new("broken_seal", "the message was changed or moved to another channel after it was sealed");
+const UNREADABLE_MESSAGE: ErrorKind = ErrorKind::new(
+    "unreadable_message",
+    "the stored message does not fit its type in the running service; deploy a type that reads it",
+);
+const ERRORS: &[ErrorKind] = &[MISSING_SEAL_KEY, BROKEN_SEAL, UNREADABLE_MESSAGE, UNSENDABLE_REQUEST];
+
+/// The host's function.
+pub(crate) type SendMessage<M> = Arc<dyn Fn(M, Attempt) -> Boxed<'static, Outcome> + Send + Sync>;
+
+pub(crate) struct SimpleChannel {
+    policy: ChannelPolicy,
+    transport: Arc<dyn Transport<Effect>>,
+}
+
+impl SimpleChannel {
+    /// The error says why the channel's name cannot be used.
+    pub(crate) fn new<M: SimpleMessage>(
+        send: SendMessage<M>,
+        client: Arc<HttpsClient>,
+        keys: Vec<SealKey>,
+    ) -> Result<Self, String> {
+        let name = channel_of::<M>()?;
+        let default = ChannelPolicy::new(name.clone()).with_default_slots_per_sender(SLOTS_PER_SENDER);
+        let mut policy = M::policy(default).renamed(&name).with_built_in_errors(ERRORS);
+        if !keys.is_empty() {
+            policy = policy.sharing([SharedSetting::advised("--seal-key", keys.iter().map(SealKey::id))]);
+        }
+        let transport = Arc::new(SimpleTransport { send, client, keys, logged_keys: Mutex::default() });
+        Ok(Self { policy, transport })
+    }
+}
+
+#[async_trait]
+impl Channel for SimpleChannel {
+    fn policy(&self) -> ChannelPolicy {
+        self.policy.clone()
+    }
+
+    async fn deliveries(&self, _: &mut PgConnection, _: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
+        Ok(Vec::new())
+    }
+
+    fn transport(&self, _: &Reads) -> Arc<dyn Transport<Effect>> {
+        Arc::clone(&self.transport)
+    }
+}
+
+struct SimpleTransport<M> {
+    send: SendMessage<M>,
+    client: Arc<HttpsClient>,
+    keys: Vec<SealKey>,
+    /// The ids of missing keys that the log has named. A backlog would otherwise repeat the line every second.
+    logged_keys: Mutex<HashSet<String>>,
+}
+
+#[async_trait]
+impl<M: SimpleMessage> Transport<Effect> for SimpleTransport<M> {
+    async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        let Some(payload) = Payload::parse(&lease.delivery.payload) else {
+            return left_for_newer().into();
+        };
+        let is_sealed = payload.is_sealed();
+        let message = match self.read(payload, lease) {
+            Ok(message) => message,
+            Err(outcome) => return outcome.into(),
+        };
+        let id = lease.delivery.id;
+        let outcome = (self.send)(message, Attempt { id, client: Arc::clone(&self.client) }).await;
+        if is_sealed && matches!(outcome, Outcome::Succeeded) {
+            return Attempted { outcome, effect: Some(erase_content(id)) };
+        }
+        outcome.into()
+    }
+}
+
+impl<M: SimpleMessage> SimpleTransport<M> {
+    fn read(&self, payload: Payload, lease: &Lease) -> Result<M, Outcome> {
+        let json = payload.open(M::CHANNEL, &self.keys).map_err(|cause| match cause {
+            Unopened::MissingKey(key) => self.wait_for_key(&key, lease.age),
+            Unopened::OtherVersion => left_for_newer(),
+            Unopened::Broken => Outcome::failed(Reason::declared(&BROKEN_SEAL)),
+        })?;
+        serde_json::from_slice(&json).map_err(|error| {
+            tracing::warn!(
+                channel = M::CHANNEL,
+                delivery = %lease.delivery.id,
+                cause = mismatch(&error),
+                next = "deploy a type that reads it, for example with #[serde(default)] on a new field",
+                "cannot read a stored message as {}",
+                type_name::<M>()
+            );
+            // During a deployment, the next attempt may reach a replica whose type fits.
+            Outcome::retry(Reason::declared(&UNREADABLE_MESSAGE))
+        })
+    }
+
+    fn wait_for_key(&self, key: &str, age: Duration) -> Outcome {
+        if self.logged_keys.locked().insert(key.to_owned()) {
+            let next = format!("add the key with the id {key} to Settings.seal_keys (POSTRIDER_SEAL_KEY)");
+            tracing::warn!(channel = M::CHANNEL, next, "messages wait, because this replica lacks their seal key");
+        }
+        until_set(&MISSING_SEAL_KEY, age)
+    }
+}
+
+/// A key that leaks later must not open a message that has been sent. The trigger that erases mail fires only in mail's channels.
+fn erase_content(id: DeliveryId) -> Effect {
+    Effect::built_in(move |connection| {
+        Box::pin(async move {
+            sqlx::query("select postrider.erase_secret(delivery => $1)").bind(id.as_uuid()).execute(connection).await?;
+            Ok(())
+        })
+    })
+}

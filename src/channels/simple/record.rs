@@ -1,0 +1,60 @@
+//! Records a simple message through `postrider.enqueue`, which writes no event.
+
+use std::any::type_name;
+
+use serde::Serialize;
+
+use super::message::{SimpleMessage, channel_of};
+use super::payload::{Payload, mismatch};
+use crate::keys::seal_key::SealKey;
+use crate::queue::interval_text;
+use crate::queue::record::{Refusal, Statement};
+
+/// All messages have one owner, because the provider's Retry-After and its outages concern all of them.
+const ENQUEUE: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+    select jsonb_build_array(postrider.enqueue(
+               channel => m.channel, owner => ''provider'', destination => ''provider'', payload => m.payload,
+               subject => m.account, ordering_key => m.ordering_key, max_age => m.max_age))
+      from json_to_record($1[1]::json) as m (
+               channel text, payload jsonb, account text, ordering_key text, max_age interval)')::pg_catalog.text as result";
+
+/// SQLSTATE `system_error`.
+const SYSTEM_ERROR: &str = "58000";
+
+#[derive(Serialize)]
+struct Arguments {
+    channel: &'static str,
+    payload: Payload,
+    account: Option<String>,
+    ordering_key: Option<String>,
+    max_age: Option<String>,
+}
+
+pub(crate) fn statement<M: SimpleMessage>(message: &M, key: Option<&SealKey>) -> Result<Statement, Refusal> {
+    channel_of::<M>().map_err(|rule| Refusal::new(Refusal::INVALID, &rule))?;
+    let payload = Payload::new(M::CHANNEL, readable_json(message)?, key).map_err(|_| {
+        Refusal::new(SYSTEM_ERROR, "cannot seal the message, because the operating system provides no randomness")
+    })?;
+    let arguments = Arguments {
+        channel: M::CHANNEL,
+        payload,
+        account: message.account(),
+        ordering_key: message.ordering_key(),
+        max_age: message.max_age().map(interval_text),
+    };
+    Refusal::check_texts(arguments.account.iter().chain(&arguments.ordering_key).map(String::as_str))?;
+    Statement::new(ENQUEUE, &arguments)
+}
+
+/// Refuses a message that no sender could read, such as one with a NaN or a field that only `Serialize` skips.
+fn readable_json<M: SimpleMessage>(message: &M) -> Result<String, Refusal> {
+    let refusal = |fault: &str| {
+        let rule = format!("this {} {fault}: check its values and its serde attributes", type_name::<M>());
+        Refusal::new(Refusal::INVALID, &rule)
+    };
+    let json = serde_json::to_string(message).map_err(|_| refusal("cannot be written as JSON"))?;
+    match serde_json::from_str::<M>(&json) {
+        Ok(_) => Ok(json),
+        Err(error) => Err(refusal(&format!("cannot be read back from its JSON ({})", mismatch(&error)))),
+    }
+}

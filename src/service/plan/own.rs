@@ -1,0 +1,49 @@
+//! Builds the host's own channels. Each reload builds them again, so they get the current client and keys.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::channels::simple::SimpleMessage;
+use crate::channels::simple::channel::{SendMessage, SimpleChannel};
+use crate::host::channel::Channel;
+use crate::outbound::HttpsClient;
+use crate::service::failure::{Exit, Failure};
+use crate::service::settings::Settings;
+
+pub(crate) type MakeChannel = Box<dyn Fn(&Settings, &HostClient) -> Result<Arc<dyn Channel>, Failure> + Send + Sync>;
+
+pub(crate) fn simple<M: SimpleMessage>(send: SendMessage<M>) -> MakeChannel {
+    Box::new(move |settings, client| {
+        let keys = settings.read_seal_keys()?;
+        if keys.is_empty() {
+            let next = "create a key with `openssl rand -hex 32`, and set --seal-key (POSTRIDER_SEAL_KEYS)";
+            tracing::warn!(
+                channel = M::CHANNEL,
+                next = settings.naming.reword(next),
+                "there is no seal key, so this channel's messages are stored in clear"
+            );
+        }
+        let channel = SimpleChannel::new(Arc::clone(&send), client.get()?, keys);
+        Ok(Arc::new(channel.map_err(|rule| Failure::new(Exit::Usage, rule))?))
+    })
+}
+
+/// The HTTPS client for the host's own requests. It is made at its first use, because a host that sends only mail may have no root
+/// certificates.
+pub(crate) struct HostClient {
+    settings: Box<Settings>,
+    made: OnceLock<Arc<HttpsClient>>,
+}
+
+impl HostClient {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self { settings: Box::new(settings.clone()), made: OnceLock::new() }
+    }
+
+    pub(crate) fn get(&self) -> Result<Arc<HttpsClient>, Failure> {
+        if let Some(client) = self.made.get() {
+            return Ok(Arc::clone(client));
+        }
+        let client = super::client(&self.settings).map_err(|failure| self.settings.naming.failure(failure))?;
+        Ok(Arc::clone(self.made.get_or_init(|| Arc::new(client))))
+    }
+}
