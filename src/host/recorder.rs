@@ -22,6 +22,18 @@ pub use crate::model::event::RecordError;
 const DELIBERATE_DELAY: Duration = Duration::from_secs(3600 * 86_400);
 
 /// Records events and makes deliveries for a set of channels. Cheap to clone.
+///
+/// Get one from [`Postrider::recorder`](crate::Postrider::recorder). For a single message, use
+/// [`Postrider::send`](crate::Postrider::send): an event is stored in clear, and by default for ever.
+///
+/// ```no_run
+/// # async fn host(recorder: postrider::Recorder, event: postrider::identity::SessionRevoked, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
+/// let mut transaction = pool.begin().await?;
+/// let recorded = recorder.record(&mut transaction, &event).await?;
+/// transaction.commit().await?;
+/// recorded.committed();
+/// # Ok(()) }
+/// ```
 #[derive(Debug, Clone)]
 pub struct Recorder {
     channels: Channels,

@@ -27,6 +27,14 @@ pub enum Exit {
 
 /// The reason why Postrider did not start, reload or go on. The text has the failure, its causes and the next steps, but no
 /// secret. `Debug` shows the same text, so `main` may return it.
+///
+/// ```no_run
+/// #[tokio::main]
+/// async fn main() -> Result<(), postrider::Failure> {
+///     let post = postrider::Postrider::from_env()?.start().await?;
+///     Err(post.failed().await)
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Failure {
     exit: Exit,

@@ -27,6 +27,8 @@ const SEND: &str = "select postrider.try_call(parameters => array[$1::pg_catalog
 /// Records an event for each endpoint of `owner` that wants its type, in the caller's transaction. Returns how many
 /// there are. `event_type` is a name such as `invoice.paid`.
 ///
+/// Prefer [`Postrider::send`](crate::Postrider::send), which needs fewer round trips.
+///
 /// # Errors
 /// The type is malformed, the message is over 256 KiB, or the database failed. After a refusal, your transaction is
 /// still usable.
@@ -39,7 +41,14 @@ pub async fn send(
     WebhookEvent::new(owner, event_type, data).send(connection).await
 }
 
-/// An event for [`send`], with the optional arguments of `postrider.send_webhook`.
+/// An event for the endpoints of a customer, with the optional arguments of `postrider.send_webhook`.
+///
+/// ```no_run
+/// # async fn host(post: postrider::send::Outbox, transaction: &mut sqlx::PgConnection) -> Result<(), Box<dyn std::error::Error>> {
+/// let data = serde_json::json!({ "invoice": 7 });
+/// post.send(transaction, postrider::WebhookEvent::new("acme", "invoice.paid", &data)).await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Copy)]
 pub struct WebhookEvent<'a> {
     owner: &'a str,
@@ -82,6 +91,8 @@ impl<'a> WebhookEvent<'a> {
     }
 
     /// Records the event, as [`send`] does.
+    ///
+    /// Prefer [`Postrider::send`](crate::Postrider::send), which needs fewer round trips.
     ///
     /// # Errors
     /// Those of [`send`].

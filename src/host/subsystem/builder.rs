@@ -27,6 +27,8 @@ pub enum BuildError {
 }
 
 /// Collects channels and settings, and starts the subsystem. [`Subsystem::builder`] creates one.
+///
+/// Most hosts start a [`Postrider`](crate::Postrider) instead, which adds settings, routes and reloads.
 #[derive(Clone)]
 pub struct SubsystemBuilder {
     database: Primary,
@@ -47,6 +49,8 @@ impl Subsystem {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// Most hosts start a [`Postrider`](crate::Postrider) instead, which adds settings, routes and reloads.
     pub fn builder(pool: &PgPool) -> SubsystemBuilder {
         let database = Primary::of_pool(pool);
         let config = SubsystemConfig::default();

@@ -9,6 +9,13 @@ const REMOVE_NUL: &str = "PostgreSQL cannot store a NUL character. Remove it.";
 /// The reason why a message was not recorded. Your transaction is still usable, so you can commit the rest.
 ///
 /// It repeats no content of the message, so you can log it.
+///
+/// ```
+/// fn http_status(refusal: &postrider::Refusal) -> u16 {
+///     eprintln!("not recorded: {refusal}");
+///     if refusal.is_about_message() { 422 } else { 500 }
+/// }
+/// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct Refusal(pub(super) Diagnostics);
 

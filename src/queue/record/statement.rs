@@ -23,6 +23,15 @@ const UNREADABLE: &str = "08P01";
 /// and pass the result to [`read`](Self::read). `docs/rust-drivers.md` has the lines for each driver.
 ///
 /// Only `read` reports a refusal, so a statement that is dropped unread logs a warning. `Debug` shows no content.
+///
+/// ```no_run
+/// # async fn host(post: postrider::send::Outbox, mail: postrider::Mail<'_>, transaction: &mut sqlx::PgConnection) -> Result<(), Box<dyn std::error::Error>> {
+/// let statement = post.statement(mail)?;
+/// // Only this line depends on the driver.
+/// let result: String = sqlx::query_scalar(statement.sql()).bind(statement.parameter()).fetch_one(transaction).await?;
+/// let ids = statement.read(&result)?;
+/// # Ok(()) }
+/// ```
 #[must_use = "nothing is recorded until you run the statement in your transaction"]
 pub struct Statement {
     sql: &'static str,

@@ -68,6 +68,16 @@ pub(crate) fn is_variable(name: &Path) -> bool {
 }
 
 /// A key in a setting, given as a file or as text. `Debug` shows neither.
+///
+/// ```no_run
+/// use postrider::{Key, Settings};
+///
+/// # async fn host(from_vault: String) -> Result<(), Box<dyn std::error::Error>> {
+/// let mut settings = Settings::default();
+/// // The first key seals, and both open.
+/// settings.seal_keys = vec![Key::text(from_vault), Key::file("old-seal.key")];
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 pub struct Key {
     /// The path, or the words that stand for the text in messages.

@@ -4,7 +4,8 @@
 //!
 //! Needs the feature `http`.
 //!
-//! The host mounts the page behind its own login and identifies each visitor:
+//! Most hosts get the page from [`Postrider::admin_routes_for`](crate::Postrider::admin_routes_for), which follows a reload. A host
+//! without a `Postrider` builds it, and identifies each visitor:
 //!
 //! ```no_run
 //! use axum::http::request::Parts;

@@ -25,11 +25,11 @@ const TOO_LARGE: &str = "the message has over 16 MiB, with attachments in base64
 ///
 /// ```no_run
 /// use std::time::Duration;
-/// use postrider::channels::mail::{Mail, SealKey};
+/// use postrider::Mail;
 ///
-/// # async fn send_code(transaction: &mut sqlx::PgConnection, key: &SealKey) -> Result<(), sqlx::Error> {
+/// # async fn send_code(transaction: &mut sqlx::PgConnection, post: postrider::send::Outbox) -> Result<(), postrider::SendError> {
 /// let mail = Mail::new("Your code", "It is 493 817.").to("ada@example.com");
-/// mail.with_max_age(Duration::from_secs(300)).sealed(key).send(transaction).await?;
+/// post.send(transaction, mail.with_max_age(Duration::from_secs(300))).await?;
 /// # Ok(()) }
 /// ```
 #[derive(Clone)]
@@ -159,6 +159,8 @@ impl<'a> Mail<'a> {
     }
 
     /// Records one delivery for each recipient in the caller's transaction, and returns their ids in that order.
+    ///
+    /// Prefer [`Postrider::send`](crate::Postrider::send), which seals by itself and needs fewer round trips.
     ///
     /// # Errors
     /// The database refused an argument or failed. The database cannot check sealed content, so a fault in it is an
