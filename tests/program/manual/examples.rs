@@ -37,9 +37,21 @@ async fn the_witness_of_the_example_has_each_committed_checkpoint_once_and_in_or
 
 #[tokio::test]
 async fn the_service_of_the_example_delivers_as_the_guide_shows() {
-    let guide = include_str!("../../../docs/embedding.md");
-    let (_, shown) = guide.split_once("$ cargo run --quiet --example axum_service\n").unwrap();
-    let mut command = Command::new(built("axum_service").await);
+    let guide = include_str!("../../../docs/auth-service.md");
+    let (_, shown) = guide.split_once("$ cargo run --quiet --example auth_service\n").unwrap();
+    let mut command = Command::new(built("auth_service").await);
     command.env_remove("DATABASE_URL").kill_on_drop(true);
     assert_eq!(run_command(command).await.ok(), shown.split_once("```").unwrap().0);
+}
+
+/// The example's own test runs here. With `test = true` in the manifest, Cargo would no longer build the example's program.
+#[path = "../../../examples/auth_service"]
+#[allow(dead_code)] // the routes call the rest
+pub mod auth_service {
+    mod accounts;
+    mod directory;
+    mod local;
+    pub mod sms;
+    mod start;
+    mod tests;
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::HeaderMap;
-use postrider::admin::{Admin, Role, Visitor};
+use postrider::admin::{Role, Visitor};
 use postrider::channels::{BackchannelLogout, Webhook};
 use postrider::identity::{
     NewClient, ReferenceDirectory, RevokedBy, SessionId, Sessions, create_account, create_session, issue_code,
@@ -156,13 +156,12 @@ struct Colleague {
 }
 
 #[allow(dead_code)]
-fn the_admin_page(database_options: PgConnectOptions, subsystem: Subsystem, site: Router) -> Anything<Router> {
-    let who = |request: &axum::http::request::Parts| {
+fn the_admin_page(post: Postrider, site: Router) -> Anything<Router> {
+    let admin = post.admin_routes_for(|request| {
         let colleague = request.extensions.get::<Colleague>()?; // left there by your login
         Some(Visitor { operator: Operator::new(&colleague.name)?, role: Role::Operator })
-    };
-    let admin = Admin::new(database_options, who)?.with_subsystem(subsystem);
-    let site = site.nest("/admin", postrider::web::admin::router(admin));
+    });
+    let site = site.merge(admin);
     Ok(site)
 }
 
@@ -201,9 +200,12 @@ fn bare(code: &str) -> String {
 fn the_code_of_each_page_is_compiled() {
     let read = |path: &str| std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     // The code of pages with `rust,no_run` is compiled as documentation tests.
-    let tests = ["guides", "embedding", "chaos"].map(|name| read(&format!("tests/program/manual/{name}.rs")));
+    let tests =
+        ["guides", "embedding", "channels", "chaos"].map(|name| read(&format!("tests/program/manual/{name}.rs")));
     let examples = ["audit_witness", "first_mail", "reset_mail"];
     let tests = tests.concat() + &read("tests/database/service/linked.rs") + &read("tests/database/service/testing.rs");
+    let service = ["accounts", "directory", "local", "main", "routes", "sms", "start", "tests"];
+    let tests = tests + &service.map(|name| read(&format!("examples/auth_service/{name}.rs"))).concat();
     let sources = bare(&(tests + &examples.map(|name| read(&format!("examples/{name}.rs"))).concat()));
     let mut snippets = 0;
     for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap() {

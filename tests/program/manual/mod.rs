@@ -1,5 +1,6 @@
 //! `docs`, `examples` and `packaging` work as printed.
 
+mod channels;
 mod chaos;
 mod docs;
 mod embedding;

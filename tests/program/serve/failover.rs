@@ -19,8 +19,11 @@ async fn primary_and_standby(scratch: &Scratch) -> (PrivatePostgres, PrivatePost
     let first = server(scratch, "old").await;
     let mut connection = first.connect_options("template1").connect().await.unwrap();
     support::migrate(&mut connection).await;
-    let tables = include_str!("../../../examples/axum_service/tables.sql");
-    for statement in [tables, "create database serve", "create database host"] {
+    let tables = include_str!("../../../examples/auth_service/tables.sql");
+    // The standby is only a copy of the files, so it would never learn of the channel that the host registers.
+    let channel =
+        "insert into postrider.channels (name, max_age, errors, declared_at) values ('sms', '1 day', '{}', now())";
+    for statement in [tables, channel, "create database serve", "create database host"] {
         sqlx::raw_sql(statement).execute(&mut connection).await.unwrap();
     }
     first.stop().await.unwrap();
@@ -64,7 +67,10 @@ async fn serve_and_a_host_are_not_ready_without_a_primary_and_deliver_from_the_p
         eventually(PATIENCE, database, async || receiving.claims().iter().any(|claims| claims["jti"] == id)).await;
     }
     // The host's own pool has followed too.
-    request(host.address(), "POST /sign-up/ada@example.com", "", "").await.is(204);
+    let ada = "insert into users (name, phone, address, address_id) values ('Ada', '1', 'ada@example.com', gen_random_uuid())";
+    sqlx::raw_sql(ada).execute(&mut connect("host").await).await.unwrap();
+    let form = "Content-Type: application/x-www-form-urlencoded\r\n";
+    assert_eq!(request(host.address(), "POST /code", form, "address=ada@example.com").await.status, 200);
     tokio::join!(serve.terminate(), host.terminate());
     new.stop().await.unwrap();
 }
