@@ -42,7 +42,7 @@ pub trait SimpleMessage: Serialize + DeserializeOwned + Send + 'static {
     /// of a built-in channel.
     const CHANNEL: &'static str;
 
-    /// The id of the account that the message is about. `postrider.erase` and the search find the message by this id.
+    /// The id of the account that the message is about. It becomes the subject, by which `postrider.erase` finds the message.
     fn account(&self) -> Option<String> {
         None
     }
