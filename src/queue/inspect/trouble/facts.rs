@@ -20,14 +20,15 @@ macro_rules! late_since {
 }
 
 /// Whether the last attempt of a pending head `d` is the reason why it waits. It is not if no replica makes the next one. A host's
-/// channel defers for reasons of its own, so its deferrals are no fault.
+/// channel defers for reasons of its own, so its deferrals are no fault, unless a simple message lacks its seal key.
 macro_rules! has_fault {
     () => {
         concat! {
             "(d.status = 'pending' and not (d.due_at < ", late_since!(), " and d.channel = any ($1))
               and (d.attempt - (d.claim_token is not null)::integer > d.attempts_at_retry and d.last_error <> 'unfetched'
                    or d.last_error in ('receiver_paused', 'effect_failed')
-                   or d.channel = any ($2) and ", last_attempt!("4"), " = 'deferred' and ", last_attempt!("6"), " = d.last_error
+                   or (d.channel = any ($2) or d.last_error = 'missing_seal_key')
+                      and ", last_attempt!("4"), " = 'deferred' and ", last_attempt!("6"), " = d.last_error
                       and (d.last_error <> all ($3) or ", cause!(), " is not null))) is true"
         }
     };
