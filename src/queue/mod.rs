@@ -266,8 +266,12 @@ impl PgQueue {
     }
 
     /// Sets how this process serves each channel, which decides whether it claims there.
-    pub(crate) fn serving(self, services: BTreeMap<String, Service>) -> Self {
-        Self { membership: Arc::new(Membership::new(services)), ..self }
+    pub(crate) fn serving(
+        self,
+        services: BTreeMap<String, Service>,
+        declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
+    ) -> Self {
+        Self { membership: Arc::new(Membership::new(services, declarations)), ..self }
     }
 
     /// Sets the observers of the outcomes that this queue records.
@@ -293,13 +297,6 @@ impl PgQueue {
     /// Pending deliveries of channels that are not registered here, as of the last count.
     pub(crate) fn pending_elsewhere(&self) -> Vec<PendingCount> {
         self.unregistered.last()
-    }
-
-    /// Stores what channels declare, for operators' tools that run without the program that knows the channels.
-    pub(crate) async fn declare(&self, channels: &[(ChannelPolicy, Vec<ErrorKind>)]) -> Result<(), QueueError> {
-        let mut held = self.connection("declaring channels").await?;
-        let answer = declared::declare(held.get()?, channels).await;
-        held.end(answer)
     }
 
     /// Lends a connection for upkeep, which no message waits for.

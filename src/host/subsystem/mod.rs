@@ -243,12 +243,12 @@ impl Subsystem {
 
         let queue = PgQueue::following(pool.clone(), primary.clone(), channels.len()).keeping_events(keep_events);
         let queue = slots::schedule(queue, &channels, config.engine.slots_per_sender);
-        // The actors do not read it, so a failure delays no delivery.
-        if let Err(error) = in_time(queue.declare(&channels.declared())).await {
-            tracing::warn!(%error, "could not store the channels' settings; until a restart, `explain` may show older ones, and messages for a new channel may be refused");
-        }
         let services = channels.registered().map(|(_, policy)| (policy.name().to_string(), policy.service().clone()));
-        let queue = queue.serving(services.collect());
+        let queue = queue.serving(services.collect(), channels.declared());
+        // The actors do not read it, so a failure delays no delivery.
+        if let Err(error) = in_time(queue.declare()).await {
+            tracing::warn!(%error, "could not store the channels' settings, so messages for a new channel are refused; trying again soon");
+        }
         let (reads, pauses) = (Reads::of(&queue), Pauses::default());
         let engine_channels = channels
             .registered()

@@ -5,7 +5,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use postrider_actors::{ChannelName, QueueError, TreeHealth};
+use chrono::{DateTime, Utc};
+use postrider_actors::{ChannelName, ChannelPolicy, ErrorKind, QueueError, TreeHealth};
 use sqlx::types::Json;
 use sqlx::{Connection, PgConnection};
 use tokio::time::{Instant, sleep, timeout};
@@ -17,11 +18,13 @@ use crate::model::mutex::IgnorePoison;
 use crate::model::service::Service;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::rows::interval;
-use crate::queue::{PgQueue, Reads};
+use crate::queue::{PgQueue, Reads, declared};
 
 const INTERVAL: Duration = Duration::from_secs(3);
 /// If the row cannot be deleted in this time, the replica is shown as silent.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A locked channel must delay neither the next heartbeat nor the leaving for long.
+const DECLARE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time for which a process claims nothing after it has met a delivery that a running host must send.
 const HOSTS_TURN: Duration = Duration::from_secs(3);
 
@@ -29,7 +32,11 @@ const HOSTS_TURN: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(in crate::queue) struct Membership {
     services: BTreeMap<String, Service>,
+    declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
+    is_declared: AtomicBool,
     is_registered: AtomicBool,
+    /// The time at which its row was inserted, as of the last heartbeat.
+    started_at: Mutex<Option<DateTime<Utc>>>,
     /// The channels that it leaves to others, as of the last heartbeat.
     left: Mutex<HashSet<String>>,
     /// The channels in which a replica with the host's own tables sends, as of the last heartbeat.
@@ -43,8 +50,11 @@ pub(in crate::queue) struct Membership {
 }
 
 impl Membership {
-    pub(in crate::queue) fn new(services: BTreeMap<String, Service>) -> Self {
-        Self { services, ..Self::default() }
+    pub(in crate::queue) fn new(
+        services: BTreeMap<String, Service>,
+        declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
+    ) -> Self {
+        Self { services, declarations, ..Self::default() }
     }
 
     pub(in crate::queue) fn claims_in(&self, channel: &ChannelName) -> bool {
@@ -60,6 +70,10 @@ impl Membership {
         };
         self.is_registered.store(true, Ordering::Relaxed);
         let Some(own) = replicas.iter().find(|replica| replica.id == id) else { return Ok(()) };
+        // A restore or a failover that has lost this process's row may have lost its channels too.
+        if self.started_at.locked().replace(own.started_at).is_some_and(|before| before != own.started_at) {
+            self.is_declared.store(false, Ordering::Relaxed);
+        }
         *self.sent_by_host.locked() =
             self.services.keys().filter(|channel| replicas.host_sends_in(channel)).cloned().collect();
         let mut left = BTreeMap::new();
@@ -167,6 +181,18 @@ impl Reads {
 }
 
 impl PgQueue {
+    /// Stores what the channels declare, unless the database has it. Operators' tools read it, and `enqueue` refuses a channel
+    /// without it.
+    pub(crate) async fn declare(&self) -> Result<(), QueueError> {
+        if self.membership.is_declared.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let mut held = self.connection("declaring channels").await?;
+        let answer = declared::declare(held.get()?, &self.membership.declarations).await;
+        self.membership.is_declared.store(answer.is_ok(), Ordering::Relaxed);
+        held.end(answer)
+    }
+
     /// Makes one heartbeat. Call it once before the first claim.
     pub(crate) async fn heartbeat(&self) -> Result<(), QueueError> {
         retry_on_deadlock(|| async {
@@ -192,6 +218,9 @@ impl PgQueue {
                 // The actors report an unreachable database.
                 if let Ok(Err(error)) = timeout(GONE_AFTER, self.heartbeat()).await {
                     tracing::debug!(%error, "cannot renew this process's entry among the replicas");
+                }
+                if let Ok(Err(error)) = timeout(DECLARE_TIMEOUT, self.declare()).await {
+                    tracing::debug!(%error, "cannot store the channels' settings");
                 }
             }
             let mut held = self.connection("leaving the replicas").await?;

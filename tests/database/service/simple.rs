@@ -13,7 +13,7 @@ use postrider::queue::{self, Operator};
 use postrider::{ChannelPolicy, Key, Postrider, SendError, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sqlx::AssertSqlSafe;
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use tokio::process::Command;
 
 use super::{no_channel, secret};
@@ -206,6 +206,8 @@ async fn a_message_waits_for_a_key_that_was_removed_too_early_and_doctor_finds_i
     world.settings.send = true;
     world.reload(|settings| settings.seal_keys.push(Key::text(secret()))).await;
     world.until(old, "status = 'pending' and last_error = 'missing_seal_key'").await;
+    let summary = run(&["deliveries", "summary", "--database-url", &world.database.url()]).await.stdout;
+    assert!(summary.contains("lacks the key"), "{summary}");
     world.until(world.send(sms()).await, "status = 'succeeded'").await;
     eventually(PATIENCE, "no replica has the key", async || at_hand().await == [Some(false)]).await;
 
@@ -265,6 +267,23 @@ async fn answers_ages_and_keys_decide_the_outcome() {
     world.until(second, "status = 'pending' and not claimable").await;
     queue::cancel(&mut world.database.connect().await, first, &Operator::new("ida").unwrap()).await.unwrap();
     world.until(second, "status = 'succeeded'").await;
+    world.post.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_channel_is_registered_again_after_a_failed_write_and_after_a_restore() {
+    let mut world = World::start(|_| ()).await;
+    let mut owner = PgConnection::connect(&world.database.superuser_url()).await.unwrap();
+    let refuse = "delete from postrider.channels; alter table postrider.channels add constraint fails check (false)";
+    sqlx::raw_sql(refuse).execute(&mut owner).await.unwrap();
+    world.reload(|_| ()).await;
+
+    let accept = "alter table postrider.channels drop constraint fails";
+    let restore = "delete from postrider.channels; delete from postrider.replicas";
+    for change in [accept, restore] {
+        sqlx::raw_sql(change).execute(&mut owner).await.unwrap();
+        eventually(PATIENCE, change, async || world.post.send(&mut owner, sms()).await.is_ok()).await;
+    }
     world.post.shut_down().await;
 }
 
