@@ -117,8 +117,9 @@ async fn only_the_channels_that_are_switched_on_must_fit_the_timing() {
     let (signing_key, webhook_key) = (key(&scratch).await, scratch.arg("webhook.key"));
     run(&["keys", "generate-secret", &webhook_key]).await.ok();
     let nowhere = ["doctor", "--json", "--database-url", "postgresql://someone@127.0.0.1:1/x"];
-    // Two hours are within the maximum age of a webhook, but not of a logout.
-    let webhooks = ["--name-server", name_server(), "--webhook-key", &webhook_key, "--backoff-cap", "2h"];
+    // Two hours are longer than the maximum age of a logout.
+    let backoff = "--backoff=backchannel_logout=10s..2h";
+    let webhooks = ["--name-server", name_server(), "--webhook-key", &webhook_key, backoff];
     let logouts = ["--issuer", "https://id.example", "--signing-key", &signing_key];
     for (further, result) in [(&[][..], "pass"), (&logouts, "fail")] {
         let done = run(&[&nowhere[..], &webhooks, further].concat()).await;
