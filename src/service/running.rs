@@ -175,7 +175,7 @@ impl Postrider {
     }
 
     /// The admin page at `/admin`. It answers 404 unless [`Settings::admin_credentials`] is set. For your own logins, use
-    /// [`admin_routes_for`](Self::admin_routes_for).
+    /// [`admin_routes_for`](Self::admin_routes_for). Needs the feature `service`.
     #[cfg(feature = "service")]
     pub fn admin_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.0.switch.only(&ADMIN_PATHS)
@@ -212,7 +212,7 @@ impl Postrider {
         ADMIN_PATHS.iter().fold(Router::new(), |router, path| router.route(path, page.clone()))
     }
 
-    /// The HTTP API at `/api/v1`. It needs a token from `postrider tokens add NAME`.
+    /// The HTTP API at `/api/v1`. It needs a token from `postrider tokens add NAME`. Needs the feature `service`.
     #[cfg(feature = "service")]
     pub fn api_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.0.switch.only(&["/api/v1", "/api/v1/", "/api/v1/{*rest}"])

@@ -15,10 +15,11 @@ pub(crate) fn simple<M: SimpleMessage>(send: SendMessage<M>) -> MakeChannel {
     Box::new(move |settings, client| {
         let keys = settings.read_seal_keys()?;
         if keys.is_empty() {
-            let next = "create a key with `openssl rand -hex 32`, and set --seal-key (POSTRIDER_SEAL_KEYS)";
+            let next =
+                "create a key with `openssl rand -hex 32`, and put it in POSTRIDER_SEAL_KEY or Settings.seal_keys";
             tracing::warn!(
                 channel = M::CHANNEL,
-                next = settings.naming.reword(next),
+                next,
                 "there is no seal key, so this channel's messages are stored in clear"
             );
         }
