@@ -180,10 +180,13 @@ impl PushTransport {
         let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };
         let turn = self.reads.run(async |connection| {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
-let own = self.directory.tables();
-if is_foreign(connection, lease, own, move |connection| ReferenceDirectory.stream(connection, StreamId(id))).await? {
- return Ok(Turn::Not(leave_to_others(&self.reads, lease, own).into()));
-}
+                let own = self.directory.tables();
+                let needs_other_tables = is_foreign(connection, lease, own, move |connection| {
+                    ReferenceDirectory.stream(connection, StreamId(id))
+                });
+                if needs_other_tables.await? {
+                    return Ok(Turn::Not(leave_to_others(&self.reads, lease, own).into()));
+                }
                 return Ok(removed());
             };
             if let Some(unsent) = unsent(&mut *connection, lease, payload, stream.status).await? {
