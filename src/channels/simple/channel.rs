@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, DeliveryId, ErrorKind, Lease, Outcome, Reason, Transport};
+use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 
 use super::attempt::{Attempt, UNSENDABLE_REQUEST};
@@ -94,16 +94,12 @@ impl<M: SimpleMessage> Transport<Effect> for SimpleTransport<M> {
         let Some(payload) = Payload::parse(&lease.delivery.payload) else {
             return left_for_newer().into();
         };
-        let is_sealed = payload.is_sealed();
         let message = match self.read(payload, lease) {
             Ok(message) => message,
             Err(outcome) => return outcome.into(),
         };
         let id = lease.delivery.id;
         let outcome = (self.send)(message, Attempt { id, client: Arc::clone(&self.client) }).await;
-        if is_sealed && matches!(outcome, Outcome::Succeeded) {
-            return Attempted { outcome, effect: Some(erase_content(id)) };
-        }
         outcome.into()
     }
 }
@@ -136,14 +132,4 @@ impl<M: SimpleMessage> SimpleTransport<M> {
         }
         until_set(&MISSING_SEAL_KEY, age)
     }
-}
-
-/// A key that leaks later must not open a message that has been sent. The trigger that erases mail fires only in mail's channels.
-fn erase_content(id: DeliveryId) -> Effect {
-    Effect::built_in(move |connection| {
-        Box::pin(async move {
-            sqlx::query("select postrider.erase_secret(delivery => $1)").bind(id.as_uuid()).execute(connection).await?;
-            Ok(())
-        })
-    })
 }

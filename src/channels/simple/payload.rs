@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::keys::seal_key::{SealKey, Unopened};
 use crate::keys::signing::CryptographyFailed;
 
-/// The member that tells a simple message from the payload of any other channel. `postrider.erase` looks for it too.
+/// The member that tells a simple message from the payload of any other channel. `postrider.erase` and the trigger that
+/// erases sealed content look for it too.
 pub(crate) const MARK: &str = "postrider_simple";
 const VERSION: u32 = 1;
 
@@ -39,10 +40,6 @@ impl Payload {
     /// `None` if another program or a newer release wrote the text.
     pub(super) fn parse(text: &str) -> Option<Self> {
         serde_json::from_str::<Self>(text).ok().filter(|payload| payload.version == VERSION)
-    }
-
-    pub(super) fn is_sealed(&self) -> bool {
-        matches!(self.message, Content::Sealed(_))
     }
 
     /// Returns the message's JSON.

@@ -11,6 +11,7 @@ use crate::queue::interval_text;
 use crate::queue::record::{Refusal, Statement};
 
 /// All messages have one owner, because the provider's Retry-After and its outages concern all of them.
+/// The trigger `deliveries_erase_sealed_body` knows that owner's name.
 const ENQUEUE: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select jsonb_build_array(postrider.enqueue(
                channel => m.channel, owner => ''provider'', destination => ''provider'', payload => m.payload,
