@@ -43,7 +43,16 @@ async fn behind(connection: &mut PgConnection, database: &Database, serve: &Sett
     checks.extend(asked("clock", clock(connection)).await);
     checks.extend(asked("activity", activity::examine(connection, serve.actors_pool_size)).await);
     checks.extend(asked("notifications", notifications(&database.options)).await);
-    let schema = queue::schema(connection, database, serve.needs_identity()).await;
+    let mut needs_identity = serve.needs_identity();
+    if serve.without_identity && needs_identity == Some("--link-key") {
+        needs_identity = None;
+        checks.push(Check::warn(
+            "directory",
+            "with --without-identity, only a service with its own directory can use the link key",
+            "if your service has one, do nothing; for `postrider serve`, remove --without-identity or --link-key",
+        ));
+    }
+    let schema = queue::schema(connection, database, needs_identity).await;
     let fits = schema.is_well();
     checks.push(schema);
     if fits {
