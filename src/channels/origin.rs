@@ -5,6 +5,9 @@
 //!
 //! The mark is in the metadata, because earlier releases refuse a payload with an unknown member. A delivery without it may be
 //! from an earlier release of the host, so it counts as one of the reference tables only if these have its subject.
+//!
+//! A host's directory may wrap the reference one. So the deliveries of the reference domain's own functions get another mark, with
+//! which any process can end them. A directory that has itself looked into the reference tables can end a delivery, too.
 
 use std::time::Duration;
 
@@ -13,10 +16,12 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::identity::lookups;
 use crate::model::boxed::Boxed;
 use crate::model::delivery::metadata::Metadata;
 use crate::model::delivery::{InvalidDelivery, NewDelivery};
 use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES, Tables};
+use crate::model::event::Occurred;
 use crate::queue::Reads;
 
 const SHORTEST_WAIT: Duration = Duration::from_secs(1);
@@ -27,11 +32,21 @@ pub(crate) fn mark() -> Value {
     json!({ "directory": "host" })
 }
 
+fn mark_of_both() -> Value {
+    json!({ "directory": "both" })
+}
+
+/// The tables that can decide about the account or group of `event`, which is recorded with a directory of the tables `own`.
+pub(super) fn tables_of(event: &Occurred<'_>, own: Tables) -> Tables {
+    if own == Tables::Host && event.is_of_reference_domain { Tables::Both } else { own }
+}
+
 /// Notes in `delivery` that its sender must read `tables`.
 pub(super) fn marked(delivery: NewDelivery, tables: Tables) -> Result<NewDelivery, InvalidDelivery> {
     match tables {
         Tables::Reference => Ok(delivery),
         Tables::Host => Ok(delivery.with_metadata(Metadata::new(&mark())?)),
+        Tables::Both => Ok(delivery.with_metadata(Metadata::new(&mark_of_both())?)),
     }
 }
 
@@ -50,15 +65,19 @@ pub(super) async fn marked_among(
 
 /// Whether the delivery was recorded with a host's directory.
 pub(super) async fn is_marked(connection: &mut PgConnection, lease: &Lease) -> Result<bool, sqlx::Error> {
+    has_mark(connection, lease, mark()).await
+}
+
+async fn has_mark(connection: &mut PgConnection, lease: &Lease, mark: Value) -> Result<bool, sqlx::Error> {
     sqlx::query_scalar("select exists (select from postrider.deliveries d where d.id = $1 and d.metadata @> $2)")
         .bind(lease.delivery.id.as_uuid())
-        .bind(mark())
+        .bind(mark)
         .fetch_one(connection)
         .await
 }
 
 /// Whether a delivery needs other tables than this process's `own`, which lack its subject. `in_reference` looks for the
-/// subject in the reference tables.
+/// subject in the reference tables. Call this within the same [`lookups::watched`] as the directory.
 pub(super) async fn is_foreign<T>(
     connection: &mut PgConnection,
     lease: &Lease,
@@ -68,7 +87,7 @@ pub(super) async fn is_foreign<T>(
     if is_marked(connection, lease).await? {
         return Ok(own == Tables::Reference);
     }
-    if own == Tables::Reference {
+    if own == Tables::Reference || lookups::has_looked() || has_mark(connection, lease, mark_of_both()).await? {
         return Ok(false);
     }
     match in_reference(connection).await {
@@ -89,7 +108,7 @@ pub(super) fn leave_to_others(reads: &Reads, lease: &Lease, own: Tables) -> Outc
     }
     let kind = match own {
         Tables::Reference => &MISSING_DIRECTORY,
-        Tables::Host => &MISSING_REFERENCE_TABLES,
+        Tables::Host | Tables::Both => &MISSING_REFERENCE_TABLES,
     };
     // The wait is short at first, because the other process may only be restarting.
     Outcome::Deferred { reason: Reason::declared(kind), wait: (lease.age / 4).clamp(SHORTEST_WAIT, LONGEST_WAIT) }

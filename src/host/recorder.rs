@@ -40,6 +40,7 @@ pub struct Recorder {
     waker: Waker,
     traceparent: Option<TraceParent>,
     switched_off: Arc<[SwitchedOff]>,
+    is_of_reference_domain: bool,
 }
 
 impl Recorder {
@@ -51,7 +52,12 @@ impl Recorder {
     }
 
     pub(crate) fn waking(channels: Channels, waker: Waker) -> Self {
-        Self { channels, waker, traceparent: None, switched_off: Arc::default() }
+        Self { channels, waker, traceparent: None, switched_off: Arc::default(), is_of_reference_domain: false }
+    }
+
+    /// Returns a recorder for events about the accounts and groups of the reference tables, whatever the channels' directory.
+    pub(crate) fn of_reference_domain(&self) -> Self {
+        Self { is_of_reference_domain: true, ..self.clone() }
     }
 
     #[cfg(feature = "embed")]
@@ -99,7 +105,8 @@ impl Recorder {
             json_text("event", event).map_err(|source| RecordError::InvalidEvent { kind: E::KIND, source })?;
         self.switched_off.iter().filter(|off| off.event == E::KIND).for_each(SwitchedOff::log_once);
         let id = Uuid::now_v7();
-        let occurred = Occurred::new(id, event);
+        let mut occurred = Occurred::new(id, event);
+        occurred.is_of_reference_domain = self.is_of_reference_domain;
         let mut deliveries: Vec<(ChannelName, NewDelivery)> = Vec::new();
         for (channel, policy) in self.channels.registered() {
             let made = channel.deliveries(&mut *connection, &occurred).await?;

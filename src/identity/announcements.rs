@@ -143,7 +143,10 @@ pub async fn send_announcement(
         "changes": { "e-mails": { "to": reach.mailed() }, "essential": { "to": essential } },
     });
     note_event(connection, "announced", &act).await?;
-    let recorded = recorder.record_reporting(connection, &AnnouncementSent { announcement }, progress).await?;
+    let recorded = recorder
+        .of_reference_domain()
+        .record_reporting(connection, &AnnouncementSent { announcement }, progress)
+        .await?;
     Ok(Acted::new(reach, vec![recorded]))
 }
 

@@ -99,5 +99,5 @@ async fn tell<T>(
     group: GroupId,
     value: T,
 ) -> Result<Acted<T>, ActError> {
-    Ok(Acted::new(value, vec![recorder.record(connection, &GroupChanged { group }).await?]))
+    Ok(Acted::new(value, vec![recorder.of_reference_domain().record(connection, &GroupChanged { group }).await?]))
 }

@@ -18,6 +18,7 @@ pub(crate) mod email_address;
 mod groups;
 mod inbox;
 pub(crate) mod link_keys;
+pub(crate) mod lookups;
 mod notice;
 mod notify;
 mod preferences;

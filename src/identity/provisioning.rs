@@ -8,7 +8,7 @@ use sqlx::types::Json;
 use uuid::Uuid;
 
 use super::acts::{ActError, Acted};
-use super::{AccountId, AccountState, DestinationId, GroupId, ReferenceDirectory};
+use super::{AccountId, AccountState, DestinationId, GroupId, ReferenceDirectory, lookups};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::events::AccountChanged;
 use crate::identity::directory::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
@@ -24,7 +24,7 @@ pub async fn account_changed(
     recorder: &Recorder,
     account: AccountId,
 ) -> Result<Acted<()>, ActError> {
-    Ok(Acted::new((), vec![recorder.record(connection, &AccountChanged { account }).await?]))
+    Ok(Acted::new((), vec![recorder.of_reference_domain().record(connection, &AccountChanged { account }).await?]))
 }
 
 /// Returns the groups that an account is a member of.
@@ -48,6 +48,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         _: DestinationId,
         account: AccountId,
     ) -> Result<Option<ProvisionedUser>, sqlx::Error> {
+        lookups::note();
         // One statement, so that all values come from the same snapshot.
         let found: Option<(String, String, Vec<String>, Vec<bool>)> = statement::query_as(
             "select a.handle, a.state, coalesce(e.addresses, '{}'), coalesce(e.primaries, '{}')
@@ -122,6 +123,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         _: DestinationId,
         group: GroupId,
     ) -> Result<Option<ProvisionedGroup>, sqlx::Error> {
+        lookups::note();
         let found: Option<(String, Vec<AccountId>)> = statement::query_as(
             "select g.name, array(select m.account_id from postrider_identity.group_members m
                                    where m.group_id = g.id order by m.account_id)

@@ -48,7 +48,7 @@ pub async fn delete_account(
     }
     let groups = groups_of(connection, account).await?;
     // Recorded first, because a receiver of security events may know the account by its address.
-    let purged = recorder.record(connection, &AccountPurged { account, groups }).await?;
+    let purged = recorder.of_reference_domain().record(connection, &AccountPurged { account, groups }).await?;
     let delete = "delete from postrider_identity.accounts where id = $1";
     statement::query(delete).bind(account).execute(connection).await?;
     Ok(revoked.and(purged))

@@ -6,7 +6,9 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::notice::stored_notice;
-use super::{AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId, clients, preferences};
+use super::{
+    AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId, clients, lookups, preferences,
+};
 use crate::identity::directory::TokenDigest;
 use crate::identity::directory::{
     Addressee, AnnouncementMail, Directory, LinkRecipient, LogoutOptions, NotificationMail, RecoveryRecipient,
@@ -47,6 +49,7 @@ impl Directory for ReferenceDirectory {
         account: AccountId,
         address: AddressId,
     ) -> Result<Option<LinkRecipient>, sqlx::Error> {
+        lookups::note();
         let found: Option<LinkRow> = statement::query_as(
             "select e.address, a.handle, e.verification_digest as digest
                from postrider_identity.email_addresses e
@@ -67,6 +70,7 @@ impl Directory for ReferenceDirectory {
         recovery: RecoveryId,
         address: AddressId,
     ) -> Result<Option<RecoveryRecipient>, sqlx::Error> {
+        lookups::note();
         let found: Option<RecoveryRow> = statement::query_as(
             "select e.address, a.handle, r.token_digest as digest, r.expires_at
                from postrider_identity.recoveries r
@@ -163,6 +167,7 @@ impl Directory for ReferenceDirectory {
         announcement: AnnouncementId,
         account: AccountId,
     ) -> Result<Option<AnnouncementMail>, sqlx::Error> {
+        lookups::note();
         let found = statement::query_as(
             "select e.address, a.handle, an.subject, an.text, an.essential, n.id as notification
                from postrider_identity.notifications n

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use sqlx::PgConnection;
 
-use super::{AccountId, ReferenceDirectory, StreamId};
+use super::{AccountId, ReferenceDirectory, StreamId, lookups};
 use crate::identity::directory::signals::{EventType, RiscEvent, SubjectClaim};
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
 use crate::queue::pooler::statement;
@@ -112,6 +112,7 @@ impl StreamDirectory for ReferenceDirectory {
         connection: &mut PgConnection,
         stream: StreamId,
     ) -> Result<Option<EventStream>, sqlx::Error> {
+        lookups::note();
         let row: Option<StreamRow> = statement::query_as(
             "select s.id, s.audience, s.endpoint, s.secret, s.algorithm, s.subject_format, s.status
                from postrider_identity.event_streams s where s.id = $1",

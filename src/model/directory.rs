@@ -25,6 +25,8 @@ pub(crate) enum Tables {
     /// Those of the schema `postrider_identity`.
     Reference,
     Host,
+    /// Only for a delivery: a host's directory recorded it, and its subject is in the reference tables.
+    Both,
 }
 
 impl Tables {

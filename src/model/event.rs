@@ -28,11 +28,13 @@ pub struct Occurred<'a> {
     id: Uuid,
     kind: &'static str,
     fact: &'a (dyn Any + Send + Sync),
+    /// A function of the reference domain records it.
+    pub(crate) is_of_reference_domain: bool,
 }
 
 impl<'a> Occurred<'a> {
     pub(crate) fn new<E: Event>(id: Uuid, event: &'a E) -> Self {
-        Self { id, kind: E::KIND, fact: event }
+        Self { id, kind: E::KIND, fact: event, is_of_reference_domain: false }
     }
 
     /// Returns the event's id in the table of events, a UUID of version 7.

@@ -18,12 +18,13 @@ use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
 use crate::channels::mail::smtp::ERRORS;
 use crate::channels::mail::{Letter, Mailer};
-use crate::channels::origin::marked;
+use crate::channels::origin::{marked, tables_of};
 use crate::host::channel::{Channel, ChannelPolicy, Page};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::AnnouncementSent;
 use crate::identity::directory::ids::{AccountId, AnnouncementId};
+use crate::identity::lookups::watched;
 use crate::model::delivery::{InvalidDelivery, NewDelivery};
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
@@ -121,8 +122,9 @@ impl Channel for Announcement {
         let after = after.map(AccountId);
         let recipients = directory.announcement_recipients(connection, announcement, after, PAGE).await?;
         let Some(last) = recipients.last().copied() else { return Ok(None) };
-        let deliveries =
-            recipients.into_iter().map(|account| marked(delivery(account, announcement)?, directory.tables()));
+        let deliveries = recipients
+            .into_iter()
+            .map(|account| marked(delivery(account, announcement)?, tables_of(event, directory.tables())));
         Ok(Some(Page { deliveries: deliveries.collect::<Result<_, _>>()?, last: last.0 }))
     }
 
@@ -135,7 +137,7 @@ impl Channel for Announcement {
             linking,
             mailer,
             reads: reads.clone(),
-            prepare: |transport, lease| Box::pin(prepare(transport, lease)),
+            prepare: |transport, lease| Box::pin(watched(prepare(transport, lease))),
         })
     }
 }

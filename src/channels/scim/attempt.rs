@@ -22,6 +22,7 @@ use super::subject::Subject;
 use crate::channels::origin::leave_to_others;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
+use crate::identity::lookups::watched;
 use crate::keys::secrets::{SecretError, Secrets};
 use crate::model::not_sent::UP_TO_DATE;
 use crate::outbound::{Destination, DestinationError, HttpsClient};
@@ -61,7 +62,7 @@ impl Sending {
         StoredPayload { subject, external_id }: StoredPayload,
         linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
-        let looked = reads.run(async |connection| look(connection, directory, reads, lease, subject).await);
+        let looked = reads.run(async |connection| watched(look(connection, directory, reads, lease, subject)).await);
         let (destination, method, compared) = match reads.while_visible(super::TABLES, looked).await {
             Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
             Ok(Look::Foreign) => return leave_to_others(reads, lease, directory.tables()).into(),

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 
 use crate::channels::left_for_newer;
+use crate::channels::origin::tables_of;
 use crate::channels::scim::errors::ERRORS;
 pub use crate::channels::scim::order::ScimPayload;
 use crate::channels::scim::order::{StoredPayload, new_deliveries};
@@ -19,8 +20,10 @@ use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountPurged, GroupChanged};
 use crate::identity::directory::ids::DestinationId;
+use crate::identity::lookups::has_account;
 use crate::keys::secrets::Secrets;
 use crate::model::delivery::NewDelivery;
+use crate::model::directory::Tables;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 use crate::model::limits::Limits;
@@ -120,7 +123,16 @@ impl Channel for Scim {
         };
         let mut destinations = destinations(connection).await?;
         destinations.retain(|destination| only.is_none_or(|only| only == destination.id));
-        new_deliveries(connection, &destinations, &subjects, self.directory.tables()).await
+        let mut tables = tables_of(event, self.directory.tables());
+        // `account_changed` reads no table, so a host can call it for an account of its own.
+        if let Some(AccountChanged { account }) = event.of().copied()
+            && tables == Tables::Both
+            && !destinations.is_empty()
+            && !has_account(connection, account).await?
+        {
+            tables = Tables::Host;
+        }
+        new_deliveries(connection, &destinations, &subjects, tables).await
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {

@@ -17,6 +17,7 @@ use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
+use crate::identity::lookups::watched;
 use crate::keys::secrets::refused::RefusedSecrets;
 use crate::keys::secrets::{SecretText, Secrets};
 use crate::keys::signing::SigningKeys;
@@ -155,7 +156,7 @@ impl Transport<Effect> for PushTransport {
         else {
             return left_for_newer().into();
         };
-        match self.turn(lease, &payload).await {
+        match watched(self.turn(lease, &payload)).await {
             Ok(Turn::Now(stream, header)) => {
                 sent(lease, &payload, sending.push(lease, &payload, &stream, header).await)
             }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use postrider::channels::Scim;
 use postrider::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
-use postrider::identity::{AccountChanged, AccountId, DestinationId, GroupId};
+use postrider::identity::{
+    AccountChanged, AccountId, DestinationId, GroupId, account_changed, create_account, delete_account,
+};
 use postrider::{Channels, Recorder};
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -54,9 +56,15 @@ impl ProvisioningDirectory for Host {
 }
 
 impl Host {
+    fn recorder(self) -> Recorder {
+        Recorder::new(Channels::new(vec![Arc::new(Scim::recording(Arc::new(self)))]).unwrap())
+    }
+
     async fn record_change(self, world: &World) {
-        let recorder = Recorder::new(Channels::new(vec![Arc::new(Scim::recording(Arc::new(self)))]).unwrap());
-        recorder.record(&mut world.database.connect().await, &AccountChanged { account: self.account }).await.unwrap();
+        self.recorder()
+            .record(&mut world.database.connect().await, &AccountChanged { account: self.account })
+            .await
+            .unwrap();
     }
 
     async fn deliver(self, world: &World) {
@@ -118,4 +126,24 @@ async fn a_host_deletes_an_account_of_the_reference_tables_only_if_it_lists_that
 
     Host { account: ada, is_provisioned: false }.deliver(&site.world).await;
     assert!(site.mock.resources("Users").is_empty());
+}
+
+#[tokio::test]
+async fn serve_sends_a_hosts_changes_to_the_reference_tables_and_no_others() {
+    let site = Imitated::new(PLAIN).await;
+    let connection = &mut site.world.database.connect().await;
+    let recorder = ZOE.recorder();
+    let ada = create_account(connection, "ada").await.unwrap();
+    account_changed(connection, &recorder, ada).await.unwrap().committed();
+    site.world.deliver().await;
+    assert_eq!(site.mock.resources("Users").len(), 1);
+
+    delete_account(connection, &recorder, ada).await.unwrap().committed();
+    site.world.deliver().await;
+    assert!(site.mock.resources("Users").is_empty());
+
+    account_changed(connection, &recorder, ZOE.account).await.unwrap().committed();
+    let serve = site.world.start().await;
+    assert_eq!(last_end(&site.world).await, "pending missing_directory");
+    serve.shut_down().await;
 }

@@ -22,6 +22,7 @@ use crate::channels::mail::smtp::ERRORS;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
+use crate::identity::lookups::watched;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
@@ -96,7 +97,7 @@ impl Channel for Email {
             linking: self.linking.clone(),
             mailer: Arc::clone(&self.mailer),
             reads: reads.clone(),
-            prepare: |transport, lease| Box::pin(prepare(transport, lease)),
+            prepare: |transport, lease| Box::pin(watched(prepare(transport, lease))),
         })
     }
 }

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use async_trait::async_trait;
+use postrider::directory::{Directory, LinkRecipient, SessionClient};
 use postrider::identity::{
-    AddressId, AnnouncementId, AnnouncementSent, RecoveryId, RecoveryRequested, VerificationRequested,
+    AccountId, AddressId, AnnouncementId, AnnouncementSent, RecoveryId, RecoveryRequested, ReferenceDirectory,
+    SessionId, VerificationRequested, request_verification,
 };
 use postrider::{Key, Postrider, Recorder, Settings};
 use sqlx::PgConnection;
@@ -34,13 +37,17 @@ impl Site {
     }
 
     async fn host(&self) -> Postrider {
+        self.host_over(Club).await
+    }
+
+    async fn host_over(&self, directory: impl Directory + 'static) -> Postrider {
         let mut settings = Settings::default();
         settings.name_server = Some(without_names());
         settings.smtp_urls = vec![self.relay()];
         settings.pages = Some(PAGES.into());
         settings.link_keys = vec![Key::file(self.scratch.path("link.key"))];
         settings.without_identity = true;
-        Postrider::builder(settings).database_of(self.idp.database.pool()).directory(Club).start().await.unwrap()
+        Postrider::builder(settings).database_of(self.idp.database.pool()).directory(directory).start().await.unwrap()
     }
 
     /// The recorder of a host whose actors have ended.
@@ -214,4 +221,80 @@ async fn a_search_by_address_says_that_it_cannot_see_the_hosts_tables() {
         sqlx::query_scalar("select number::text from members").fetch_one(site.idp.database.pool()).await.unwrap();
     assert!(!warns(&id).await);
     assert!(site.run(&["deliveries", "list", "--to", &id]).await.ok().contains(&id));
+}
+
+/// A wrapper of the reference directory that withholds every link.
+struct Withholding {
+    looks_first: bool,
+}
+
+#[async_trait]
+impl Directory for Withholding {
+    async fn session_clients(
+        &self,
+        connection: &mut PgConnection,
+        session: SessionId,
+    ) -> sqlx::Result<Vec<SessionClient>> {
+        ReferenceDirectory.session_clients(connection, session).await
+    }
+
+    async fn verification(
+        &self,
+        connection: &mut PgConnection,
+        account: AccountId,
+        address: AddressId,
+    ) -> sqlx::Result<Option<LinkRecipient>> {
+        if self.looks_first {
+            ReferenceDirectory.verification(connection, account, address).await?;
+        }
+        Ok(None)
+    }
+}
+
+#[tokio::test]
+async fn a_wrapper_withholds_a_link_that_another_process_has_recorded() {
+    let site = Site::new().await;
+    let address = site.idp.unverified(site.idp.account("ada").await, "ada@rcpt.example").await;
+    site.idp.ask_to_verify(address).await;
+    let host = site.host_over(Withholding { looks_first: true }).await;
+    assert_eq!(site.ends().await, ["succeeded verification_ended"]);
+    host.shut_down().await;
+}
+
+#[tokio::test]
+async fn both_a_wrapper_and_serve_end_a_link_that_the_wrapper_has_recorded() {
+    let site = Site::new().await;
+    let address = site.idp.unverified(site.idp.account("ada").await, "ada@rcpt.example").await;
+    let host = site.host_over(Withholding { looks_first: false }).await;
+    let connection = &mut site.idp.connect().await;
+    let keys = &site.idp.links.keys;
+    request_verification(connection, &host.recorder(), keys, address).await.unwrap().committed();
+    assert_eq!(site.ends().await, ["succeeded verification_ended"]);
+    host.shut_down().await;
+
+    site.idp.forget().await;
+    request_verification(connection, &host.recorder(), keys, address).await.unwrap().committed();
+    site.idp.execute("delete from postrider_identity.accounts").await;
+    let serve = site.serve().await;
+    assert_eq!(site.ends().await, ["succeeded verification_ended"]);
+    serve.terminate().await;
+}
+
+#[tokio::test]
+async fn doctor_checks_the_queue_of_a_host_with_a_link_key_and_no_identity_schema() {
+    let site = Site::new().await;
+    let database = support::empty_granted_database().await;
+    let url = format!("--database-url={}", database.url());
+    run(&["migrate", "--without-identity", &url]).await.ok();
+    let names = format!("--name-server={}", without_names());
+    let relay = format!("--smtp-url={}", site.relay());
+    let pages = format!("--pages={PAGES}");
+    let link_key = format!("--link-key={}", site.scratch.arg("link.key"));
+
+    let of_serve = run(&["doctor", &url, &names, &relay, &pages, &link_key]).await;
+    assert!(of_serve.stdout.contains("--link-key needs"), "{of_serve:?}");
+    let of_host = run(&["doctor", &url, &names, &relay, &pages, &link_key, "--without-identity"]).await;
+    assert!(!of_host.stdout.contains("--link-key needs"), "{of_host:?}");
+    assert!(of_host.stdout.contains("only a service with its own"), "{of_host:?}");
+    assert!(of_host.stdout.contains("no owner is held"), "{of_host:?}");
 }
