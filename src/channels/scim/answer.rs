@@ -22,7 +22,7 @@ const UNTIL_RATE_ALLOWS: Duration = Duration::from_secs(60);
 /// An answer with the parts that matter.
 pub(super) struct Answer {
     pub(super) status: ReplyCode,
-    retry_after: Option<Duration>,
+    pub(super) retry_after: Option<Duration>,
     etag: Option<String>,
     location: Option<String>,
     /// Most requests succeed whatever it says.
@@ -41,6 +41,11 @@ impl Answer {
 
     pub(super) const fn status(&self) -> u16 {
         self.status.get()
+    }
+
+    /// Whether the body is a SCIM list with a total of 0. Some destinations send it with 404, and no proxy does.
+    pub(super) fn is_empty_list(&self) -> bool {
+        self.body.as_ref().is_ok_and(|body| body.total == Some(0))
     }
 
     /// The body of a successful answer. Any other answer, or an unreadable body, gives the attempt's outcome.

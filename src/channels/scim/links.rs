@@ -63,6 +63,14 @@ impl Link {
     }
 }
 
+/// Whether the destination is known to have any account or group.
+pub(super) async fn has_links(connection: &mut PgConnection, destination: DestinationId) -> Result<bool, sqlx::Error> {
+    sqlx::query_scalar("select exists (select from postrider_identity.scim_links l where l.destination_id = $1)")
+        .bind(destination)
+        .fetch_one(connection)
+        .await
+}
+
 pub(super) async fn link(
     connection: &mut PgConnection,
     destination: DestinationId,

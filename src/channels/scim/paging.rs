@@ -71,10 +71,9 @@ impl Paging {
         known: impl Fn(&str) -> bool,
     ) -> Result<Vec<(String, Resource)>, Unlisted> {
         let answer = self.ask(peer, kind, filter).await.map_err(Unlisted::Unanswered)?;
-        let says_none = answer.body.as_ref().is_ok_and(|body| body.total == Some(0));
         let body = match answer.status() {
             204 => Body { has_list: true, ..Body::default() },
-            404 if says_none => Body { has_list: true, ..Body::default() },
+            404 if answer.is_empty_list() => Body { has_list: true, ..Body::default() },
             _ => answer.into_body().map_err(Unlisted::Unanswered)?,
         };
         self.take(body, known)

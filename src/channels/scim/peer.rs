@@ -23,6 +23,14 @@ const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("application/scim+json"
 /// The number of resources to ask for with each page of a list, and the most pages to read.
 const PAGE: (u32, u32) = (200, 50);
 
+/// The endpoints and queries that can show that a destination is running. One is not enough, because some destinations answer 404 for
+/// an empty list, and some have no configuration.
+const PROBES: [(&str, Option<&str>); 3] = [
+    ("Users", Some("count=1")),
+    ("ServiceProviderConfig", None),
+    ("Groups", Some("count=1&excludedAttributes=members")),
+];
+
 /// A destination with its authorization.
 pub(super) struct Peer<'a> {
     pub(super) client: &'a HttpsClient,
@@ -204,6 +212,10 @@ impl Peer<'_> {
         }
     }
 
+    /// Sends a request. A 404 is returned only if it is the destination's own, so callers may act on it.
+    ///
+    /// A proxy may answer 404 to everything while the destination restarts. So the destination must answer another request,
+    /// and then give the 404 again, because it may have come back in between.
     async fn send(
         &self,
         method: Method,
@@ -213,11 +225,49 @@ impl Peer<'_> {
         body: Option<String>,
         keep: Keep<'_>,
     ) -> Answered {
+        let body = body.map(Bytes::from);
+        let answer = self.exchange(method.clone(), path, query, etag, body.clone(), keep).await?;
+        if answer.status() != 404 || answer.is_empty_list() {
+            return Ok(answer);
+        }
+        if !self.is_present().await? {
+            return Err(Outcome::Retry { reason: Reason::Code(answer.status), not_before: answer.retry_after });
+        }
+        self.exchange(method, path, query, etag, body, keep).await
+    }
+
+    /// Whether the destination itself answers one of the [`PROBES`].
+    async fn is_present(&self) -> Result<bool, Outcome> {
+        for (endpoint, query) in PROBES {
+            let answer = self.exchange(Method::GET, &[endpoint], query, None, None, Keep::Nothing).await?;
+            if answer.status() == 204 || is_unsupported(&answer) {
+                return Ok(true);
+            }
+            match answer.outcome() {
+                // A maintenance page may have the status 200, but it is no JSON.
+                Outcome::Succeeded if answer.body.is_ok() => return Ok(true),
+                outcome @ Outcome::Retry { .. } => return Err(outcome),
+                _ if answer.is_empty_list() => return Ok(true),
+                _ => {}
+            }
+        }
+        Ok(false)
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &[&str],
+        query: Option<&str>,
+        etag: Option<&str>,
+        body: Option<Bytes>,
+        keep: Keep<'_>,
+    ) -> Answered {
         let destination = self.base.below(path, query).map_err(|_| Outcome::failed(Reason::RefusedDestination))?;
         let mut headers = HeaderMap::from_iter([(ACCEPT, MEDIA_TYPE), (AUTHORIZATION, self.authorization.clone())]);
         headers.extend(body.as_ref().map(|_| (CONTENT_TYPE, MEDIA_TYPE)));
         headers.extend(etag.and_then(|etag| HeaderValue::from_str(etag).ok()).map(|etag| (IF_MATCH, etag)));
-        let body = body.map_or_else(Bytes::new, Bytes::from);
+        let body = body.unwrap_or_default();
         self.was_asked.store(true, Ordering::Relaxed);
         let mut repeats = 0;
         loop {
@@ -244,6 +294,11 @@ impl Peer<'_> {
 pub(super) fn filter(attribute: &str, value: &str) -> String {
     let filter = format!("{attribute} eq {}", filter_string(value));
     format!("filter={}", utf8_percent_encode(&filter, NON_ALPHANUMERIC))
+}
+
+/// Whether a request has ended with a 404 that may be a proxy's.
+pub(super) fn is_unconfirmed(outcome: Outcome) -> bool {
+    matches!(outcome, Outcome::Retry { reason: Reason::Code(status), .. } if status.get() == 404)
 }
 
 /// Whether the destination does not know such a search.

@@ -14,11 +14,11 @@ use super::body::{Body, Keep, Unreadable, Wanted};
 use super::content::Content;
 use super::destinations::ScimDestination;
 use super::errors::{WAITING_FOR_MEMBERS, WAITING_FOR_NAME};
-use super::links::{Learnt, Link, link, members};
+use super::links::{Learnt, Link, has_links, link, members};
 use super::member_list::is_refusal;
 use super::members::{CONTRADICTED, MemberChange};
 use super::names::Holder;
-use super::peer::{Found, Peer, Unanswered};
+use super::peer::{Found, Peer, Unanswered, is_unconfirmed};
 use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
@@ -137,8 +137,12 @@ impl Provisioner<'_> {
     /// Creates the resource, unless the destination has it already.
     async fn create(&mut self, mut content: Content) -> Step<()> {
         let subject = content.subject;
-        if let Some(found) = self.find_to_adopt(&content).await? {
-            return self.adopt(content, found).await;
+        match self.find_to_adopt(&content).await {
+            Ok(Some(found)) => return self.adopt(content, found).await,
+            Ok(None) => {}
+            // An empty destination may answer 404 to every GET. Only its first resource can show that it is running.
+            Err(outcome) if is_unconfirmed(outcome) && !self.has_links().await? => {}
+            Err(outcome) => return Err(outcome),
         }
         let mut has_looked = false;
         let answer = loop {
@@ -167,6 +171,11 @@ impl Provisioner<'_> {
         self.has_arrived |= matches!(subject, Subject::User(_));
         // A new group has no members yet.
         if content.is_as_sent(&link) { Ok(()) } else { self.update(content, link, false).await }
+    }
+
+    async fn has_links(&self) -> Step<bool> {
+        let destination = self.destination.id;
+        self.reads.run(async |connection| has_links(connection, destination).await).await.map_err(unreadable)
     }
 
     /// Finds a resource that is the subject's own, by its `externalId` or else by its name.

@@ -78,9 +78,9 @@ async fn checks_13_and_14_put_carries_the_whole_resource_and_creates_nothing() {
     assert_eq!(played.attempt().await, Outcome::Succeeded);
     let requests = played.front.requests().split_off(1); // the first asks whether the destination declares PATCH
     assert_eq!(requests[0].target, "/v2/Users/a%20b%2F7");
-    let mut whole = requests[3].body.clone();
+    let mut whole = requests[5].body.clone();
     whole["id"] = json!("a b/7");
-    assert_eq!((&*requests[3].method, &requests[0].body), ("POST", &whole));
+    assert_eq!((&*requests[5].method, &requests[0].body), ("POST", &whole));
 }
 
 #[tokio::test]
@@ -111,8 +111,8 @@ async fn check_21_a_deletion_has_no_body_and_one_that_is_gone_is_deleted() {
     for status in ["204 No Content", "404 Not Found", "410 Gone"] {
         played.answer(&[("DELETE", status, "")]);
         assert_eq!(played.attempt().await, Outcome::Succeeded, "{status}");
-        let delete = played.request("DELETE");
-        assert_eq!((delete.target.as_str(), &delete.body), ("/v2/Users/7", &Value::Null));
+        let delete = played.front.requests().remove(0);
+        assert_eq!((delete.line().as_str(), &delete.body), ("DELETE /v2/Users/7", &Value::Null));
     }
 }
 

@@ -17,6 +17,7 @@ mod other_tables;
 mod played;
 mod profiles;
 mod provisioning;
+mod proxies;
 mod refused_members;
 mod row_security;
 mod scimmy;

@@ -171,8 +171,9 @@ async fn what_was_deleted_there_is_created_again_and_what_was_changed_there_is_p
     let patch = json!({ "schemas": ["urn:ietf:params:scim:api:messages:2.0:PatchOp"], "Operations": operations });
     assert!(server.ask("PATCH", &format!("/Users/{}", id("bob").await), &patch).await.0 < 300);
     for (account, expected) in [
-        (ada, vec!["GET", "PATCH", "GET", "GET", "POST"]), // whether it takes PATCH; 404, whether ada is there
-        (bob, vec!["PATCH", "GET", "PATCH"]),              // 412
+        // Whether it takes PATCH; the change and a read, each with the proof of its 404; the search and the creation.
+        (ada, vec!["GET", "PATCH", "GET", "PATCH", "GET", "GET", "GET", "GET", "POST"]),
+        (bob, vec!["PATCH", "GET", "PATCH"]), // 412
     ] {
         site.front.requests();
         world.change(account, RENAME).await;
