@@ -12,7 +12,7 @@ use hyper::header::{
     TRANSFER_ENCODING, UPGRADE, USER_AGENT,
 };
 use hyper::{HeaderMap, Method, Request, Uri};
-use postrider_actors::Reason;
+use postrider_actors::{Reason, ReplyCode};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
@@ -105,6 +105,7 @@ pub struct HttpsClient {
     connect_timeout: Duration,
     total_timeout: Duration,
     kept: IdleConnections,
+    retry_statuses: Vec<u16>,
 }
 
 impl std::fmt::Debug for HttpsClient {
@@ -147,7 +148,18 @@ impl HttpsClient {
             connect_timeout: config.connect_timeout,
             total_timeout: config.total_timeout,
             kept: IdleConnections::new(config.keep_for),
+            retry_statuses: Vec::new(),
         })
+    }
+
+    #[cfg(feature = "embed")]
+    pub(crate) fn with_retry_statuses(self, retry_statuses: Vec<u16>) -> Self {
+        Self { retry_statuses, ..self }
+    }
+
+    /// Whether the operator wants a retry of logouts, security events and SCIM changes that `status` would fail.
+    pub(crate) fn retries(&self, status: ReplyCode) -> bool {
+        self.retry_statuses.contains(&status.get())
     }
 
     /// Which addresses may be dialled.

@@ -42,11 +42,17 @@ impl Transport<Effect> for LogoutTransport {
         let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(FORM_CONTENT_TYPE))]);
         pass_on_trace(&mut headers, &lease.delivery);
         let answer = self.client.post(&destination, headers, logout_token_form(&token).into()).await;
-        match judge(&answer) {
+        let outcome = match judge(&answer) {
             Outcome::Failed { reason: Reason::Code(code) } if code.get() == 400 => {
-                self.refused(lease, &payload, code).await.into()
+                self.refused(lease, &payload, code).await
             }
-            outcome => outcome.into(),
+            outcome => outcome,
+        };
+        match (outcome, answer) {
+            (Outcome::Failed { reason }, Ok(reply)) if self.client.retries(reply.status) => {
+                Outcome::Retry { reason, not_before: reply.retry_after }.into()
+            }
+            _ => outcome.into(),
         }
     }
 }

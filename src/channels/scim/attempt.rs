@@ -1,6 +1,6 @@
 //! Makes one attempt of a delivery: decides whether to send it, and returns the outcome.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use postrider_actors::{Attempted, Lease, Outcome, Reason};
@@ -124,7 +124,7 @@ impl Sending {
             {
                 Outcome::retry(reason)
             }
-            outcome => outcome,
+            outcome => provisioner.peer.retry_if_named(outcome),
         };
         if let Some((subject, link)) = provisioner.unanswered.take() {
             provisioner.learn(Learnt::Has(subject, link.changed_there(None)));
@@ -219,6 +219,7 @@ impl Sending {
             purpose,
             quirks: &self.quirks,
             was_asked: false.into(),
+            retries: Mutex::default(),
         })
     }
 }

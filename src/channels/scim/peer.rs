@@ -1,5 +1,6 @@
 //! Sends requests to one destination (RFC 7644 3).
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chrono::{DateTime, Utc};
@@ -15,6 +16,7 @@ use super::pace::Pace;
 use super::quirks::{Quirk, Quirks};
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
+use crate::model::mutex::IgnorePoison;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
 use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, Method, judge, pass_on_trace};
 
@@ -41,6 +43,9 @@ pub(super) struct Peer<'a> {
     pub(super) quirks: &'a Quirks,
     /// Set by the first request.
     pub(super) was_asked: AtomicBool,
+    /// A retry for each refusal whose status the operator has named. It applies only if that refusal ends the attempt, because
+    /// many refusals have a remedy within the attempt.
+    pub(super) retries: Mutex<Vec<Outcome>>,
 }
 
 /// The work that requests belong to.
@@ -105,6 +110,13 @@ impl Peer<'_> {
 
     pub(super) fn note_quirk(&self, note: impl FnOnce(&mut Quirk)) {
         self.quirks.note(self.id, note);
+    }
+
+    /// Turns a failure into a retry if the operator has named its status.
+    pub(super) fn retry_if_named(&self, outcome: Outcome) -> Outcome {
+        let Outcome::Failed { reason: failure } = outcome else { return outcome };
+        let is_for_failure = |retry: &Outcome| matches!(retry, Outcome::Retry { reason, .. } if *reason == failure);
+        self.retries.locked().iter().copied().rfind(is_for_failure).unwrap_or(outcome)
     }
 
     pub(super) async fn create(&self, subject: Subject, resource: &Value) -> Answered {
@@ -279,6 +291,12 @@ impl Peer<'_> {
                 Ok(reply) => Ok(Answer::read(reply, keep).await),
                 Err(reason) => Err(judge(&Err(reason))),
             };
+            if let Ok(answer) = &answered
+                && self.client.retries(answer.status)
+                && let Outcome::Failed { reason } = answer.outcome()
+            {
+                self.retries.locked().push(Outcome::Retry { reason, not_before: answer.retry_after });
+            }
             let is_refused = answered.as_ref().is_ok_and(|answer| matches!(answer.status(), 400 | 406));
             match &self.purpose {
                 Purpose::Comparison(pace) if pace.repeats(&answered, repeats) => repeats += 1,

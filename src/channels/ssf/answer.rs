@@ -5,7 +5,7 @@ use std::time::Duration;
 use postrider_actors::{Lease, Outcome, Reason};
 use serde::Deserialize;
 
-use crate::outbound::{Reply, ReplyBody, judge};
+use crate::outbound::{HttpsClient, Reply, ReplyBody, judge};
 
 /// The most bytes read of a refusal's body. A code and a sentence need less.
 const LARGEST_REFUSAL: usize = 4 * 1024;
@@ -18,10 +18,11 @@ const ROTATION: Duration = Duration::from_secs(3600);
 const ATTEMPTS_IN_ROTATION: u32 = 8;
 
 /// Judges an answer like every HTTP channel, with two exceptions: for a 400, the registered error code is recorded, and
-/// a refusal of the key or the authorization is retried for a while before it fails.
-pub(crate) async fn judge_push(answer: Result<Reply, Reason>, lease: &Lease) -> Outcome {
+/// a refusal of the key or the authorization is retried for a while before it fails. The statuses that the operator has named
+/// are always retried.
+pub(crate) async fn judge_push(client: &HttpsClient, answer: Result<Reply, Reason>, lease: &Lease) -> Outcome {
     let reply = match answer {
-        Ok(reply) if matches!(reply.status.get(), 400 | 401) => reply,
+        Ok(reply) if matches!(reply.status.get(), 400 | 401) || client.retries(reply.status) => reply,
         other => return judge(&other),
     };
     let (status, not_before) = (reply.status, reply.retry_after);
@@ -29,7 +30,11 @@ pub(crate) async fn judge_push(answer: Result<Reply, Reason>, lease: &Lease) -> 
     let reason = if status.get() == 400 { refusal_of(reply).await.unwrap_or(code) } else { code };
     let may_pass = status.get() == 401 || matches!(reason, Reason::InvalidKey | Reason::AuthenticationFailed);
     let rotating = lease.age < ROTATION || lease.attempt_since_retry <= ATTEMPTS_IN_ROTATION;
-    if may_pass && rotating { Outcome::Retry { reason, not_before } } else { Outcome::failed(reason) }
+    if client.retries(status) || (may_pass && rotating) {
+        Outcome::Retry { reason, not_before }
+    } else {
+        Outcome::failed(reason)
+    }
 }
 
 async fn refusal_of(reply: Reply) -> Option<Reason> {

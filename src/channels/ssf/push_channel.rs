@@ -246,7 +246,8 @@ impl Sending {
             Ok(token) => token,
             Err(reason) => return Outcome::retry(reason),
         };
-        let outcome = judge_push(self.client.post(&destination, headers, token.into()).await, lease).await;
+        let answer = self.client.post(&destination, headers, token.into()).await;
+        let outcome = judge_push(&self.client, answer, lease).await;
         if let Some(secret) = authorization {
             self.refused.note(stream.id.0, secret, &outcome);
         }

@@ -10,7 +10,7 @@ use crate::host::subsystem::{SetupError, SubsystemConfig};
 use crate::model::limits::Limits;
 use crate::model::names;
 use crate::service::failure::{Exit, Failure};
-use crate::service::settings::Settings;
+use crate::service::settings::{Settings, retry_status};
 
 /// The values of a flag that takes `N` for all channels and `CHANNEL=N` for one.
 type Numbers<T> = [(Option<ChannelName>, T)];
@@ -123,6 +123,17 @@ impl Settings {
         let Some((flag, name)) = self.named_channels().find(|(_, name)| !known.contains(name)) else { return Ok(()) };
         Err(Failure::new(Exit::Usage, format!("{flag} names the channel {name}, which does not exist"))
             .advise("correct the name, or add that channel"))
+    }
+
+    /// Checks the statuses from a host's code, which no parser has seen.
+    pub(crate) fn check_retry_statuses(&self) -> Result<(), Failure> {
+        for status in &self.retry_statuses {
+            if let Err(why) = retry_status(&status.to_string()) {
+                let what = format!("--retry-statuses (POSTRIDER_RETRY_STATUSES) cannot have {status}: {why}");
+                return Err(Failure::new(Exit::Usage, what).advise("remove it from the list"));
+            }
+        }
+        Ok(())
     }
 
     /// Checks the settings of every channel, even if it is switched off.

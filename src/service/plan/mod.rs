@@ -139,6 +139,7 @@ impl Plan {
         let identity = settings.signs().then(|| Identity::new(settings)).transpose()?;
         secrets_folder(settings)?;
         settings.networks.prove()?;
+        settings.check_retry_statuses()?;
         let pages = PagesPlan::new(settings, parts.local_operator.as_ref(), identity.as_ref().map(|one| &one.keys))?;
         let config = SubsystemConfig { observers: Observers::new(parts.observers.clone()), ..settings.config() };
         let mut channels: Vec<Arc<dyn Channel>> = Vec::new();
@@ -293,7 +294,8 @@ fn secrets_folder(settings: &Settings) -> Result<(), Failure> {
 }
 
 pub(super) fn client(settings: &Settings) -> Result<HttpsClient, Failure> {
-    client_with(settings.networks.policy(), settings)
+    let client = client_with(settings.networks.policy(), settings)?;
+    Ok(client.with_retry_statuses(settings.retry_statuses.clone()))
 }
 
 pub(super) fn client_with(policy: AddressPolicy, settings: &Settings) -> Result<HttpsClient, Failure> {

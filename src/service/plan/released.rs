@@ -72,6 +72,7 @@ const SERVED: &[(&str, &str)] = &[
     ("a_relay_is_greeted_by_the_name_of_the_settings", "smtp-helo=SMTP_HELO"),
     ("a_relay_gets_mail_within_the_stated_rate_and_quota", "bulk-per-day=BULK_PER_DAY smtp-per-second=SMTP_PER_SECOND"),
     ("a_rate_by_the_minute_spaces_the_turns_at_a_relay", "smtp-per-minute=SMTP_PER_MINUTE"),
+    ("a_named_status_is_retried_for_logouts_security_events_and_scim", "retry-statuses=RETRY_STATUSES"),
     ("the_log_has_the_level_and_form_of_the_settings", "log=LOG log-format=LOG_FORMAT"),
     ("a_hold_after_zero_seconds_holds_no_endpoint_that_is_gone", "webhook-hold-after=WEBHOOK_HOLD_AFTER extra-roots=EXTRA_ROOTS"),
     ("a_name_links_an_account_only_at_the_named_destination", "scim-link-by-name=SCIM_LINK_BY_NAME secrets=SECRETS"),

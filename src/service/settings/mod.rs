@@ -27,6 +27,7 @@ use uuid::Uuid;
 use self::given_keys::Key;
 use self::naming::Naming;
 use self::networks::Networks;
+pub(crate) use self::values::retry_status;
 use self::values::{backoff, signing_key, smtp_per_second, switch};
 pub use self::values::{max_age, number};
 use crate::model::limits::of_api;
@@ -383,6 +384,12 @@ pub struct Settings {
     #[arg(long, env = "POSTRIDER_BACKOFF", value_name = "CHANNEL=FIRST..CAP", value_delimiter = ',', value_parser = backoff)]
     #[arg(help_heading = EACH_CHANNEL)]
     pub backoff: Vec<(ChannelName, Backoff)>,
+
+    /// Further HTTP statuses from 400 to 499 to retry for logouts, security events and SCIM, such as 403,404. Set it if a proxy or
+    /// firewall in front of a receiver gives them for a moment. 408, 429 and 5xx are always retried.
+    #[arg(long, env = "POSTRIDER_RETRY_STATUSES", value_name = "STATUS", value_delimiter = ',', value_parser = retry_status)]
+    #[arg(help_heading = EACH_CHANNEL)]
+    pub retry_statuses: Vec<u16>,
 
     /// The most attempts at a time of each sender. A channel has two senders. Default: webhook 384,
     /// backchannel_logout 256, ssf_push 64, scim 32, email 16, announcement 2. email=32 changes that channel alone.

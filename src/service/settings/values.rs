@@ -1,4 +1,4 @@
-//! Parses switches, signing keys, a relay's rate, and settings of single channels.
+//! Parses switches, signing keys, a relay's rate, statuses, and settings of single channels.
 
 use std::num::{NonZeroU32, ParseIntError};
 use std::str::FromStr;
@@ -44,6 +44,14 @@ pub(super) fn smtp_per_second(text: &str) -> Result<NonZeroU32, Box<dyn std::err
         format!("for this rate, set {PER_MINUTE} to {per_minute} instead")
     };
     Err(format!("it must be a whole number; {advice}").into())
+}
+
+pub(crate) fn retry_status(text: &str) -> Result<u16, &'static str> {
+    match text.trim().parse() {
+        Ok(status @ 400..=499) => Ok(status),
+        Ok(500..=599) => Err("every 5xx is retried already, so name only statuses from 400 to 499"),
+        _ => Err("expected HTTP statuses from 400 to 499, such as 403,404"),
+    }
 }
 
 /// Parses `CHANNEL=VALUE`; `read` parses the value.
