@@ -22,6 +22,7 @@ use super::destination::Destination;
 use super::dns::{LookupError, NameFiles, Names};
 use super::exchange::{Answer, Link, NoAnswer};
 use super::idle_connections::IdleConnections;
+use super::refusal_log;
 use super::reply::Reply;
 use super::resolver::resolve;
 use super::tls::{self, TlsSetupError};
@@ -219,10 +220,17 @@ impl HttpsClient {
         super::last_code::note_sent(false);
         let start = Instant::now();
         let deadline = start + self.total_timeout;
-        let request = request(method, destination, headers, body)?;
+        let request = request(method.clone(), destination, headers, body)?;
         let attempt: Boxed<'_, _> = Box::pin(self.attempt(start, deadline, destination, request));
-        let answer = timeout_at(deadline, attempt).await.unwrap_or(Err(Reason::Timeout));
+        let mut answer = timeout_at(deadline, attempt).await.unwrap_or(Err(Reason::Timeout));
         super::note_code(answer.as_ref().ok().map(|reply| reply.status));
+        if let Ok(reply) = &mut answer
+            && reply.status.get() >= 300
+            && refusal_log::is_on()
+        {
+            let text = reply.preview(refusal_log::MAX_BYTES).await;
+            refusal_log::write(method.as_str(), &text);
+        }
         answer
     }
 

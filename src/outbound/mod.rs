@@ -11,8 +11,8 @@
 //! - There is no proxy, no redirect and no hidden second send, and no connection that has served another URL is used.
 //! - Once the call's future and its [`Reply`] are dropped, nothing runs on except the task that closes kept
 //!   connections.
-//! - No part of a URL, a header or a body is ever logged, at any level. A peer's text is never logged above DEBUG, not
-//!   even by dependencies.
+//! - No part of a request's URL, headers or body is logged, unless a refusal repeats it. The text of a refusal is logged at DEBUG,
+//!   under the target `postrider::refusals`. A peer's text is never logged above DEBUG, not even by dependencies.
 
 mod address;
 pub(crate) mod connect;
@@ -30,6 +30,7 @@ mod metered;
 mod named_certificates;
 pub(crate) mod open_files;
 mod private_networks;
+pub(crate) mod refusal_log;
 mod registry;
 mod reply;
 mod resolver;

@@ -1,5 +1,6 @@
 //! A receiver's answer. The head is there at once; the body is read only if the caller asks for it.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -9,7 +10,7 @@ use chrono::Utc;
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
 use hyper::body::{Body, Bytes, Incoming};
-use hyper::header::{DATE, HeaderValue, RETRY_AFTER};
+use hyper::header::{DATE, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use postrider_actors::{Reason, ReplyCode};
 use tokio::time::{Instant, timeout_at};
 
@@ -19,6 +20,9 @@ use super::retry_after::{http_date, retry_after};
 
 /// The most bytes of a body that are read.
 pub const MAX_BODY_BYTES: usize = 64 * 1024;
+
+/// The longest wait for a body that only the log needs.
+const PREVIEW_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A complete head. The status counts, even if the body then breaks off. Dropping the reply closes the connection,
 /// unless the whole answer has arrived: then the connection is kept for a moment for the next attempt to the
@@ -30,6 +34,8 @@ pub struct Reply {
     pub retry_after: Option<Duration>,
     headers: HeaderMap,
     body: Incoming,
+    /// The results that [`Self::preview`] has read, and the caller has not.
+    read_ahead: VecDeque<Result<Option<Bytes>, Reason>>,
     link: Option<Link>,
     deadline: Instant,
     /// The kept connections to return this one to, and its destination there.
@@ -66,7 +72,16 @@ impl Reply {
         // A date in Retry-After is by the receiver's clock, which may differ from this machine's.
         let sent = head.headers.get(DATE).and_then(|date| http_date(date.to_str().ok()?, Utc::now()));
         let retry_after = retry_after(lines, sent.unwrap_or_else(Utc::now));
-        Ok(Self { status, retry_after, headers: head.headers, body, link: answer.link, deadline, keep })
+        Ok(Self {
+            status,
+            retry_after,
+            headers: head.headers,
+            body,
+            read_ahead: VecDeque::new(),
+            link: answer.link,
+            deadline,
+            keep,
+        })
     }
 
     /// The valid headers, at most [`MAX_HEADERS`](super::MAX_HEADERS). They are a peer's text: keep them out of logs
@@ -103,8 +118,38 @@ impl Reply {
         }
     }
 
+    /// The status, the headers that explain a refusal, and the start of the body. Reading stops once there are `enough` bytes.
+    /// The caller can still read the whole body.
+    pub(super) async fn preview(&mut self, enough: usize) -> Vec<u8> {
+        let mut text = format!("{} ", self.status.get()).into_bytes();
+        for name in [LOCATION, WWW_AUTHENTICATE] {
+            if let Some(value) = self.headers.get(&name) {
+                text.extend_from_slice(format!("{name}: ").as_bytes());
+                text.extend_from_slice(value.as_bytes());
+                text.push(b'\n');
+            }
+        }
+        // A body that never comes must not turn the refusal into a timeout.
+        let now = Instant::now();
+        let until = now + PREVIEW_TIMEOUT.min(self.deadline.saturating_duration_since(now) / 4);
+        while text.len() < enough {
+            let Ok(read) = timeout_at(until, self.receive_part()).await else { break };
+            self.read_ahead.push_back(read.clone());
+            let Ok(Some(part)) = read else { break };
+            text.extend_from_slice(&part);
+        }
+        text
+    }
+
     /// Waits for the next part of the body until the attempt's deadline. `None` at the body's end.
     pub(crate) async fn next_part(&mut self) -> Result<Option<Bytes>, Reason> {
+        match self.read_ahead.pop_front() {
+            Some(read) => read,
+            None => self.receive_part().await,
+        }
+    }
+
+    async fn receive_part(&mut self) -> Result<Option<Bytes>, Reason> {
         loop {
             let frame = match timeout_at(self.deadline, next_frame(&mut self.body, &mut self.link)).await {
                 Ok(Some(frame)) => frame.map_err(|error| reason_of(&error))?,

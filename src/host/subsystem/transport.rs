@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use postrider_actors::{Attempted, Lease, RunningAttempt, Transport};
 
 use super::pauses::{Moment, Pauses};
-use crate::outbound::with_last_code;
+use crate::outbound::{refusal_log, with_last_code};
 use crate::queue::{Effect, Reads};
 
 /// A transport that adds the code of the receiver's answer to each outcome, and makes the pauses that tests request.
@@ -19,13 +19,13 @@ pub(super) struct WatchedTransport {
 #[async_trait]
 impl Transport<Effect> for WatchedTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        keep_code(self.inner.attempt(lease)).await
+        keep_code(lease, self.inner.attempt(lease)).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
         let _least_wait = LeastWait { reads: &self.reads, lease, running };
         self.pauses.pass(lease, Moment::BeforeSend).await;
-        let attempted = keep_code(self.inner.attempt_with(lease, running)).await;
+        let attempted = keep_code(lease, self.inner.attempt_with(lease, running)).await;
         self.pauses.pass(lease, Moment::AfterSend).await;
         attempted
     }
@@ -48,7 +48,8 @@ impl Drop for LeastWait<'_> {
     }
 }
 
-async fn keep_code(attempt: impl Future<Output = Attempted<Effect>>) -> Attempted<Effect> {
+async fn keep_code(lease: &Lease, attempt: impl Future<Output = Attempted<Effect>>) -> Attempted<Effect> {
+    let attempt = refusal_log::for_delivery(lease.delivery.id, attempt);
     let (Attempted { outcome, effect }, last) = with_last_code(attempt).await;
     Attempted { outcome, effect: Some(effect.unwrap_or_else(Effect::none).with_last_request(last)) }
 }

@@ -221,7 +221,7 @@ async fn c57_trailers_without_end_leave_the_status_standing() {
 }
 
 #[tokio::test]
-async fn c59_nothing_of_url_headers_or_bodies_is_logged_at_any_level() {
+async fn c59_nothing_of_a_request_is_logged_at_any_level() {
     clock::simulate();
     let captured = Captured::default();
     let _guard = captured.everything_of_ours();
@@ -229,7 +229,7 @@ async fn c59_nothing_of_url_headers_or_bodies_is_logged_at_any_level() {
     let (ca, other) = (Ca::new(), Ca::new());
     let dns = Dns::saying(Found::Code(ResponseCode::ServFail)).await;
     let config = HttpsConfig { name_server: Some(dns.address()), ..config(&ca) };
-    let answer = http("400 SECRET123", &["Retry-After: SECRET123", "X: SECRET123"], "SECRET123");
+    let answer = http("400 SECRET123", &["Retry-After: SECRET123", "X: SECRET123"], "refused");
     let answering = Receiver::answering(ca.certify(&["127.0.0.1"]), answer).await;
     let untrusted = Receiver::answering(other.certify(&["127.0.0.1"]), http("200 OK", &[], "")).await;
     let silent = Receiver::start(ca.certify(&["127.0.0.1"]), vec![Step::AwaitClose]).await;

@@ -8,7 +8,7 @@ use crate::scim::played::Played;
 use crate::scim::server::TOKEN;
 use crate::scim::world::{SOON, Site, World};
 use support::eventually;
-use support::outbound::Captured;
+use support::outbound::{Captured, without_refusals};
 
 #[tokio::test]
 async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
@@ -76,7 +76,7 @@ async fn several_requests_go_over_one_connection() {
     subsystem.shut_down().await;
 }
 
-/// No row, log line or error holds the secret or a text of the destination.
+/// No row, log line or error holds the secret or a text of the destination. Only the log of refusals has that text.
 #[tokio::test]
 async fn never_secret_no_authorization_and_no_peers_text_in_rows_and_logs() {
     const MARKER: &str = "said-by-the-peer";
@@ -96,7 +96,8 @@ async fn never_secret_no_authorization_and_no_peers_text_in_rows_and_logs() {
                                     (select string_agg(l::text, '') from postrider_identity.scim_links l))";
     let rows: String = sqlx::query_scalar(everything).fetch_one(played.world.pool()).await.unwrap();
     let found = destinations(&mut played.world.database.connect().await).await.unwrap();
-    for text in [rows, logs.text(), format!("{found:?}")] {
+    assert!(logs.text().contains(MARKER) && !logs.text().contains(TOKEN));
+    for text in [rows, without_refusals(&logs.text()), format!("{found:?}")] {
         assert!(!text.is_empty() && !text.contains(MARKER) && !text.contains(TOKEN), "{text}");
     }
 }

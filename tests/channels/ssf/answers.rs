@@ -5,9 +5,10 @@ use postrider::queue;
 use postrider::ssf::StreamStatus;
 
 use crate::ssf::world::{World, bodies, push};
-use support::outbound::{Captured, Step, http};
+use support::outbound::{Captured, Step, http, without_refusals};
 
-/// C47, C56, C59, checks 35 to 39: each answer has its outcome; neither description nor authorization is kept or logged.
+/// C47, C56, C59, checks 35 to 39: each answer has its outcome; neither description nor authorization is kept. Only the log of
+/// refusals has the description.
 #[tokio::test]
 async fn c56_each_answer_has_its_outcome_and_only_a_registered_code_is_kept_of_it() {
     const MARKER: &str = "marker-of-the-peer";
@@ -70,6 +71,7 @@ async fn c56_each_answer_has_its_outcome_and_only_a_registered_code_is_kept_of_i
     assert!(everything.contains("session_revoked") && !log.is_empty(), "both are there to be looked through");
     for secret in [MARKER, SECRET, "eyJ"] {
         assert!(!everything.contains(secret), "{secret} in a row");
+        let log = if secret == MARKER { without_refusals(&log) } else { log.clone() };
         assert!(!log.contains(secret), "{secret} in the log: {log}");
     }
     assert!(!log.contains("s3cret-query"), "{log}");

@@ -10,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::hint::Hint;
 use super::judge::{Refused, Step};
 use super::reply::{Malformed, ReplyReader};
+use crate::outbound::refusal_log;
 
 /// The fault that ended the session. It is the inner error of the I/O error that the guard returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -68,6 +69,8 @@ pub(super) struct Guarded<S> {
     output: Vec<u8>,
     /// The hint of the last reply.
     hint: Option<Hint>,
+    /// The start of the last reply as the relay sent it, for the log of refusals.
+    text: Vec<u8>,
     /// A reply has shown that the relay is Exim.
     pub(super) is_exim: bool,
 }
@@ -76,7 +79,7 @@ impl<S> Guarded<S> {
     /// A new connection, on which the relay speaks first.
     pub(super) fn awaiting_greeting(stream: S) -> Self {
         let (reader, input, output) = (ReplyReader::default(), Vec::new(), Vec::new());
-        Self { stream, turn: Turn::Relay, reader, input, output, hint: None, is_exim: false }
+        Self { stream, turn: Turn::Relay, reader, input, output, hint: None, text: Vec::new(), is_exim: false }
     }
 
     /// A connection whose TLS has just been set up after STARTTLS, on which the client speaks first.
@@ -91,11 +94,16 @@ impl<S> Guarded<S> {
 
     /// Lets the next read take the reply to the next command of a group that was written at once.
     pub(super) fn expect_next_reply(&mut self) {
-        (self.turn, self.hint) = (Turn::Relay, None);
+        self.turn = Turn::Relay;
+        self.hint = None;
+        self.text.clear();
     }
 
-    /// The failure of `step`, with the hint of the reply to the last command.
+    /// The failure of `step`, with the hint of the reply to the last command. Logs the text of a refusal.
     pub(super) fn refused(&self, step: Step, reason: Reason) -> Refused {
+        if matches!(reason, Reason::Code(_)) {
+            refusal_log::write(name_of(step), &self.text);
+        }
         Refused::new(step, reason, self.hint)
     }
 
@@ -112,6 +120,9 @@ impl<S> Guarded<S> {
         let mut taken = 0;
         for byte in &self.input {
             taken += 1;
+            if self.text.len() < refusal_log::MAX_BYTES {
+                self.text.push(*byte);
+            }
             if let Some(reply) = self.reader.push(*byte)? {
                 (self.output, self.hint) = (reply.wire, reply.hint);
                 self.is_exim |= reply.is_from_exim;
@@ -120,6 +131,17 @@ impl<S> Guarded<S> {
         }
         self.input.drain(..taken);
         Ok(())
+    }
+}
+
+const fn name_of(step: Step) -> &'static str {
+    match step {
+        Step::Connect | Step::Greeting => "greeting",
+        Step::Login => "AUTH",
+        Step::Mail => "MAIL",
+        Step::Rcpt => "RCPT",
+        Step::Data => "DATA",
+        Step::Dot => "message",
     }
 }
 
@@ -144,7 +166,10 @@ impl<S: AsyncRead + Unpin> Guarded<S> {
         }
         match self.input.as_slice() {
             [] => Ok(()),
-            [b'4', b'2', b'1', ..] => Err(Fault::ShuttingDown.into()),
+            [b'4', b'2', b'1', ..] => {
+                self.text.clone_from(&self.input);
+                Err(Fault::ShuttingDown.into())
+            }
             _ => Err(Fault::Protocol.into()),
         }
     }
@@ -177,7 +202,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
         let this = self.get_mut();
         if this.turn == Turn::Client {
             this.check_quiet(cx)?;
-            (this.turn, this.hint) = (Turn::Relay, None);
+            this.expect_next_reply();
         }
         Pin::new(&mut this.stream).poll_write(cx, bytes)
     }

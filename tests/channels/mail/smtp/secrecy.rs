@@ -1,4 +1,5 @@
-//! No part of a login, an address, a message or a relay's reply is logged, shown or recorded.
+//! No part of a login, an address, a message or a relay's reply is logged, shown or recorded. Only the log of refusals has
+//! the relay's reply.
 
 use postrider::mail::smtp::{Relay, RelayError, Smtp, SmtpConfig, SmtpSetupError};
 use postrider_actors::Outcome;
@@ -6,7 +7,7 @@ use postrider_actors::Outcome;
 use crate::mail::smtp::mail::{message, message_to};
 use crate::mail::smtp::script::{Act, Point, Script, config, say};
 use crate::mail::smtp::tls::Trusted;
-use support::outbound::Captured;
+use support::outbound::{Captured, without_refusals};
 
 const LOGIN: &str = "mailerSECRET:passSECRET";
 
@@ -23,7 +24,7 @@ fn hidden() -> Vec<String> {
 }
 
 #[tokio::test]
-async fn smtp_message_42_only_codes_and_kinds_are_logged_and_recorded() {
+async fn smtp_message_42_only_the_log_of_refusals_has_more_than_codes_and_kinds() {
     let captured = Captured::default();
     let _guard = captured.everything_of_ours();
     let refusal = |code: u16| say(&format!("{code}-MARKER <user@rcpt.example> mailerSECRET\r\n{code} MARKER \x1b[31m"));
@@ -57,7 +58,15 @@ async fn smtp_message_42_only_codes_and_kinds_are_logged_and_recorded() {
     let untrusted = Trusted::start(vec![Script::tls()]).await;
     let relay = untrusted.server.relay_by(&format!("smtps://{LOGIN}@127.0.0.1"));
     reasons.push(format!("{:?}", Smtp::new(config(vec![relay])).unwrap().send(&message_to("a@rcpt.example")).await));
-    let logged = captured.text();
+    let whole = captured.text();
+    for (step, code) in
+        [("greeting", 554), ("AUTH", 535), ("MAIL", 530), ("RCPT", 550), ("DATA", 451), ("message", 554)]
+    {
+        let text = format!(r#""{code}-MARKER <user@rcpt.example> mailerSECRET\r\n{code} MARKER \u{{1b}}[31m""#);
+        assert!(whole.lines().any(|line| line.contains(step) && line.contains(&text)), "{step}: {whole}");
+    }
+    assert!(!whole.contains("passSECRET"), "{whole}");
+    let logged = without_refusals(&whole);
     assert!(logged.contains("a mail relay failed"), "the capture works: {logged}");
     for word in hidden() {
         assert!(!logged.contains(&word), "{word} in {logged}");

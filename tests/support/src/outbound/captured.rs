@@ -33,6 +33,12 @@ impl Captured {
     }
 }
 
+/// The log without the only lines that may have a peer's text.
+pub fn without_refusals(log: &str) -> String {
+    let is_refusal = |line: &str| line.contains("DEBUG") && line.contains("postrider::refusals");
+    log.split_inclusive('\n').filter(|line| !is_refusal(line)).collect()
+}
+
 impl Write for Captured {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().unwrap().extend_from_slice(bytes);

@@ -12,7 +12,7 @@ use std::time::Duration;
 use postrider::outbound::{AddressPolicy, Bytes, Destination, HeaderMap, HttpsClient, HttpsConfig, Reply};
 use postrider_actors::Reason;
 
-pub use captured::{Captured, capture_with};
+pub use captured::{Captured, capture_with, without_refusals};
 pub use dns::{Dns, Found, without_names};
 pub use files::Files;
 pub use postrider::local::ca::Ca;

@@ -1,0 +1,34 @@
+//! Logs the text with which a relay or a receiver refuses a request.
+//!
+//! A code alone often hides the cause, but a peer's text can repeat an address or a secret. So the text is never stored, and is
+//! logged only at DEBUG, under a target that an operator can turn on alone.
+
+use postrider_actors::DeliveryId;
+use tracing::Level;
+
+const TARGET: &str = "postrider::refusals";
+
+/// The most bytes of a refusal that are logged, before they are escaped.
+pub(crate) const MAX_BYTES: usize = 2000;
+
+tokio::task_local! {
+    // The attempt's span has the id too, but under another target, which may be off.
+    static DELIVERY: DeliveryId;
+}
+
+/// Runs an attempt, so that its refusals are logged with the id of `delivery`.
+pub(crate) fn for_delivery<F: Future>(delivery: DeliveryId, attempt: F) -> impl Future<Output = F::Output> {
+    DELIVERY.scope(delivery, attempt)
+}
+
+pub(super) fn is_on() -> bool {
+    tracing::enabled!(target: TARGET, Level::DEBUG)
+}
+
+/// `step` is an SMTP step or an HTTP method.
+pub(crate) fn write(step: &str, text: &[u8]) {
+    let delivery = DELIVERY.try_with(|id| tracing::field::display(*id)).ok();
+    let start = text.get(..MAX_BYTES).unwrap_or(text);
+    // `Debug` escapes line ends and control characters, so the text can neither forge a line nor steer a terminal.
+    tracing::debug!(target: TARGET, delivery, step, text = ?String::from_utf8_lossy(start.trim_ascii()), "refused");
+}
