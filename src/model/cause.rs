@@ -95,14 +95,15 @@ const ALL: [(Cause, &str, &str); 17] = [
     (
         Cause::MailRefused,
         "smtp_mail",
-        "the relay refuses mail before it knows the recipient; look into its log for a full disk, a stopped filter, a \
-         limit, or a sender that this login may not use",
+        "the relay refuses mail before it knows the recipient; the cause is not known, but the usual ones are a \
+         sender that is not verified or that this login may not use, an account in a sandbox, a limit, a full disk or a \
+         stopped filter",
     ),
     (
         Cause::RefusesAll,
         "smtp_all",
-        "the relay refuses one mail after another; look into its log or your account there for a limit, a pause, a \
-         stopped filter or a spam verdict",
+        "the relay refuses one mail after another; the cause is not known, but the usual ones are a sender that is not \
+         verified, an account that is in a sandbox or paused, a limit, a stopped filter or a spam verdict",
     ),
     (
         Cause::Unanswered,
@@ -112,7 +113,8 @@ const ALL: [(Cause, &str, &str); 17] = [
     (
         Cause::ContentRefused,
         "smtp_content",
-        "the relay has read the message and refuses it; look into its log for a spam verdict, a blocked link or attachment",
+        "the relay has read the message and refuses it; the cause is not known, but the usual ones are a sender that is \
+         not verified, an account that is in a sandbox or not activated, a spam verdict, or a blocked link or attachment",
     ),
 ];
 

@@ -12,6 +12,21 @@ use crate::model::{directory, names, not_sent};
 pub(crate) const ORDINARY_DEFERRALS: &[&str] =
     &["timeout", "unfetched", "earlier_event", "waiting_for_members", "waiting_for_name", "left_to_host"];
 
+/// The refusals that are stored as a word instead of their code: by relays, by clients, by receivers of security events, and by SCIM destinations.
+#[rustfmt::skip]
+const NAMED_REFUSALS: &[&str] = &[
+    "mailbox_full", "relay_busy", "relaying_denied", "sender_refused", "sending_limit", "too_many_logins",
+    "probably_logged_out",
+    "access_denied", "authentication_failed", "invalid_audience", "invalid_issuer", "invalid_key", "invalid_request", "invalid_state",
+    "invalid_filter", "invalid_path", "invalid_syntax", "invalid_value", "invalid_version", "mutability", "no_target", "sensitive",
+    "too_many", "uniqueness",
+];
+
+/// No setting opens a private network to a customer's endpoint, so the general advice would mislead.
+const REFUSED_ENDPOINT: &str = "the endpoint's URL is not HTTPS, or leads to an address that is not public; have the customer \
+                                correct the URL or its DNS entry, then run `postrider webhooks replay CUSTOMER --since TIME` \
+                                (for an endpoint of your own, see docs/errors.md)";
+
 /// The error of an attempt, as it is stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, sqlx::FromRow)]
 pub(crate) struct Fault {
@@ -57,6 +72,13 @@ pub fn error_in_words(error: &str) -> String {
     Cause::stored(error).map_or_else(|| fault_in_words("", error), |cause| cause.words().to_owned())
 }
 
+/// Says how to see the text behind `error`. `None` unless the error is a refusal by a relay or a receiver.
+pub fn how_to_read_refusal(error: &str) -> Option<&'static str> {
+    const HOW: &str = "to read the text of the refusal, start `serve` with `POSTRIDER_LOG=info,postrider::refusals=debug` \
+                       (in Rust, use that log filter), send again, and look into the log of `serve`";
+    (error.parse::<u16>().is_ok() || NAMED_REFUSALS.contains(&error)).then_some(HOW)
+}
+
 impl Fault {
     pub(crate) fn of(error: &str) -> Self {
         Self { error: error.to_owned(), ..Self::default() }
@@ -88,6 +110,14 @@ impl Fault {
         channel == names::ANNOUNCEMENT && self.is_wait_for_a_turn()
     }
 
+    /// The next step after a final status that a proxy or a firewall may have given in the receiver's place.
+    pub(super) fn advice_about_proxies(&self, channel: &str) -> Option<&'static str> {
+        const ADVICE: &str = "check the URL and the access with the receiver's operator, then send again; if a proxy or firewall \
+                              gives this status only now and then, have it retried with --retry-statuses 403,404";
+        let has_setting = matches!(channel, names::BACKCHANNEL_LOGOUT | names::SSF_PUSH | names::SCIM);
+        (has_setting && matches!(self.error.as_str(), "403" | "404")).then_some(ADVICE)
+    }
+
     pub(super) fn read(&self, channel: &str) -> Reading {
         let far_party = Party::far_end(channel);
         let (code, is_mail) = (self.error.parse::<u16>().ok(), far_party == Party::Relay);
@@ -101,6 +131,7 @@ impl Fault {
             (Some(cause), ..) => (cause.words(), far_party),
             (None, _, Some(500..)) if is_mail => ("the recipient or the message was refused for good", Party::Person),
             (None, _, Some(_)) if is_mail => ("the recipient or the message was refused for now", Party::Person),
+            (None, Ok(Reason::RefusedDestination), _) if channel == names::WEBHOOK => (REFUSED_ENDPOINT, far_party),
             (None, Ok(reason), _) => (words(reason), party_of(&self.error).unwrap_or(far_party)),
             (None, Err(_), _) => {
                 let meaning = self.meaning.as_deref().or_else(|| not_sent::meaning(&self.error));

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 pub(crate) use self::evidence::judge;
 pub(crate) use self::faults::{Fault, ORDINARY_DEFERRALS};
-pub use self::faults::{error_in_words, fault_in_words};
+pub use self::faults::{error_in_words, fault_in_words, how_to_read_refusal};
 pub(crate) use self::flow::{Flow, Outcomes, Successes};
 pub(crate) use self::rule::{Facts, Finding, Restraint};
 pub(crate) use self::serving::{CANNOT_SEND, SEND_OFF};
@@ -91,6 +91,8 @@ pub(crate) enum Situation {
     NotNeeded(Fault),
     /// By Postrider for this reason, or else by an operator.
     Cancelled(Option<Fault>),
+    /// A test message had this fault, and was cancelled so that it does not arrive hours later.
+    TestFailed(Fault),
     Failed(Fault),
     UnderWay,
     Delayed,
@@ -176,6 +178,11 @@ impl Diagnosis {
         Self { remedy: Some(remedy), ..self }
     }
 
+    /// A sentence that says how to see the peer's own text, if the reason is a refusal.
+    pub fn how_to_read_refusal(&self) -> Option<String> {
+        self.error.as_deref().and_then(how_to_read_refusal).map(sentence)
+    }
+
     /// Whether the reason needs an operator's attention or comes from an operator's act.
     pub fn is_trouble(&self) -> bool {
         self.party != Party::Nobody
@@ -200,6 +207,7 @@ impl Situation {
             Self::NotNeeded(fault) => ordinary("not sent", fault),
             Self::Cancelled(Some(fault)) => ordinary("cancelled", fault),
             Self::Cancelled(None) => Diagnosis::new("cancelled", "an operator or your service cancelled it"),
+            Self::TestFailed(fault) => failed_test(channel, fault),
             Self::UnderWay => Diagnosis::new("being sent", "an attempt is under way"),
             Self::Delayed => Diagnosis::new("delayed", "it is not due yet"),
             Self::Due => Diagnosis::new("due", "the next free sender takes it"),
@@ -232,7 +240,8 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
     let is_bounce = has_failed && party == Party::Person;
     let is_ordinary =
         is_paused || matches!(party, Party::Person | Party::Operator) || fault.is_turn_of_bulk_mail(channel);
-    let step = match (reading.advice.as_deref(), party, has_failed) {
+    let about_proxies = fault.advice_about_proxies(channel).filter(|_| has_failed);
+    let step = match (reading.advice.as_deref().or(about_proxies), party, has_failed) {
         (Some(advice), ..) => advice,
         (None, Party::Person, true) => "no action is needed; if a person misses a mail, check the address",
         (None, Party::Person, false) => "no action is needed, because the mail is tried again",
@@ -255,6 +264,18 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
     let severity = if is_ordinary { Severity::Notice } else { Severity::Warning };
     let diagnosis = Diagnosis::new(label, &reading.clause).of(party, severity, step);
     Diagnosis { remedy, error: Some(fault.error.clone()), cause: reading.whole(), ..diagnosis }
+}
+
+fn failed_test(channel: &str, fault: &Fault) -> Diagnosis {
+    // Relays often refuse a sender only after they have heard the recipient.
+    const AFTER_BOUNCE: &str = "check the address; if it is right, the cause is not known, but the usual ones are a sender that \
+                                is not verified and an account in a sandbox";
+    let reading = fault.read(channel);
+    let is_bounce = reading.party == Party::Person && matches!(fault.error.parse::<u16>(), Ok(500..));
+    let step =
+        if is_bounce { Some(AFTER_BOUNCE) } else { reading.advice.as_deref().or(fault.advice_about_proxies(channel)) };
+    let diagnosis = Diagnosis::new("cancelled", format!("the test failed and is not repeated: {}", reading.clause));
+    Diagnosis { next_step: step.map(sentence), error: Some(fault.error.clone()), ..diagnosis }
 }
 
 fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool, last: Option<&Fault>) -> Diagnosis {

@@ -124,6 +124,7 @@ impl Finding {
         let situation = match facts.status.as_str() {
             "succeeded" if fault.error.is_empty() => Situation::Delivered,
             "succeeded" => Situation::NotNeeded(fault),
+            "cancelled" if facts.is_test && !fault.error.is_empty() => Situation::TestFailed(fault),
             "cancelled" => Situation::Cancelled(None),
             "ended" => Situation::Cancelled(Some(Fault { cause: None, ..fault })),
             "replaced" => Situation::Cancelled(Some(Fault::of("superseded"))),

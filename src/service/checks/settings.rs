@@ -13,6 +13,8 @@ use crate::service::plan::{self, HostParts, engine};
 use crate::service::settings::Settings;
 use crate::service::settings::naming::Naming;
 
+const HOW_TO_READ_REFUSAL: &str = "; to read the text of the refusal, run this again with `POSTRIDER_LOG=info,postrider::refusals=debug` \
+                                   (in Rust, use that log filter)";
 const SETTINGS_OF_SERVE: &str = "run this command with the same flags or environment as `postrider serve`";
 
 /// `jwks_uri` is where the issuer publishes its keys, if its metadata does not say so.
@@ -186,7 +188,10 @@ async fn tried(smtp: &Smtp) -> Vec<Check> {
             ),
         ),
         Err((reason, cause)) => {
-            let advice = cause.map_or(mend(reason), Cause::words);
+            let mut advice = cause.map_or(mend(reason), Cause::words).to_owned();
+            if matches!(reason, Reason::Code(code) if code.get() >= 400) {
+                advice.push_str(HOW_TO_READ_REFUSAL);
+            }
             Check::fail(NAME, format!("{relay} does not work: {reason}"), advice)
         }
     };

@@ -57,6 +57,7 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
         "withheld": about.withheld.map(withheld),
         "why": lines.iter().map(|line| reason(visit, line)).collect::<Value>(),
         "step": diagnosis.next_step,
+        "how_to_read_refusal": diagnosis.how_to_read_refusal(),
         "facts": facts(visit, &row, &about, now),
         "old_url": old_url_note(&mut connection, id).await.inspect_err(log_old_url).unwrap_or_default(),
         "attempts": attempts.iter().map(|one| attempt(one, &row.channel, &meanings, now)).collect::<Value>(),

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::problem::Problem;
 use super::receiver::kind_of;
 use super::visit::Acting;
+use crate::model::diagnosis::{how_to_read_refusal, sentence};
 use crate::queue::messages::error_in_words;
 use crate::queue::{self, Attempt, AttemptOutcome};
 use crate::receivers::{self, Receiver, Receivers, last_attempt};
@@ -63,7 +64,10 @@ pub(super) async fn result(connection: &mut PgConnection, delivery: DeliveryId, 
                 AttemptOutcome::Deferred => ("pending", "waits"),
                 _ => ("failed", "was not accepted"),
             };
-            (mark, format!("The test message {what}: {}.", meaning.unwrap_or_else(|| error_in_words(&error))))
+            let mut sentences =
+                vec![format!("The test message {what}: {}.", meaning.unwrap_or_else(|| error_in_words(&error)))];
+            sentences.extend(how_to_read_refusal(&error).map(sentence));
+            (mark, sentences.join(" "))
         }
         _ => ("pending", "The test message has no result yet.".to_owned()),
     };

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use postrider::channels::{how_to_send, how_to_serve};
 use postrider::channels::{logout, mail};
+use postrider::internal::diagnosis::{diagnose, how_to_read_refusal};
 use postrider::queue::messages::error_in_words;
 use postrider::queue::{self, Operator, declared};
 use postrider::receivers::{self, ReceiverError, Tested};
@@ -95,10 +96,11 @@ pub(crate) async fn first_attempt(
             Failure::new(Exit::Failed, "not sent, because `postrider dev` sends nothing off this machine")
                 .advise("give the receiver a URL on localhost")
         }
-        Tested::NotAccepted { error, meaning } => Failure::new(
-            Exit::Failed,
-            meaning.unwrap_or_else(|| format!("{receiver} did not accept the message: {}", error_in_words(&error))),
-        ),
+        Tested::NotAccepted { error, meaning } => {
+            let what =
+                meaning.unwrap_or_else(|| format!("{receiver} did not accept the message: {}", error_in_words(&error)));
+            not_accepted(connection, delivery, &what, &error).await.map_err(failed("reading the message"))?
+        }
         Tested::NotSent => not_sent(connection, delivery).await.map_err(failed("reading the replicas"))?,
     };
     Err(failure.advise(format!("`postrider deliveries show {delivery}` says more")))
@@ -117,6 +119,26 @@ async fn refuse_unserved(connection: &mut Session<'_>, delivery: DeliveryId) -> 
     }
     Err(Failure::new(Exit::Usage, format!("no process has served the channel {} on this database", row.channel))
         .advise(how_to_serve(&row.channel)))
+}
+
+/// `what` may have its own next step after a semicolon. Otherwise the step is that of `deliveries show`.
+async fn not_accepted(
+    connection: &mut PgConnection,
+    delivery: DeliveryId,
+    what: &str,
+    error: &str,
+) -> Result<Failure, sqlx::Error> {
+    let mut failure = Failure::new(Exit::Failed, what);
+    if !what.contains("; ") {
+        let diagnosis = diagnose(connection, &[delivery.as_uuid()]).await?.into_values().next();
+        if let Some(step) = diagnosis.and_then(|diagnosis| diagnosis.next_step) {
+            failure = failure.advise(step);
+        }
+    }
+    if let Some(how) = how_to_read_refusal(error) {
+        failure = failure.advise(how);
+    }
+    Ok(failure)
 }
 
 async fn not_sent(connection: &mut PgConnection, delivery: DeliveryId) -> Result<Failure, sqlx::Error> {

@@ -30,6 +30,7 @@ pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Re
         let its = diagnose(&mut *connection, &[about.as_uuid()]).await.map_err(failed("explaining the delivery"))?;
         diagnosis = its.into_values().next().unwrap_or(diagnosis);
     }
+    text.extend(diagnosis.how_to_read_refusal().map(|how| format!("{how}\n")));
     text.extend(diagnosis.next_step.iter().map(|step| format!("next: {step}\n")));
     let remedy = remedy(connection, &diagnosis, about).await?;
     text.extend(remedy.map(|command| format!("then: {command}{}\n", database_flags())));

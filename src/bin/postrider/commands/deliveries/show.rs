@@ -75,6 +75,7 @@ fn text(listed: Listed, now: DateTime<Utc>) -> String {
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
+    let how_to_read = reason.how_to_read_refusal();
     let lines = [
         ("id", Some(row.id.to_string())),
         ("channel", Some(row.channel.clone())),
@@ -82,6 +83,7 @@ fn text(listed: Listed, now: DateTime<Utc>) -> String {
         ("status", Some(format!("{}, {when}", row.status))),
         ("reason", row.not_sent().is_none().then_some(reason.sentence)),
         ("next", reason.next_step),
+        ("details", how_to_read),
         ("not sent", row.not_sent().map(str::to_owned)),
         ("attempts", Some(row.attempts.to_string())),
         ("last error", row.last_error.clone()),
