@@ -9,6 +9,8 @@ mod endpoints;
 mod failing;
 mod headers;
 mod key;
+#[cfg(feature = "embed")]
+pub(crate) mod key_fit;
 mod receivers;
 mod replay;
 mod sealing;

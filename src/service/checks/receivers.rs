@@ -4,6 +4,8 @@ use sqlx::PgConnection;
 
 use super::check::Check;
 use crate::channels::scim::destinations;
+use crate::channels::webhook::WebhookKey;
+use crate::channels::webhook::key_fit::KeyFit;
 use crate::identity::{clients, streams};
 use crate::keys::secrets::{SecretError, SecretRef, Secrets};
 use crate::keys::signing::SigningKeys;
@@ -51,6 +53,42 @@ fn judge(used: &[(String, SecretRef)], secrets: &dyn Secrets) -> Check {
         format!("deliveries to some receivers wait: {}{more}", missing[..missing.len() - others].join("; ")),
         "put each secret into a file in the folder of --secrets (POSTRIDER_SECRETS), as its only line",
     )
+}
+
+/// Compares `key` with the endpoints and with the keys of the last start. There is no check if it fits.
+pub async fn webhook_key(connection: &mut PgConnection, key: &WebhookKey) -> Result<Vec<Check>, sqlx::Error> {
+    const NAME: &str = "webhook key";
+    const NEXT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after `postrider webhooks reseal` \
+                        with both keys (docs/keys.md also covers a lost key)";
+    let KeyFit { unopened, derived, lacks_a_last_key, has_a_last_key } = KeyFit::read(connection, key).await?;
+    let is_another = lacks_a_last_key && !has_a_last_key;
+    let check = if unopened > 0 {
+        Check::fail(
+            NAME,
+            format!("it does not open the secret or headers of at least {unopened} of the endpoints"),
+            NEXT,
+        )
+    } else if is_another && derived > 0 {
+        Check::fail(
+            NAME,
+            format!(
+                "the last start had another key, so at least {derived} of the endpoints would get wrong signatures"
+            ),
+            NEXT,
+        )
+    } else if is_another {
+        Check::warn(NAME, "the last start had another key", NEXT)
+    } else if lacks_a_last_key && derived > 0 {
+        // Nothing records from which key a receiver got its secret.
+        Check::warn(
+            NAME,
+            format!("the last start had a further key, which at least {derived} of the endpoints may still need"),
+            NEXT,
+        )
+    } else {
+        return Ok(Vec::new());
+    };
+    Ok(vec![check])
 }
 
 /// Names the clients, and the streams if `with_streams`, whose algorithm none of the keys has.

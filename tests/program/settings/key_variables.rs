@@ -7,6 +7,7 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 
 use crate::channels::any_mail::Post;
+use crate::channels::webhooks::Site;
 use crate::world::{RSA_KEY, name_server};
 use support::program::{PATIENCE, Scratch, Serve, command, run_command};
 use support::{TestDatabase, eventually};
@@ -119,6 +120,8 @@ async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
     let sealed = of_own.seal(None, &["bob@rcpt.example".into()], b"J{}").unwrap();
     sqlx::query(delayed).bind(sealed).execute(post.database.pool()).await.unwrap();
     assert!(check(&[]).await.starts_with("pass"));
+    let too_early = check(&[("POSTRIDER_SEAL_KEY", &other)]).await;
+    assert!(too_early.starts_with("fail") && too_early.contains(&of_own.id()), "{too_early}");
 
     let id = post.send(Mail::new("Code", "493817").to("ada@rcpt.example").sealed(&of_other)).await;
     let found = check(&[]).await;
@@ -139,4 +142,27 @@ async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
     assert!(doctor(&database, &[], "seal keys").await[0].starts_with("warn"));
     let both = format!("{own},{other}");
     assert!(doctor(&database, &[("POSTRIDER_SEAL_KEY", &both)], "seal keys").await[0].starts_with("pass"));
+}
+
+#[tokio::test]
+async fn doctor_passes_a_new_webhook_key_alone_only_after_the_reseal() {
+    let site = Site::new(Vec::new()).await;
+    let new = support::program::secret(&site.scratch, "new.key");
+    let complaints = async |key: &str| {
+        let mut checks = doctor(&site.database, &[("POSTRIDER_WEBHOOK_KEY", key)], "webhook key").await;
+        checks.retain(|check| !check.starts_with("pass"));
+        checks.concat()
+    };
+    assert_eq!(complaints(&new).await, "");
+    site.serve().await.terminate().await;
+    assert!(complaints(&new).await.starts_with("warn the last start had another key"));
+    site.add("acme", &[]).await;
+    assert!(complaints(&new).await.starts_with("fail the last start had another key"));
+    assert_eq!(complaints(&site.key).await, "");
+
+    let _serve = site.serve_with("webhook=1s..1s", &["--webhook-key", &new]).await;
+    assert!(complaints(&new).await.starts_with("warn the last start had a further key"));
+    site.webhooks(&["reseal", "--webhook-key", &new, "--webhook-key", &site.key]).await.ok();
+    assert_eq!(complaints(&new).await, "");
+    assert!(complaints(&site.key).await.starts_with("fail it does not open"));
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider::Settings;
+use postrider::internal::webhook_key;
 use postrider::queue::{connect_options, pool_options};
 use sqlx::postgres::{PgConnectOptions, PgListener};
 use sqlx::{Connection, PgConnection};
@@ -61,6 +62,10 @@ async fn behind(connection: &mut PgConnection, database: &Database, serve: &Sett
         if !checks.iter().any(|check| check.name == "rights" && !check.is_well()) {
             checks.extend(asked("replicas", replicas::examine(connection)).await);
             checks.extend(asked("seal keys", seal_keys::examine(connection, &serve.seal_key_ids())).await);
+            // The check of the settings reports a key that cannot be read.
+            if let Ok(Some(key)) = webhook_key(&serve.webhook_key) {
+                checks.extend(asked("webhook key", receivers::webhook_key(connection, &key)).await);
+            }
         }
     }
     checks

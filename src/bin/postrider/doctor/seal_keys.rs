@@ -10,18 +10,24 @@ const NAME: &str = "seal keys";
 /// `given` has the ids of the keys in this command's settings. There is no check if no sealed mail waits.
 pub(super) async fn examine(connection: &mut PgConnection, given: &[String]) -> Result<Vec<Check>, sqlx::Error> {
     let needed = needed_keys(connection).await?;
-    let checks: Vec<Check> = needed.iter().filter_map(|key| judge(key, given.contains(&key.id))).collect();
+    let checks: Vec<Check> = needed.iter().filter_map(|key| judge(key, given)).collect();
     Ok(match checks.is_empty() && !needed.is_empty() {
         true => vec![Check::pass(NAME, "no waiting message needs a missing seal key")],
         false => checks,
     })
 }
 
-fn judge(NeededKey { id, channel, deliveries, is_at_hand, .. }: &NeededKey, is_given: bool) -> Option<Check> {
+fn judge(NeededKey { id, channel, deliveries, is_at_hand, .. }: &NeededKey, given: &[String]) -> Option<Check> {
     const ADD: &str = "give `serve` the key that your application has or had in POSTRIDER_SEAL_KEY; separate several \
                        by commas. If the key is lost, the messages fail at their maximum age";
     let found = |lack| format!("{channel} has at least {deliveries} waiting for the seal key {id}, which {lack}");
-    match (is_at_hand, is_given) {
+    match (is_at_hand, given.contains(id)) {
+        // Without any key, the settings of `serve` were probably not passed.
+        (Some(true), false) if !given.is_empty() => Some(Check::fail(
+            NAME,
+            found("these settings lack"),
+            "a running replica still has that key; keep it in POSTRIDER_SEAL_KEY until these messages are sent",
+        )),
         (Some(true), _) | (None, true) => None,
         (Some(false), true) => Some(Check::fail(
             NAME,
