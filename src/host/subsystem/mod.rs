@@ -396,7 +396,11 @@ async fn pool(
     let checked = tokio::time::timeout(CHECK_TIMEOUT, check(&mut connection, deletes_events)).await;
     if matches!(checked, Ok(Ok(()))) {
         // Neither a hidden row nor a slow scan refuses the start, because the channels that need none of these rows work.
-        let scan = queue::row_security::hidden(&mut connection, &[], queue::row_security::Access::Change);
+        let scan = async {
+            let Some(policy) = queue::row_security::conditional(&mut connection).await? else { return Ok(None) };
+            tracing::warn!("{policy}");
+            queue::row_security::hidden(&mut connection, &[], queue::row_security::Access::Change).await
+        };
         if let Ok(Ok(Some(hidden))) = tokio::time::timeout(timeout, scan).await {
             queue::row_security::warn(&hidden);
         }

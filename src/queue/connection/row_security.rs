@@ -39,8 +39,7 @@ pub(crate) async fn hidden(
     {
         return Ok(None);
     }
-    let rules: Vec<(String, String, String, bool)> =
-        sqlx::query_as(include_str!("row_security.sql")).bind(tables).fetch_all(&mut *connection).await?;
+    let rules = conditions(connection, tables).await?;
     for (table, role, rule, is_for_reading) in rules {
         let problem = if is_for_reading && !shows_every_row(connection, &table).await {
             format!("row security can hide rows of {table} from {role}")
@@ -53,6 +52,31 @@ pub(crate) async fn hidden(
         return Ok(Some(MissingRights { problem, fix }));
     }
     Ok(None)
+}
+
+/// Names the tables whose policies have a condition for this role, whether or not it hides a row now. It scans no table.
+pub(crate) async fn conditional(connection: &mut PgConnection) -> Result<Option<MissingRights>, sqlx::Error> {
+    let rules = conditions(connection, &[]).await?;
+    let Some((first, role, ..)) = rules.first() else { return Ok(None) };
+    let mut tables: Vec<&str> = rules.iter().map(|(table, ..)| table.as_str()).collect();
+    tables.dedup();
+    let problem = format!(
+        "row security has a condition for {role} on {}, so Postrider must scan for hidden rows, and a hidden row can stop delivery",
+        tables.join(", ")
+    );
+    let fix = format!(
+        "as the owner of each table, exempt the role from restrictive policies, and add a policy like this: \
+         create policy postrider on {first} to {role} using (true);"
+    );
+    Ok(Some(MissingRights { problem, fix }))
+}
+
+/// Each has the table, this role, the condition, and whether it applies to reading.
+async fn conditions(
+    connection: &mut PgConnection,
+    tables: &[&str],
+) -> Result<Vec<(String, String, String, bool)>, sqlx::Error> {
+    sqlx::query_as(include_str!("row_security.sql")).bind(tables).fetch_all(connection).await
 }
 
 /// An error counts as hiding: a policy may fail without a setting that only the host's sessions have.

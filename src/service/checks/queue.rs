@@ -67,7 +67,8 @@ pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::
     };
     let mut checks = vec![rights, functions(connection).await?, owners, audited];
     let hidden = row_security::hidden(&mut *connection, &[], row_security::Access::Change).await?;
-    checks.extend(hidden.map(|hidden| Check::warn("row security", hidden.problem, hidden.fix)));
+    let policy = hidden.or(row_security::conditional(&mut *connection).await?);
+    checks.extend(policy.map(|policy| Check::warn("row security", policy.problem, policy.fix)));
     checks.extend(judge_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {
         checks.push(Check::warn(

@@ -86,3 +86,22 @@ async fn doctor_names_a_policy_only_if_it_hides_a_row_from_reading_or_changing()
         assert_eq!(doctor.stdout.contains("changing rows of postrider.deliveries"), is_named, "{policy}: {doctor:?}");
     }
 }
+
+#[tokio::test]
+async fn the_start_and_doctor_warn_of_a_condition_that_hides_no_row_yet() {
+    const WARNING: &str = "on postrider.deliveries, so Postrider must scan for hidden rows";
+    let scratch = Scratch::new();
+    let database = support::granted_database().await;
+    let url = database.url();
+    let receiving = Receiving::content(&scratch).await;
+    let of_host = "alter table postrider.deliveries enable row level security;
+                   create policy own on postrider.deliveries using (owner = current_setting('app.user', true))";
+    let of_manual = "create policy postrider on postrider.deliveries using (true)";
+    for (policy, warns) in [(of_host, true), (of_manual, false)] {
+        sqlx::raw_sql(policy).execute(database.pool()).await.unwrap();
+        let log = receiving.serve(&scratch, &["--database-url", &url]).await.terminate().await;
+        assert_eq!(log.contains(WARNING), warns, "{log}");
+        let doctor = run(&["doctor", "--database-url", &url, "--name-server", crate::world::name_server()]).await;
+        assert_eq!(doctor.stdout.contains(WARNING), warns, "{doctor:?}");
+    }
+}
