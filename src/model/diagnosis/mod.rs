@@ -93,6 +93,8 @@ pub(crate) enum Situation {
     Cancelled(Option<Fault>),
     /// A test message had this fault, and was cancelled so that it does not arrive hours later.
     TestFailed(Fault),
+    /// It was cancelled after this fault. That includes tests of endpoints and streams, which look like any other message.
+    CancelledAfter(Fault),
     Failed(Fault),
     UnderWay,
     Delayed,
@@ -208,6 +210,14 @@ impl Situation {
             Self::Cancelled(Some(fault)) => ordinary("cancelled", fault),
             Self::Cancelled(None) => Diagnosis::new("cancelled", "an operator or your service cancelled it"),
             Self::TestFailed(fault) => failed_test(channel, fault),
+            Self::CancelledAfter(fault) => Diagnosis {
+                next_step: fault.advice_about_proxies(channel).map(sentence),
+                error: Some(fault.error.clone()),
+                ..Diagnosis::new(
+                    "cancelled",
+                    format!("it was cancelled after this error: {}", fault.read(channel).clause),
+                )
+            },
             Self::UnderWay => Diagnosis::new("being sent", "an attempt is under way"),
             Self::Delayed => Diagnosis::new("delayed", "it is not due yet"),
             Self::Due => Diagnosis::new("due", "the next free sender takes it"),

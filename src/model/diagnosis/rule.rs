@@ -125,6 +125,7 @@ impl Finding {
             "succeeded" if fault.error.is_empty() => Situation::Delivered,
             "succeeded" => Situation::NotNeeded(fault),
             "cancelled" if facts.is_test && !fault.error.is_empty() => Situation::TestFailed(fault),
+            "cancelled" if !facts.is_deferred && !fault.error.is_empty() => Situation::CancelledAfter(fault),
             "cancelled" => Situation::Cancelled(None),
             "ended" => Situation::Cancelled(Some(Fault { cause: None, ..fault })),
             "replaced" => Situation::Cancelled(Some(Fault::of("superseded"))),

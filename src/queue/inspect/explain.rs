@@ -167,7 +167,7 @@ fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> 
     match (situation, details.head) {
         (Situation::Delivered, _) => return vec![Why::Succeeded(since)],
         (Situation::NotNeeded(fault), _) => return vec![Why::Cancelled(since, Some(fault.error.clone()))],
-        (Situation::TestFailed(_), _) => return vec![Why::Cancelled(since, None)],
+        (Situation::TestFailed(_) | Situation::CancelledAfter(_), _) => return vec![Why::Cancelled(since, None)],
         (Situation::Cancelled(fault), _) => {
             let since = if facts.status == "replaced" { details.now } else { since };
             return vec![Why::Cancelled(since, fault.as_ref().and_then(error_of))];

@@ -41,7 +41,7 @@ const SMTP_ELSEWHERE: &[Elsewhere] = &[
     (39, "channels/mail/smtp/session.rs", "smtp_message_39_each_step_has_its_time_and_all_have_one_together"),
     (40, "channels/mail/smtp/session.rs", "smtp_message_40_a_parameter_is_used_only_where_it_is_offered"),
     (41, "channels/mail/smtp/connections.rs", "smtp_message_41_a_connection_carries_one_transaction_at_a_time"),
-    (42, "channels/mail/smtp/secrecy.rs", "smtp_message_42_only_codes_and_kinds_are_logged_and_recorded"),
+    (42, "channels/mail/smtp/secrecy.rs", "smtp_message_42_only_the_log_of_refusals_has_more_than_codes_and_kinds"),
 ];
 
 /// Numbers of `unsubscribe.md` that are checked in other files.
