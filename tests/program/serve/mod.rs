@@ -9,6 +9,7 @@ mod failover;
 mod failures;
 mod monitoring;
 mod parts;
+mod refusals;
 mod relay_faults;
 mod reload;
 mod replicas;

@@ -8,7 +8,7 @@ use support::eventually;
 use support::program::{PATIENCE, Scratch, Serve, run};
 
 /// Starts a relay that gives these replies, the first as its greeting, and then falls silent. Returns its URL.
-async fn relay(replies: &'static [&'static str]) -> String {
+pub(super) async fn relay(replies: &'static [&'static str]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("smtp+plain://mill:rye@{}", listener.local_addr().unwrap());
     tokio::spawn(async move {

@@ -207,3 +207,17 @@ async fn a_fraction_of_a_mail_a_second_is_answered_with_the_rate_by_the_minute()
         refused(&database, &[flag, "0"], 2, &[flag]).await;
     }
 }
+
+#[tokio::test]
+async fn only_a_4xx_can_be_named_as_a_status_to_retry() {
+    let database = support::empty_granted_database().await;
+    for statuses in ["399", "403,500", "4xx", "200", "70000"] {
+        refused(&database, &["--retry-statuses", statuses], 2, &["--retry-statuses", "from 400 to 499"]).await;
+    }
+    let mut settings = postrider::Settings::default();
+    settings.database_url = Some(database.url());
+    settings.webhook_key = vec![postrider::Key::file("unread.key")];
+    settings.retry_statuses = vec![404, 302];
+    let failure = postrider::Postrider::builder(settings).start().await.unwrap_err().to_string();
+    assert!(failure.contains("Settings.retry_statuses cannot have 302"), "{failure}");
+}

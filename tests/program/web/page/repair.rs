@@ -43,7 +43,11 @@ async fn a_held_endpoint_is_corrected_and_tested_and_its_failures_reach_the_new_
     page.trouble("acme", 2, "404", Some("2 hours")).await;
     let act = async |act| page.post("/channels/webhook", &[("owner", &id), ("act", act)]).await;
     act("hold").await;
-    shows(&page.follow(&act("test").await).await, &["was not accepted: the receiver answered 404", "still held"], &[]);
+    shows(
+        &page.follow(&act("test").await).await,
+        &["was not accepted: the receiver answered 404", "postrider::refusals=debug", "still held"],
+        &[],
+    );
     let statuses = "select status from postrider.deliveries order by id";
     assert_eq!(page.sql(statuses).await, ["failed", "failed", "cancelled"], "a test is not retried");
 
