@@ -296,7 +296,7 @@ schema: prerequisites
 .PHONY: scorecard
 ## Renew generated files: tests/scorecard.md, after a change of a rule or of a simulated world.
 scorecard: prerequisites
-	POSTRIDER_RENEW_SCORECARD=yes $(CARGO) test $(CARGO_FLAGS) --workspace --lib the_scorecard_is_up_to_date
+	POSTRIDER_RENEW_SCORECARD=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --lib --test program the_scorecard_is_up_to_date
 
 ## Check: Run the four targets that start with lint-.
 lint: lint-source lint-workspace lint-features lint-packages

@@ -32,6 +32,7 @@ pub mod relay;
 pub mod releases;
 pub mod rewriting;
 pub mod role;
+pub mod scorecard;
 mod size;
 
 use std::path::{Path, PathBuf};

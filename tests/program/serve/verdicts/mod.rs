@@ -1,5 +1,7 @@
 //! The verdict on a channel agrees with the messages that its receivers got. `VERDICT_SEEDS=1000` tries more worlds.
 
+mod scorecard;
+
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 use postrider::internal::diagnosis::{Headline, Severity, status};
 use postrider::queue::PgQueue;
@@ -24,6 +26,7 @@ struct Message {
     recorded: u64,
     /// The error of its first attempt, and the cause.
     error: &'static str,
+    /// A status, or one of `expired`, `recovery_ended`, `late` and `under_way`.
     status: &'static str,
     ended: u64,
 }
@@ -57,12 +60,29 @@ impl Stage {
 
     /// Replaces the queue by `messages`, as the actors leave them.
     async fn set(&self, channel: &str, is_held: bool, messages: &[Message]) {
+        self.clear().await;
+        self.add(channel, is_held, messages).await;
+    }
+
+    async fn clear(&self) {
+        self.execute(
+            "delete from postrider.deliveries; delete from postrider.delivery_holds; delete from postrider.delivery_lanes;
+             delete from postrider.owner_rates; delete from postrider.channels; delete from postrider.replicas",
+        )
+        .await;
+    }
+
+    async fn execute(&self, sql: &str) {
+        sqlx::raw_sql(sqlx::AssertSqlSafe(sql.to_owned())).execute(self.database.pool()).await.unwrap();
+    }
+
+    /// Adds a channel with a replica that sends in it.
+    async fn add(&self, channel: &str, is_held: bool, messages: &[Message]) {
         let hold = if is_held { "now(), 'kim'" } else { "null, null" };
         let mut sql = format!(
-            r#"delete from postrider.deliveries; delete from postrider.channels; delete from postrider.replicas;
-               insert into postrider.channels (name, max_age, errors, declared_at, held_since, held_by)
+            r#"insert into postrider.channels (name, max_age, errors, declared_at, held_since, held_by)
                values ('{channel}', '1 day', '{{}}', now(), {hold});
-               insert into postrider.replicas values ('a', '1', '{{"{channel}": {{}}}}', now(), 'infinity');"#
+               insert into postrider.replicas values ('{channel}', '1', '{{"{channel}": {{}}}}', now(), 'infinity');"#
         );
         let row = |Message { owner, event, recorded, error, status, ended }: &Message| {
             format!("('{owner}', '{event}', interval '{recorded} s', '{error}', '{status}', interval '{ended} s')")
@@ -70,11 +90,15 @@ impl Stage {
         if !messages.is_empty() {
             sql += &format!(
                 "insert into postrider.deliveries (id, event_id, channel, owner, subject, destination, payload, status, created_at,
-                                                   status_since, due_at, attempt, last_error, history)
+                                                   status_since, ready_at, due_at, claim_token, attempt, last_error, history)
                  select gen_random_uuid(), md5(event)::uuid, '{channel}', owner, owner, 'd', '{{}}',
-                        case status when 'expired' then 'failed' when 'recovery_ended' then 'succeeded' else status end,
-                        now() - recorded, now() - ended, now() + '1 min', 1,
-                        case when status in ('expired', 'recovery_ended') then status when status <> 'succeeded' then split_part(error, ' ', 1) end,
+                        case status when 'expired' then 'failed' when 'recovery_ended' then 'succeeded'
+                                    when 'late' then 'pending' when 'under_way' then 'pending' else status end,
+                        now() - recorded, now() - ended, now() - recorded,
+                        case status when 'late' then now() - recorded else now() + '1 hour' end,
+                        case status when 'under_way' then gen_random_uuid() end, (status <> 'late')::integer,
+                        case when status in ('expired', 'recovery_ended') then status
+                             when status <> 'succeeded' then nullif(split_part(error, ' ', 1), '') end,
                         case when error <> '' then
                             array[concat_ws(' ', 1, (extract(epoch from now() - recorded) * 1000)::bigint, 5, 'retried a', error)]
                             || case status when 'expired' then array['2 1 0 failed a expired']
@@ -83,7 +107,7 @@ impl Stage {
                 messages.iter().map(row).collect::<Vec<_>>().join(", ")
             );
         }
-        sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).execute(self.database.pool()).await.unwrap();
+        self.execute(&sql).await;
     }
 
     async fn headline(&self) -> Headline {

@@ -1,0 +1,238 @@
+//! Counts the verdict's false alarms and missed outages for `tests/scorecard.md`. A rule that lowers one count tends to raise the other.
+//!
+//! Each world deserves a verdict by what has happened in it, even if its queue cannot show that.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use postrider::internal::diagnosis::Severity;
+
+use super::{LOGOUT, MINUTE, Message, Stage};
+use support::dice::Dice;
+use support::scorecard::check_table;
+
+const SEEDS: Range<u64> = 0..5;
+
+// Periods, in minutes before now.
+const DAY: Range<u64> = 240..720;
+const HOURS_AGO: Range<u64> = 120..180;
+const LAST_HOUR: Range<u64> = 10..60;
+
+// Receivers take turns, so a name that is repeated gets a larger share.
+const CLIENTS: &[&str] = &["shop", "shop", "wiki", "shop", "shop", "forum", "shop", "staging"];
+const CUSTOMERS: &[&str] = &["acme", "bolt", "cork", "dune", "elm"];
+/// Each message goes to another person.
+const PEOPLE: &[&str] = &[];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Green,
+    Warning,
+    Critical,
+}
+
+#[derive(Clone, Copy)]
+enum Fate {
+    Delivered,
+    Retrying(&'static str),
+    Failed(&'static str),
+    Late,
+    UnderWay,
+}
+
+struct Site {
+    dice: Dice,
+    channels: BTreeMap<&'static str, Vec<Message>>,
+    /// A statement that sets a hold, a rate or the state of an actor.
+    statement: Option<&'static str>,
+}
+
+impl Site {
+    /// A tiny or a larger site that delivered everything until four hours ago.
+    fn after_a_good_day(seed: u64) -> Self {
+        let mut site = Self { dice: Dice::new(seed, 0), channels: BTreeMap::new(), statement: None };
+        let count = if seed.is_multiple_of(2) { 5..10 } else { 40..80 };
+        site.add("email", PEOPLE, count.clone(), DAY, Fate::Delivered);
+        site.add(LOGOUT, CLIENTS, count.clone(), DAY, Fate::Delivered);
+        site.add("webhook", CUSTOMERS, count, DAY, Fate::Delivered);
+        site
+    }
+
+    fn between(&mut self, range: &Range<u64>) -> u64 {
+        range.start + self.dice.below(range.end - range.start)
+    }
+
+    fn add(&mut self, channel: &'static str, owners: &[&str], count: Range<u64>, period: Range<u64>, fate: Fate) {
+        let (status, error) = match fate {
+            Fate::Delivered => ("succeeded", ""),
+            Fate::Retrying(error) => ("pending", error),
+            Fate::Failed(error) => ("failed", error),
+            Fate::Late => ("late", ""),
+            Fate::UnderWay => ("under_way", ""),
+        };
+        let mut owners = owners.iter().cycle();
+        for _ in 0..self.between(&count) {
+            let event = self.dice.turn();
+            let owner = owners.next().map_or_else(|| format!("person {event}"), ToString::to_string);
+            // The database's clock runs. An age just above a multiple of ten minutes passes no threshold for nine minutes.
+            let age = self.between(&period) / 10 * 10 * MINUTE + 1 + self.dice.below(MINUTE);
+            let message = Message { event, ..Message::new(&owner, age, status, error) };
+            self.channels.entry(channel).or_default().push(message);
+        }
+    }
+
+    fn lately(&mut self, channel: &'static str, owners: &[&str], count: Range<u64>, fate: Fate) {
+        self.add(channel, owners, count, LAST_HOUR, fate);
+    }
+}
+
+struct Kind {
+    name: &'static str,
+    /// Adds what has happened since the good day.
+    events: fn(&mut Site),
+}
+
+impl Kind {
+    const fn new(name: &'static str, events: fn(&mut Site)) -> Self {
+        Self { name, events }
+    }
+
+    async fn put_on(&self, stage: &Stage, seed: u64) {
+        let mut site = Site::after_a_good_day(seed);
+        (self.events)(&mut site);
+        stage.clear().await;
+        for (channel, messages) in &site.channels {
+            stage.add(channel, false, messages).await;
+        }
+        if let Some(statement) = site.statement {
+            stage.execute(statement).await;
+        }
+    }
+}
+
+/// An operator has nothing to do.
+const HEALTHY: &[Kind] = &[
+    Kind::new("a busy hour with bounces and full mailboxes", |site| {
+        site.lately("email", PEOPLE, 150..200, Fate::Delivered);
+        site.lately("email", PEOPLE, 5..15, Fate::Failed("550"));
+        site.lately("email", PEOPLE, 1..4, Fate::Retrying("mailbox_full"));
+        site.lately(LOGOUT, CLIENTS, 20..40, Fate::Delivered);
+    }),
+    Kind::new("the night's only mails bounce", |site| site.lately("email", PEOPLE, 1..6, Fate::Failed("550"))),
+    Kind::new("the night's only mail was spam, hours ago", |site| {
+        site.add("email", PEOPLE, 1..2, HOURS_AGO, Fate::Failed("554 smtp_content"));
+    }),
+    Kind::new("a newsletter is late at its stated rate", |site| {
+        site.lately("announcement", PEOPLE, 20..40, Fate::Delivered);
+        site.lately("announcement", PEOPLE, 50..100, Fate::Late);
+    }),
+    Kind::new("webhooks are late at a customer's rate", |site| {
+        site.lately("webhook", &["acme"], 20..40, Fate::Late);
+        site.statement =
+            Some("insert into postrider.owner_rates (channel, owner, per_second) values ('webhook', 'acme', 1)");
+    }),
+    Kind::new("a stream is paused, and a client is held", |site| {
+        site.lately("ssf_push", &["siem"], 3..20, Fate::Retrying("receiver_paused"));
+        site.lately(LOGOUT, &["shop"], 3..20, Fate::Late);
+        site.statement = Some(
+            "insert into postrider.delivery_holds (channel, owner, held_by) values ('backchannel_logout', 'shop', 'kim')",
+        );
+    }),
+    Kind::new("one customer's endpoint is dead", |site| {
+        site.lately("webhook", &["acme"], 3..30, Fate::Retrying("dns"))
+    }),
+    Kind::new("two of five customers break their endpoints", |site| {
+        site.lately("webhook", &["dune"], 2..6, Fate::Retrying("404"));
+        site.lately("webhook", &["elm"], 1..6, Fate::Retrying("500"));
+    }),
+    Kind::new("a claimer restarts once", |site| {
+        site.statement = Some(
+            r#"update postrider.replicas set actors = '[{"name": "email/claimer", "state": "restarting", "restarts": 1}]'
+                where id = 'email'"#,
+        );
+    }),
+];
+
+/// An operator should look, but need not get up for it.
+const TROUBLED: &[Kind] = &[
+    Kind::new("a staging client is off at night", |site| {
+        site.lately(LOGOUT, &["staging"], 3..9, Fate::Retrying("connection"))
+    }),
+    Kind::new("the same, and it took the last logout", |site| {
+        site.add(LOGOUT, &["staging"], 1..3, HOURS_AGO, Fate::Delivered);
+        site.lately(LOGOUT, &["staging"], 3..9, Fate::Retrying("connection"));
+    }),
+    Kind::new("three small clients are off at night", |site| {
+        site.lately(LOGOUT, &["staging", "wiki", "forum"], 3..9, Fate::Retrying("connection"));
+    }),
+    Kind::new("a policy refuses a third of the mail", |site| {
+        site.lately("email", PEOPLE, 24..36, Fate::Delivered);
+        site.lately("email", PEOPLE, 12..18, Fate::Failed("550"));
+    }),
+    Kind::new("the same at a tiny site", |site| {
+        site.lately("email", PEOPLE, 4..8, Fate::Delivered);
+        site.lately("email", PEOPLE, 2..4, Fate::Failed("550"));
+    }),
+    Kind::new("two people's mails were all refused, hours ago", |site| {
+        site.add("email", &["ada", "ben"], 3..7, HOURS_AGO, Fate::Failed("554 smtp_content"));
+    }),
+];
+
+/// A channel delivers nothing, or nothing to the receiver that matters most.
+const OUTAGES: &[Kind] = &[
+    Kind::new("the relay refuses the login", |site| {
+        site.lately("email", PEOPLE, 1..9, Fate::Retrying("535 smtp_login"))
+    }),
+    Kind::new("the relay reads mail and never answers", |site| site.add("email", PEOPLE, 3..9, 10..20, Fate::UnderWay)),
+    Kind::new("logouts are late, and none is attempted", |site| site.lately(LOGOUT, &["wiki"], 3..20, Fate::Late)),
+    Kind::new("the signing key is missing", |site| site.lately(LOGOUT, &["wiki"], 3..9, Fate::Retrying("signing_key"))),
+    Kind::new("the main client is down", |site| site.lately(LOGOUT, &["shop"], 3..20, Fate::Retrying("502"))),
+    Kind::new("no network, with webhooks for all customers", |site| {
+        site.lately("webhook", CUSTOMERS, 5..30, Fate::Retrying("dns"))
+    }),
+    Kind::new("no network, with webhooks for two of five", |site| {
+        site.lately("webhook", &["dune", "elm"], 3..9, Fate::Retrying("dns"))
+    }),
+    Kind::new("no network, with logouts for two small clients", |site| {
+        site.lately(LOGOUT, &["wiki", "forum"], 3..9, Fate::Retrying("dns"))
+    }),
+    Kind::new("a claimer stays down", |site| {
+        site.statement = Some(
+            r#"update postrider.replicas set actors = '[{"name": "email/claimer", "state": "down", "restarts": 6}]'
+                where id = 'email'"#,
+        );
+    }),
+];
+
+async fn verdict(stage: &Stage) -> Level {
+    let headline = stage.headline().await;
+    match headline.severity {
+        Severity::Notice => Level::Green,
+        // The headline is critical only for resets and logouts, but the alert is critical in every channel.
+        Severity::Warning if !headline.text.contains("Nothing gets out in the channel") => Level::Warning,
+        _ => Level::Critical,
+    }
+}
+
+#[tokio::test]
+async fn the_scorecard_is_up_to_date() {
+    let stage = Stage::new().await;
+    let mut rows = Vec::new();
+    for (deserved, kinds) in [(Level::Green, HEALTHY), (Level::Warning, TROUBLED), (Level::Critical, OUTAGES)] {
+        for kind in kinds {
+            let mut verdicts = Vec::new();
+            for seed in SEEDS {
+                kind.put_on(&stage, seed).await;
+                verdicts.push(verdict(&stage).await);
+            }
+            let mut row = vec![kind.name.to_owned(), format!("{deserved:?}").to_lowercase()];
+            for level in [Level::Green, Level::Warning, Level::Critical] {
+                row.push(verdicts.iter().filter(|verdict| **verdict == level).count().to_string());
+            }
+            row.push(verdicts.iter().filter(|verdict| **verdict > deserved).count().to_string());
+            row.push(verdicts.iter().filter(|verdict| **verdict < deserved).count().to_string());
+            rows.push(row);
+        }
+    }
+    check_table("The verdict", &["world", "deserves", "green", "warning", "critical", "false alarms", "missed"], &rows);
+}
