@@ -75,6 +75,20 @@ groups:
           description: Password resets may be among it. `postrider deliveries summary` has the relay's answer.
           runbook_url: docs/runbooks/channel-down.md
 
+      # A spare hides the fault of the first relay from all other alerts. A session counts once its login has succeeded.
+      - alert: PostriderOnSpareRelay
+        expr: |
+          sum by (database) (increase(postrider_smtp_connections_opened_total{relay!="0"}[1h])) >= 3
+            unless on (database)
+          increase(postrider_smtp_connections_opened_total{relay="0"}[1h]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ with $labels.database }}{{ . }}: {{ end }}Mail goes only to a spare relay."
+          description: The first relay has had no session for an hour. `postrider doctor` names its fault.
+          runbook_url: docs/runbooks/spare-relay.md
+
       # A hold is on purpose, so it gets time for a repair. It is critical only if it stops resets or logouts.
       # A hold of all mail raises one alert.
       - alert: PostriderChannelHeld
@@ -133,15 +147,19 @@ groups:
           description: "{{ $value | humanizePercentage }} of the attempts had to be retried or failed."
           runbook_url: docs/runbooks/unsuccessful.md
 
-      # One mailbox that is full or greylisted is no fault of the relay, so such answers count only from ten deliveries on.
-      # A newsletter may wait for its turn for hours.
+      # One greylisted mailbox is no fault of the relay, so such answers count only from ten deliveries on. Full mailboxes never count.
+      # A newsletter may wait for its turn for hours. Customers fix their own endpoints, so webhooks count only with the service's errors.
       - alert: PostriderNotAccepted
         expr: |
-          (max by (database, channel, error) (postrider_deliveries_in_trouble_age_seconds{state="retrying"}) > 600)
+          (max by (database, channel, error) (postrider_deliveries_in_trouble_age_seconds{state="retrying", error!="mailbox_full"}) > 600)
             unless on (database, channel, error)
           (max by (database, channel, error) (postrider_deliveries_in_trouble{state="retrying", channel=~"email|announcement", error=~"4.."}) < 10)
             unless on (database, channel, error)
-          postrider_deliveries_in_trouble_age_seconds{channel="announcement", error=~"relay_busy|bulk_limit"}
+          postrider_deliveries_in_trouble_age_seconds{channel="announcement", error=~"relay_busy|bulk_limit|too_many_logins"}
+            unless on (database, channel, error)
+          postrider_deliveries_in_trouble_age_seconds{
+            channel="webhook", error!~"webhook_key|secret|missing_.+|database|unreadable_payload|panicked|sender_died|effect_failed"
+          }
         for: 2m
         labels:
           severity: warning
@@ -161,8 +179,9 @@ groups:
           description: "{{ $value }} wait for an operator to retry or cancel them. `postrider deliveries summary` names the receiver."
           runbook_url: docs/runbooks/failed.md
 
+      # Webhooks wait only behind those of the same endpoint, which its customer must fix.
       - alert: PostriderBlocked
-        expr: max by (database, channel) (postrider_deliveries_blocked) > 0
+        expr: max by (database, channel) (postrider_deliveries_blocked{channel!="webhook"}) > 0
         for: 12m
         labels:
           severity: warning
@@ -171,8 +190,13 @@ groups:
           description: "{{ $value }} share an ordering key with it. They are sent when it succeeds or is cancelled."
           runbook_url: docs/runbooks/blocked.md
 
+      # A customer may need days for a repair, and can end an automatic hold without an operator.
       - alert: PostriderHeld
-        expr: max by (database, channel, state) (postrider_deliveries_in_trouble_age_seconds{state=~"held|held_automatically"}) > 86400
+        expr: |
+          max by (database, channel, state) (
+            postrider_deliveries_in_trouble_age_seconds{channel!="webhook", state=~"held|held_automatically"} > 86400
+              or postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="held"} > 7 * 86400
+          )
         for: 5m
         labels:
           severity: warning
@@ -181,8 +205,9 @@ groups:
           description: Nothing arrives meanwhile. Release them if the hold was forgotten, or once the receiver works.
           runbook_url: docs/runbooks/held.md
 
+      # Bulk mail waits for hours at the relay's rate. The audit finds it if it stops.
       - alert: PostriderBehind
-        expr: database_channel:postrider_deliveries_pick_up_delay_seconds:p50_5m > 60
+        expr: database_channel:postrider_deliveries_pick_up_delay_seconds:p50_5m{channel!="announcement"} > 60
         for: 10m
         labels:
           severity: warning
@@ -192,18 +217,20 @@ groups:
           runbook_url: docs/runbooks/behind.md
 
       # A delivery that can be sent fails past MAX_AGE. An older one is held, is blocked by a failure, or is claimed by
-      # no worker.
+      # no worker. A hold is on purpose, and has its own alerts.
       - alert: PostriderOldestPending
         expr: |
           database_channel:postrider_deliveries_oldest_pending_age_seconds:max
             > on (database, channel)
           max by (database, channel) (postrider_channel_max_age_seconds)
+            unless on (database, channel)
+          postrider_deliveries_in_trouble{state=~"held.*"} > 0
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "{{ with $labels.database }}{{ . }}: {{ end }}The oldest pending delivery in channel {{ $labels.channel }} is past its maximum age."
-          description: It is {{ $value | humanizeDuration }} old. It waits behind a failed delivery, its owner is held, or no replica claims it.
+          description: It is {{ $value | humanizeDuration }} old. It waits behind a failed delivery, or no replica claims it.
           runbook_url: docs/runbooks/oldest-pending.md
 
       # Audits run every five minutes, so this takes two in a row.

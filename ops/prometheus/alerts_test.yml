@@ -200,7 +200,7 @@ tests:
           - exp_labels: { severity: warning, channel: email }
             exp_annotations:
               summary: The oldest pending delivery in channel email is past its maximum age.
-              description: It is 1d 1h 0m 0s old. It waits behind a failed delivery, its owner is held, or no replica claims it.
+              description: It is 1d 1h 0m 0s old. It waits behind a failed delivery, or no replica claims it.
               runbook_url: docs/runbooks/oldest-pending.md
 
   - name: two audits in a row find something, and then there are no more audits
@@ -292,15 +292,15 @@ tests:
     interval: 1m
     input_series:
       - { series: 'postrider_deliveries_in_trouble_age_seconds{instance="a", channel="email", state="held", error=""}', values: 83400+60x120 }
-      - { series: 'postrider_deliveries_in_trouble_age_seconds{instance="a", channel="webhook", state="held_automatically", error=""}', values: 83400+60x120 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{instance="a", channel="scim", state="held_automatically", error=""}', values: 83400+60x120 }
       - { series: 'postrider_deliveries_in_trouble_age_seconds{instance="a", channel="webhook", state="held_by_customer", error=""}', values: 83400+60x120 }
     alert_rule_test:
       - eval_time: 110m
         alertname: PostriderHeld
         exp_alerts:
-          - exp_labels: { severity: warning, channel: webhook, state: held_automatically }
+          - exp_labels: { severity: warning, channel: scim, state: held_automatically }
             exp_annotations:
-              summary: Postrider has held deliveries in channel webhook for 1d 1h 0m 0s.
+              summary: Postrider has held deliveries in channel scim for 1d 1h 0m 0s.
               description: Nothing arrives meanwhile. Release them if the hold was forgotten, or once the receiver works.
               runbook_url: docs/runbooks/held.md
           - exp_labels: { severity: warning, channel: email, state: held }
@@ -308,3 +308,68 @@ tests:
               summary: An operator has held deliveries in channel email for 1d 1h 0m 0s.
               description: Nothing arrives meanwhile. Release them if the hold was forgotten, or once the receiver works.
               runbook_url: docs/runbooks/held.md
+
+  - name: full mailboxes and a newsletter at its rate need no operator
+    interval: 1m
+    input_series:
+      - { series: 'postrider_build_info{instance="a"}', values: 1x120 }
+      - { series: 'postrider_audit_last_success_timestamp_seconds{instance="a"}', values: 0+60x120 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="email", state="retrying", error="mailbox_full"}', values: 3600x60 }
+      - { series: 'postrider_deliveries_in_trouble{channel="email", state="retrying", error="mailbox_full"}', values: 12x60 }
+      - { series: 'postrider_deliveries_pick_up_delay_seconds_bucket{channel="announcement", le="60"}', values: 0x60 }
+      - { series: 'postrider_deliveries_pick_up_delay_seconds_bucket{channel="announcement", le="300"}', values: 0+120x60 }
+      - { series: 'postrider_deliveries_pick_up_delay_seconds_bucket{channel="announcement", le="+Inf"}', values: 0+120x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+
+  - name: the dead endpoints of customers need no operator, held or not
+    interval: 1m
+    input_series:
+      - { series: 'postrider_build_info{instance="a"}', values: 1x120 }
+      - { series: 'postrider_audit_last_success_timestamp_seconds{instance="a"}', values: 0+60x120 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="retrying", error="503"}', values: 3600x60 }
+      - { series: 'postrider_deliveries_blocked{channel="webhook"}', values: 2x60 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="held"}', values: 200000x60 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="held_automatically"}', values: 900000x60 }
+      - { series: 'postrider_deliveries_in_trouble{channel="webhook", state="held_automatically"}', values: 3x60 }
+      - { series: 'postrider_deliveries_oldest_pending_age_seconds{channel="webhook"}', values: 900000x60 }
+      - { series: 'postrider_channel_max_age_seconds{channel="webhook"}', values: 86400x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+
+  - name: a wrong webhook key and an endpoint that an operator held a week ago need one
+    interval: 1m
+    input_series:
+      - { series: 'postrider_build_info{instance="a"}', values: 1x120 }
+      - { series: 'postrider_audit_last_success_timestamp_seconds{instance="a"}', values: 0+60x120 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="retrying", error="webhook_key"}', values: 3600x60 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="held"}', values: 610000x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="PostriderNotAccepted"}', value: 1 }
+          - { labels: '{alertname="PostriderHeld"}', value: 1 }
+
+  - name: holding a dead client ends its alert, and raises no other when its logouts pass their maximum age
+    interval: 1m
+    input_series:
+      - { series: 'postrider_build_info{instance="a"}', values: 1x120 }
+      - { series: 'postrider_audit_last_success_timestamp_seconds{instance="a"}', values: 0+60x120 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="backchannel_logout", state="retrying", error="503"}', values: 0+60x20 0x99 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="backchannel_logout", state="held"}', values: 0x20 0+60x99 }
+      - { series: 'postrider_deliveries_in_trouble{channel="backchannel_logout", state="held"}', values: 0x20 3x99 }
+      - { series: 'postrider_deliveries_oldest_pending_age_seconds{channel="backchannel_logout"}', values: 0+60x120 }
+      - { series: 'postrider_channel_max_age_seconds{channel="backchannel_logout"}', values: 3600x120 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="PostriderNotAccepted"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 110m
+        exp_samples: []

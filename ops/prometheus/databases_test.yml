@@ -305,7 +305,7 @@ tests:
           - exp_labels: { severity: warning, database: us, channel: scim }
             exp_annotations:
               summary: "us: The oldest pending delivery in channel scim is past its maximum age."
-              description: It is 2h 0m 0s old. It waits behind a failed delivery, its owner is held, or no replica claims it.
+              description: It is 2h 0m 0s old. It waits behind a failed delivery, or no replica claims it.
               runbook_url: docs/runbooks/oldest-pending.md
       - eval_time: 20m
         alertname: PostriderNotAccepted
@@ -360,3 +360,21 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: 'channel:postrider_deliveries_oldest_pending_age_seconds:max{channel="scim"}', value: 9000 }
+
+  - name: the first relay of us is dead until its repair, and eu uses both relays
+    interval: 1m
+    input_series:
+      - { series: 'postrider_smtp_connections_opened_total{database="eu", relay="0"}', values: 0+1x90 }
+      - { series: 'postrider_smtp_connections_opened_total{database="eu", relay="1"}', values: 0+1x90 }
+      - { series: 'postrider_smtp_connections_opened_total{database="us", relay="0"}', values: 7x80 8x9 }
+      - { series: 'postrider_smtp_connections_opened_total{database="us", relay="1"}', values: 0+1x90 }
+    alert_rule_test:
+      - eval_time: 75m
+        alertname: PostriderOnSpareRelay
+        exp_alerts:
+          - exp_labels: { severity: warning, database: us }
+            exp_annotations:
+              summary: "us: Mail goes only to a spare relay."
+              description: The first relay has had no session for an hour. `postrider doctor` names its fault.
+              runbook_url: docs/runbooks/spare-relay.md
+      - { eval_time: 82m, alertname: PostriderOnSpareRelay }
