@@ -48,7 +48,7 @@ impl ProblemWatch {
         for channel in channels.iter().map(ChannelName::as_str).chain(look.verdicts.keys().map(String::as_str)) {
             let verdict = look.verdicts.get(channel);
             let flow = verdict.map(|verdict| verdict.flow);
-            let misses_many = verdict.is_some_and(|one| one.outcomes.misses_many() || one.outcomes.bounces_most());
+            let misses_many = verdict.is_some_and(|one| one.outcomes.misses_many() || one.outcomes.bounces_many());
             gauges.channel(
                 channel,
                 flow == Some(Flow::Down),

@@ -37,11 +37,20 @@ impl Headline {
                     Severity::Notice,
                     format!("no {one} has got out in the last hour; {} bounced or still waiting", outcomes.due()),
                 ),
+                Flow::Troubled if outcomes.due() == 0 => {
+                    (Severity::Warning, format!("some {all} are not getting out. The latest ones have failed"))
+                }
                 Flow::Troubled => (Severity::Warning, format!("some {all} are not getting out. Got out: {share}")),
                 Flow::Idle => (Severity::Warning, format!("no replica sends {all}")),
                 Flow::Held => (Severity::Critical, format!("{all} are not getting out, because they are held")),
                 Flow::Down => (Severity::Critical, format!("{all} are not getting out")),
             });
+            if outcomes.unanswered > 0 {
+                let count = outcomes.unanswered;
+                let mails = if count == 1 { "e-mail" } else { "e-mails" };
+                let clause = format!("the mail relay has not answered {count} {mails} yet; check its log and its load");
+                clauses.push((Severity::Warning, clause));
+            }
             if let (Flow::Down, Some(fault)) = (verdict.flow, &outcomes.fault_of_ended_link) {
                 clauses.push((Severity::Critical, format!("a reset link has ended unsent, because {fault}")));
             }

@@ -27,9 +27,10 @@ pub(crate) fn judge(outcomes: &mut Outcomes, findings: &mut [Finding], now: Date
     if now - outcomes.got_out.last_at < BETWEEN_TURNS {
         witnesses.retain(|one| !one.finding.facts.fault.is_wait_for_a_turn());
     }
-    outcomes.has_common_fault = are_several(&witnesses, |party| party == Party::Relay)
+    outcomes.has_common_fault = are_several(&witnesses, &outcomes.got_out, |party| party == Party::Relay)
         || witnesses.iter().any(|one| one.finding.is_of_the_session());
-    let is_stalled = are_several(&witnesses, |party| party != Party::Person) || mails(&witnesses) >= MANY_PEOPLE;
+    let is_stalled =
+        are_several(&witnesses, &outcomes.got_out, |party| party != Party::Person) || mails(&witnesses) >= MANY_PEOPLE;
     outcomes.stalled_since = witnesses.iter().map(|one| one.due_since).min().filter(|_| is_stalled);
     let ended_link = witnesses.iter().find(|one| one.finding.is_ended_link());
     outcomes.fault_of_ended_link = ended_link.map(|one| one.finding.facts.root_fault().in_words(names::EMAIL));
@@ -40,7 +41,7 @@ pub(crate) fn judge(outcomes: &mut Outcomes, findings: &mut [Finding], now: Date
     for finding in findings.iter_mut().filter(|finding| finding.should_have_got_out()) {
         let is_current = finding.current() > 0;
         let misses_many = outcomes.misses_many() || outcomes.misses_most();
-        let is_common = outcomes.bounces_most() || (misses_many && !finding.is_bounce());
+        let is_common = outcomes.bounces_many() || (misses_many && !finding.is_bounce());
         // A backlog is the cause only if there is no other.
         let is_cause = finding.diagnosis.error.as_ref().map_or(errors.is_empty(), |error| errors.contains(error));
         let is_outage = flow == Flow::Down && !outcomes.is_stopped && is_cause && !finding.is_bounce();
@@ -82,6 +83,10 @@ fn witnesses<'a>(findings: &'a [Finding], got_out: &Successes) -> Vec<Witness<'a
         if may_wait || !facts.is_head || is_of_one_account || (broken.contains(&facts.owner) && !is_of_relay) {
             return None;
         }
+        if finding.is_unanswered() {
+            let due_since = counts.ready_at.max(got_out.last_at);
+            return Some(Witness { finding, deliveries: counts.deliveries, due_since });
+        }
         let is_due_after_success = match finding.situation {
             Situation::Late(Obstacle::Backlog) => true,
             // The very receiver that took the last delivery has failed since.
@@ -98,23 +103,38 @@ fn witnesses<'a>(findings: &'a [Finding], got_out: &Successes) -> Vec<Witness<'a
         };
         Some(Witness { finding, deliveries, due_since })
     };
-    findings.iter().filter(|one| one.should_have_got_out() || one.is_ended_link()).filter_map(witness).collect()
+    let is_missed = |one: &&Finding| one.should_have_got_out() || one.is_ended_link() || one.is_unanswered();
+    findings.iter().filter(is_missed).filter_map(witness).collect()
 }
 
 /// Whether the witnesses of some parties' faults are enough, and independent of each other.
-fn are_several(witnesses: &[Witness<'_>], counts: fn(Party) -> bool) -> bool {
+fn are_several(witnesses: &[Witness<'_>], got_out: &Successes, counts: fn(Party) -> bool) -> bool {
     let witnesses: Vec<_> = witnesses.iter().copied().filter(|one| counts(one.finding.party())).collect();
     let Some(first) = witnesses.first() else { return false };
     let are_independent = match Party::far_end(&first.finding.facts.channel) {
         Party::Relay => mails(&witnesses) >= SEVERAL,
         // The subject of a webhook is its customer.
         Party::Customer => {
-            distinct(&witnesses, |finding| finding.facts.counts.subject.as_ref()) > 1
+            let customers = distinct(&witnesses, |finding| finding.facts.counts.subject.as_ref());
+            (customers > 1 && stand_for_all(&witnesses, customers, got_out))
                 || witnesses.iter().any(|one| one.finding.facts.has_fault && one.finding.party() == Party::Service)
         }
-        _ => true,
+        _ => stand_for_all(&witnesses, distinct(&witnesses, |finding| Some(&finding.facts.owner)), got_out),
     };
     are_independent && witnesses.iter().map(|one| one.deliveries).sum::<i64>() >= SEVERAL
+}
+
+/// Whether the trouble of this many `receivers` is that of the channel. At night, a staging client that is off may get all the
+/// deliveries. So one or two receivers count only if they took most of the latest successes, or if the fault is not theirs.
+fn stand_for_all(witnesses: &[Witness<'_>], receivers: i64, got_out: &Successes) -> bool {
+    let is_ours = |one: &Witness<'_>| one.finding.party() == Party::Service;
+    // A backlog beside a receiver's fault may come from that fault.
+    let has_own_fault = witnesses.iter().all(is_ours)
+        || witnesses.iter().any(|one| is_ours(one) && one.finding.diagnosis.error.is_some());
+    let failing: HashSet<&String> = witnesses.iter().map(|one| &one.finding.facts.owner).collect();
+    let their_successes = got_out.owners.iter().filter(|owner| failing.contains(owner)).count();
+    let took_most = got_out.owners.is_empty() || their_successes * 2 > got_out.owners.len();
+    receivers >= SEVERAL || took_most || has_own_fault
 }
 
 /// Several mails to one person count once, and so does one mail to several people.
@@ -138,6 +158,11 @@ impl Finding {
         matches!(self.situation, Situation::NotNeeded(_))
     }
 
+    /// An attempt under way is judged only if it [hangs](super::Facts::hangs).
+    fn is_unanswered(&self) -> bool {
+        self.situation == Situation::UnderWay
+    }
+
     /// False for a wait that is ordinary or on purpose, and for a delivery that has expired in a paused stream.
     fn should_have_got_out(&self) -> bool {
         (self.diagnosis.severity < Severity::Notice || self.diagnosis.party == Party::Person)
@@ -159,6 +184,12 @@ impl Finding {
 
     fn add_to(&self, outcomes: &mut Outcomes, now: DateTime<Utc>) {
         let (severity, counts) = (self.diagnosis.severity, &self.facts.counts);
+        if self.is_unanswered() {
+            outcomes.unanswered += counts.deliveries;
+            outcomes.missing += counts.deliveries;
+            outcomes.has_warning = true;
+            return;
+        }
         if !self.should_have_got_out() {
             outcomes.put_off += self.current();
             return;
@@ -166,6 +197,7 @@ impl Finding {
         let is_put_off = severity == Severity::Notice && self.facts.has_fault;
         if self.is_bounce() {
             outcomes.bounced += counts.lately;
+            outcomes.bounced_people += counts.lately.min(1);
         } else if is_put_off && outcomes.got_out.last_at > counts.latest && now - counts.latest > TimeDelta::hours(1) {
             // A mistyped domain is put off for a day, but successes count only for an hour. So only many of these are trouble.
             outcomes.bounced += 1;
@@ -177,8 +209,10 @@ impl Finding {
         } else {
             outcomes.missing += self.current();
         }
-        outcomes.has_warning |=
-            severity == Severity::Warning && (self.current() > 0 || now - counts.latest < TimeDelta::hours(1));
+        let is_recent = self.current() > 0 || now - counts.latest < TimeDelta::hours(1);
+        // A small site may send nothing for hours, which does not show that the fault has ended.
+        let is_latest_outcome = self.facts.status == "failed" && counts.after_success > 0 && !self.facts.is_old;
+        outcomes.has_warning |= severity == Severity::Warning && (is_recent || is_latest_outcome);
         outcomes.is_stopped |= severity == Severity::Critical;
     }
 

@@ -39,6 +39,8 @@ pub(crate) struct Successes {
     pub(crate) last_at: DateTime<Utc>,
     #[sqlx(json)]
     pub(crate) last_of_owner: HashMap<String, DateTime<Utc>>,
+    /// The owner of each success in the day before the last one, or of the latest ones in a busy channel.
+    pub(crate) owners: Vec<String>,
 }
 
 /// The fate of a channel's latest deliveries.
@@ -53,6 +55,10 @@ pub(crate) struct Outcomes {
     pub(crate) missing: i64,
     /// Also the people whose mail was put off over an hour ago, if other mail has got out since.
     pub(crate) bounced: i64,
+    /// The people whose mail has bounced in the period that is counted.
+    pub(crate) bounced_people: i64,
+    /// The missing mails whose attempts hang. No list of problems has them.
+    pub(crate) unanswered: i64,
     /// Deliveries that wait on purpose, or were put off only a moment ago.
     pub(crate) put_off: i64,
     /// A delivery is missing for a reason that needs an operator.
@@ -77,7 +83,7 @@ impl Outcomes {
             Flow::Idle
         } else if is_cut_off || is_stalled {
             Flow::Down
-        } else if self.has_warning || self.misses_most() || self.misses_many() || self.bounces_most() {
+        } else if self.has_warning || self.misses_most() || self.misses_many() || self.bounces_many() {
             Flow::Troubled
         } else if self.got_out.count > 0 {
             Flow::Sending
@@ -94,8 +100,11 @@ impl Outcomes {
         self.missing >= SEVERAL && self.missing * 10 > self.got_out.count + self.missing
     }
 
-    pub(crate) fn bounces_most(&self) -> bool {
-        self.bounced >= MANY_PEOPLE.max(self.got_out.count)
+    /// A relay's policy refuses with the same codes as a missing mailbox, so only the share tells them apart.
+    pub(crate) fn bounces_many(&self) -> bool {
+        let is_half = self.bounced >= MANY_PEOPLE.max(self.got_out.count);
+        let is_a_fifth = self.bounced_people * 5 >= self.got_out.count + self.bounced_people;
+        is_half || (is_a_fifth && self.bounced_people >= MANY_PEOPLE)
     }
 
     /// The deliveries that should have got out.

@@ -22,6 +22,9 @@ use super::hold::HoldKind;
 use super::names;
 pub(crate) use super::names::BUILT_IN;
 
+/// A backlog in this channel needs no operator. The diagnosis and the audit must agree on that.
+pub(crate) const BULK_CHANNEL: &str = names::ANNOUNCEMENT;
+
 /// The party that has the problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
@@ -126,7 +129,7 @@ pub(crate) enum Situation {
 pub(crate) enum Obstacle {
     /// No replica sends in the channel, for this reason.
     Unserved(String),
-    /// The channel's actors are down or restarting in every replica.
+    /// The channel's actors are down in every replica.
     Actors,
     /// Other deliveries to its receiver fail, so the receiver gets few.
     Failing(Option<Fault>),
@@ -361,13 +364,11 @@ fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
             Severity::Notice,
             "raise the rate if the deliveries should go out faster",
         ),
-        Obstacle::Backlog if channel == names::ANNOUNCEMENT => {
-            waits("bulk mail goes out at the pace of the mail relay").of(
-                Party::Service,
-                Severity::Notice,
-                "no action is needed, because password resets and codes are sent first",
-            )
-        }
+        Obstacle::Backlog if channel == BULK_CHANNEL => waits("bulk mail goes out at the pace of the mail relay").of(
+            Party::Service,
+            Severity::Notice,
+            "no action is needed, because password resets and codes are sent first",
+        ),
         // The facts do not show which side is slow, and more replicas or slots would add to the load of a slow receiver.
         Obstacle::Backlog => Diagnosis::new(
             "late",

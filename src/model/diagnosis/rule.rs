@@ -1,11 +1,15 @@
 //! The one rule that says why a delivery waits or has ended. Counts and single deliveries both pass through it, so each delivery
 //! is counted once, under the reason that is shown for it alone.
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use uuid::Uuid;
 
 use super::{Diagnosis, Fault, Obstacle, Situation};
 use crate::model::hold::HoldKind;
+use crate::model::names;
+
+/// A relay that works answers within this time, even if it scans the mail first.
+const USUAL_ANSWER: TimeDelta = TimeDelta::seconds(45);
 
 /// The facts that one or more deliveries of an owner have in common.
 #[derive(Debug, sqlx::FromRow)]
@@ -39,6 +43,13 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
+    /// Whether these mails are being sent to a relay that has stopped answering. Such an attempt lasts for ten minutes before it has an
+    /// error. A row does not show when its attempt began, so the time counts from its turn or from the channel's last success.
+    pub(crate) fn hangs(&self, last_success: DateTime<Utc>, now: DateTime<Utc>) -> bool {
+        let is_under_way = self.channel == names::EMAIL && self.is_claimed && !self.is_due && !self.is_test;
+        is_under_way && now - self.counts.ready_at.max(last_success) > USUAL_ANSWER
+    }
+
     /// The fault that kept them from getting out. An expiry is only its result.
     pub(super) fn root_fault(&self) -> Fault {
         let Some([error, cause @ ..]) = self.earlier_fault.as_deref() else { return self.fault.clone() };
@@ -63,6 +74,8 @@ pub(crate) struct Counts {
     /// When the trouble of the last began.
     pub(crate) latest: DateTime<Utc>,
     pub(crate) due_at: DateTime<Utc>,
+    /// When the first could be claimed. Unlike `due_at`, it stays during an attempt.
+    pub(crate) ready_at: DateTime<Utc>,
     /// The number of deliveries whose trouble began lately. The channel's successes are counted over the same period.
     pub(crate) lately: i64,
     /// Those that were recorded after the channel's last success, and when the first of them was.

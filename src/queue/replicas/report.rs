@@ -228,7 +228,7 @@ pub(crate) enum ChannelActors {
     Running,
     /// Some are down, or have restarted lately.
     Troubled,
-    /// In every replica, the claimer or all senders are down or restarting.
+    /// In every replica, the claimer or all senders are down. A restart within the limit is over too soon to count.
     Stopped,
 }
 
@@ -240,7 +240,7 @@ impl ChannelActors {
             let own = || replica.actors.iter().filter(|actor| actor.position().0 == Some(channel));
             let (senders, claimers): (Vec<_>, Vec<_>) =
                 own().partition(|actor| actor.position().1.starts_with("sender"));
-            let are_down = |actors: &[&ActorReport]| !actors.is_empty() && !actors.iter().any(|actor| actor.works());
+            let are_down = |actors: &[&ActorReport]| !actors.is_empty() && actors.iter().all(|actor| actor.is_broken());
             if are_down(&senders) || are_down(&claimers) {
                 Self::Stopped
             } else if own().any(|actor| actor.in_trouble) {

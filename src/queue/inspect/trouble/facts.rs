@@ -38,7 +38,7 @@ macro_rules! has_fault {
 macro_rules! columns {
     () => {
         "d.id, d.event_id, d.channel, d.owner, d.subject, d.ordering_key, d.status, d.status_since, d.created_at, d.due_at, d.claimable,
-         d.parked, d.claim_token, d.attempt, d.attempts_at_retry, d.last_error, d.history"
+         d.ready_at, d.parked, d.claim_token, d.attempt, d.attempts_at_retry, d.last_error, d.history"
     };
 }
 
@@ -64,7 +64,8 @@ macro_rules! facts_of {
                              then d.status_since else d.due_at end < ", late_since!(), " as is_late,
                         (d.subject = $4) is true as is_test, d.status = 'failed' and d.status_since < $8 as is_old,
                         pg_catalog.count(*) as deliveries, pg_catalog.min(f.since) as since, pg_catalog.max(f.since) as latest,
-                        pg_catalog.min(d.due_at) as due_at, pg_catalog.count(*) filter (where f.since > c.counted_since) as lately,
+                        pg_catalog.min(d.due_at) as due_at, pg_catalog.min(d.ready_at) as ready_at,
+                        pg_catalog.count(*) filter (where f.since > c.counted_since) as lately,
                         pg_catalog.count(*) filter (where d.created_at > c.last_success) as after_success,
                         pg_catalog.min(d.created_at) filter (where d.created_at > c.last_success) as first_after_success,
                         pg_catalog.min(d.event_id::text) as event, pg_catalog.min(d.subject) as subject, pg_catalog.min(d.created_at) as recorded,
@@ -82,7 +83,7 @@ macro_rules! facts_of {
                                                   d.status_since) end as since) f
                   group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16)
              select a.id, a.channel, a.owner, a.status, a.earlier_fault, a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late,
-                    a.is_test, a.is_old, a.deliveries, a.since, a.latest, a.due_at, a.lately, a.after_success, a.first_after_success,
+                    a.is_test, a.is_old, a.deliveries, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
                     a.event, a.subject, a.recorded, a.blocked, head.has_failed as head_has_failed, coalesce(head.error, a.last_error, '') as error,
                     case when head.error is null then a.last_cause else head.cause end as cause,
                     (select pg_catalog.jsonb_object_agg(c.name, c.errors) from postrider.channels c)

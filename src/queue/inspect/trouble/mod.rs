@@ -16,7 +16,7 @@ use sqlx::PgConnection;
 
 use self::problem::{Problem, ProblemState};
 use self::scene::Scene;
-use crate::model::diagnosis::{Flow, Outcomes, Party, Situation, judge};
+use crate::model::diagnosis::{Facts, Flow, Outcomes, Party, Situation, judge};
 use crate::queue::replicas::report::ChannelActors;
 
 /// If an error has more owners than this, [`problems`] makes them one problem.
@@ -90,8 +90,13 @@ impl Look {
             Some(owner) => facts::of_owner(connection, &scene, owner).await?,
             None => facts::in_trouble(connection, &scene).await?,
         };
+        let hangs = |one: &Facts| {
+            scene.successes.get(&one.channel).is_some_and(|got_out| one.hangs(got_out.last_at, scene.now))
+        };
         // The sender of a test message sees its result.
-        facts.retain(|one| if one.has_fault || one.status != "pending" { !one.is_test } else { one.is_late });
+        facts.retain(
+            |one| if one.has_fault || one.status != "pending" { !one.is_test } else { one.is_late || hangs(one) },
+        );
         let mut findings = scene.findings(connection, facts).await?;
 
         let mut verdicts = BTreeMap::new();

@@ -49,14 +49,15 @@ impl Scene {
     /// is judged only by its last day.
     pub(super) async fn read_successes(&mut self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
         let successes = sqlx::query_as(
-            "select s.counted_since, s.count, s.last_at, s.last_of_owner
+            "select s.counted_since, s.count, s.last_at, s.last_of_owner, s.owners
                from pg_catalog.unnest($1) with ordinality as c (name, place)
               cross join lateral (
                     select greatest(case when pg_catalog.count(*) = $2 then pg_catalog.min(d.at) end, $3 - interval '1 hour') as counted_since,
                            pg_catalog.count(*) filter (where d.was_sent and d.at > $3 - interval '1 hour') as count,
                            coalesce(pg_catalog.max(d.at) filter (where d.was_sent),
                                     greatest(case when pg_catalog.count(*) = $2 then pg_catalog.min(d.at) end, $4)) as last_at,
-                           coalesce(pg_catalog.jsonb_object_agg(d.owner, d.at order by d.at) filter (where d.was_sent), '{}') as last_of_owner
+                           coalesce(pg_catalog.jsonb_object_agg(d.owner, d.at order by d.at) filter (where d.was_sent), '{}') as last_of_owner,
+                           coalesce(pg_catalog.array_agg(d.owner) filter (where d.was_sent), '{}') as owners
                       from (select d.status_since as at, d.owner, d.last_error is null as was_sent
                               from postrider.deliveries d
                              where d.channel = c.name and d.status = 'succeeded'

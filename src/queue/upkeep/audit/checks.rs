@@ -3,6 +3,7 @@
 use postrider_actors::AuditPolicy;
 use sqlx::PgConnection;
 
+use crate::model::diagnosis::BULK_CHANNEL;
 use crate::queue::rows::interval;
 use crate::queue::sql::{is_ready, marked_attempts, owners_attempts};
 use crate::queue::upkeep::audit::{EXAMPLES, Group, grouped};
@@ -57,6 +58,10 @@ pub(super) async fn overdue(
                              when (w.channel, w.owner) in (select s.channel, s.owner from owners s where s.takes_turns) then null
                              when (select a from postrider.age_start(since => w.status_since, channel => w.channel, owner => w.owner) a)
                                   + w.max_age + $3 < pg_catalog.now() then 'overdue_past_max_age'
+                             -- Bulk mail waits for hours at the relay's rate, so it is overdue only if none is delivered.
+                             when w.channel = $6
+                              and (select pg_catalog.max(l.status_since) from postrider.deliveries l
+                                    where l.channel = $6 and l.status = 'succeeded') >= pg_catalog.now() - $3 then null
                              else 'overdue' end as kind
                    from waiting w
                    left join postrider.channels p on p.name = w.channel
@@ -68,6 +73,7 @@ pub(super) async fn overdue(
     .bind(interval(policy.older_than))
     .bind(i64::from(policy.rows.get()))
     .bind(EXAMPLES as i32)
+    .bind(BULK_CHANNEL)
     .fetch_all(connection)
     .await
 }

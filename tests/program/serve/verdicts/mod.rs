@@ -2,10 +2,13 @@
 
 mod scorecard;
 
+use std::time::Duration;
+
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 use postrider::internal::diagnosis::{Headline, Severity, status};
 use postrider::queue::PgQueue;
-use postrider_actors::Queue;
+use postrider::queue::audit::audit;
+use postrider_actors::{AuditPolicy, FindingKind, Queue, laws};
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -259,16 +262,26 @@ async fn a_critical_alert_fires_exactly_in_the_worlds_with_a_critical_headline()
         if stage.headline().await.severity != severity {
             continue;
         }
-        let samples =
-            gauges.lines().filter(|line| line.starts_with("postrider_")).filter_map(|line| line.rsplit_once(' '));
-        let series: Value =
-            samples.map(|(series, value)| json!({ "series": series, "values": format!("{value}x30") })).collect();
-        let firing = (severity == Severity::Critical).then(|| json!({ "labels": "{}", "value": 1 }));
-        let expr = r#"count(ALERTS{alertstate="firing", severity="critical"})"#;
-        let test = json!({ "expr": expr, "eval_time": "29m", "exp_samples": Vec::from_iter(firing) });
-        tests.push(json!({ "name": format!("seed {seed}"), "interval": "1m", "input_series": series, "promql_expr_test": [test] }));
+        let is_critical = severity == Severity::Critical;
+        tests.push(alert_test(&format!("seed {seed}"), &gauges, "critical", is_critical));
     }
-    let (scratch, rules) = (Scratch::new(), ["ops/prometheus/recording.yml", "ops/prometheus/alerts.yml"].map(file));
+    run_alert_tests(&tests);
+}
+
+/// A test for promtool: if the gauges stay for half an hour, one alert with a matching severity fires, or none.
+fn alert_test(name: &str, gauges: &str, severities: &str, fires: bool) -> Value {
+    let samples = gauges.lines().filter(|line| line.starts_with("postrider_")).filter_map(|line| line.rsplit_once(' '));
+    let series: Value =
+        samples.map(|(series, value)| json!({ "series": series, "values": format!("{value}x30") })).collect();
+    let firing = fires.then(|| json!({ "labels": "{}", "value": 1 }));
+    let expr = format!(r#"count(ALERTS{{alertstate="firing", severity=~"{severities}"}})"#);
+    let test = json!({ "expr": expr, "eval_time": "29m", "exp_samples": Vec::from_iter(firing) });
+    json!({ "name": name, "interval": "1m", "input_series": series, "promql_expr_test": [test] })
+}
+
+fn run_alert_tests(tests: &[Value]) {
+    let scratch = Scratch::new();
+    let rules = ["ops/prometheus/recording.yml", "ops/prometheus/alerts.yml"].map(file);
     std::fs::write(scratch.path("worlds.json"), json!({ "rule_files": rules, "tests": tests }).to_string()).unwrap();
     promtool(&["test", "rules", &scratch.arg("worlds.json")]);
 }
@@ -301,6 +314,14 @@ async fn the_ordinary_faults_of_a_quiet_night_wake_nobody() {
         ("one refused mail", "email", one_mail.collect()),
         ("bulk mail at a limit", "announcement", each("a b c", 30, "pending", "sending_limit")),
         ("one customer", "webhook", each("a a a a", 30, "pending", "503")),
+        ("two customers", "webhook", each("a a b", 30, "pending", "503")),
+        ("a staging client", LOGOUT, each("a a a", 30, "pending", "connection")),
+        (
+            "a silent staging client",
+            LOGOUT,
+            [each("a", 30, "pending", "timeout"), each("a a a", 20, "late", "")].concat(),
+        ),
+        ("long attempts in a host's channel", "orders", each("z z z", 30, "under_way", "")),
         ("endpoints that have long been dead", "webhook", long_dead),
         ("a stream that is not polled", "ssf_poll", each("a a a", 30, "expired", "unfetched")),
         ("a paused stream", "ssf_push", each("a a a", 30, "expired", "receiver_paused")),
@@ -316,7 +337,7 @@ async fn an_outage_lasts_until_something_gets_out_or_an_operator_cancels() {
     for (channel, messages) in [
         ("email", each("a", 2_000, "expired", "421 smtp_session")),
         ("email", each("a b c", 90, "failed", "template_fields")),
-        ("webhook", each("a a b", 6, "pending", "dns")),
+        ("webhook", each("a b c", 6, "pending", "dns")),
         (LOGOUT, each("z z z", 6, "pending", "timeout")),
     ] {
         for (success, is_down) in [(3_000, true), (1, false)] {
@@ -384,5 +405,64 @@ async fn mail_that_waits_for_the_next_minutes_turn_is_no_outage() {
             Message::new("uli", 1, "pending", "relay_busy"),
         ];
         assert_eq!(stage.is_down("email", &messages).await, is_down, "{last_success} s after the last success");
+    }
+}
+
+#[tokio::test]
+async fn ten_people_and_a_fifth_of_the_mail_do_not_bounce_by_chance() {
+    let stage = Stage::new().await;
+    for (bounced, delivered, severity) in [
+        ("a b c d e f g h i j", 40, Severity::Warning),
+        ("a b c d e f g h i j", 41, Severity::Notice),
+        ("a b c d e f g h i i", 20, Severity::Notice),
+    ] {
+        let mut messages = vec![Message::new("z", MINUTE, "succeeded", ""); delivered];
+        messages.extend(each(bounced, 10, "failed", "550"));
+        stage.set("email", false, &messages).await;
+        assert_eq!(stage.headline().await.severity, severity, "{bounced} beside {delivered}");
+    }
+}
+
+#[tokio::test]
+async fn refusals_warn_until_a_mail_is_delivered_or_a_day_has_passed() {
+    let stage = Stage::new().await;
+    let warning = "Some resets and other e-mails are not getting out. The latest ones have failed.";
+    let green = "No e-mail was due in the last hour.";
+    for (refused, delivered, text) in [(120, 300, warning), (120, 90, green), (1_500, 1_600, green)] {
+        let messages = [each("a a b", refused, "failed", "554 smtp_content"), each("z", delivered, "succeeded", "")];
+        stage.set("email", false, &messages.concat()).await;
+        assert_eq!(stage.headline().await.text, text);
+    }
+}
+
+#[tokio::test]
+async fn a_relay_that_never_answers_is_a_warning_and_then_an_outage() {
+    let stage = Stage::new().await;
+    for (minutes, severity) in [(1, Severity::Warning), (6, Severity::Critical)] {
+        stage.set("email", false, &each("a b c", minutes, "under_way", "")).await;
+        let headline = stage.headline().await;
+        assert_eq!(headline.severity, severity);
+        assert!(headline.text.contains("The mail relay has not answered 3 e-mails yet"), "{}", headline.text);
+    }
+    // A time in the future stays recent on a slow machine.
+    for change in ["ready_at = now() + '1 hour'", "status_since = now() + '1 hour' where status = 'succeeded'"] {
+        stage.set("email", false, &[each("a b c", 6, "under_way", ""), each("z", 9, "succeeded", "")].concat()).await;
+        stage.execute(&format!("update postrider.deliveries set {change}")).await;
+        assert_eq!(stage.headline().await.severity, Severity::Notice, "{change}");
+    }
+}
+
+#[tokio::test]
+async fn the_audit_agrees_that_bulk_mail_may_wait_while_some_is_delivered() {
+    let stage = Stage::new().await;
+    for (name, last_success, is_overdue) in [("announcement", 1, false), ("announcement", 15, true), ("email", 1, true)]
+    {
+        stage.set(name, false, &[each("a b", 20, "late", ""), each("z", last_success, "succeeded", "")].concat()).await;
+        let channel = laws::channel_named(name);
+        let older_than = Duration::from_secs(10 * MINUTE);
+        let policy = AuditPolicy { channels: vec![channel], older_than, rows: 100.try_into().unwrap() };
+        let audited = audit(&mut stage.database.connect().await, &policy, Duration::from_secs(MINUTE)).await.unwrap();
+        let kinds: Vec<_> = audited.findings.iter().map(|finding| finding.kind).collect();
+        assert_eq!(kinds, Vec::from_iter(is_overdue.then_some(FindingKind::Overdue)), "{name}, {last_success}");
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use postrider::internal::diagnosis::Severity;
 
-use super::{LOGOUT, MINUTE, Message, Stage};
+use super::{LOGOUT, MINUTE, Message, Stage, alert_test, run_alert_tests};
 use support::dice::Dice;
 use support::scorecard::check_table;
 
@@ -235,4 +235,19 @@ async fn the_scorecard_is_up_to_date() {
         }
     }
     check_table("The verdict", &["world", "deserves", "green", "warning", "critical", "false alarms", "missed"], &rows);
+}
+
+#[tokio::test]
+async fn no_healthy_world_raises_an_alert() {
+    let stage = Stage::new().await;
+    let mut tests = Vec::new();
+    for kind in HEALTHY {
+        // One tiny and one larger site, because promtool is slow.
+        for seed in SEEDS.take(2) {
+            kind.put_on(&stage, seed).await;
+            let gauges = stage.gauges().await + "postrider_build_info 1";
+            tests.push(alert_test(&format!("{}, seed {seed}", kind.name), &gauges, "warning|critical", false));
+        }
+    }
+    run_alert_tests(&tests);
 }
