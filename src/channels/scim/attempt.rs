@@ -1,9 +1,10 @@
 //! Makes one attempt of a delivery: decides whether to send it, and returns the outcome.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use postrider_actors::{Attempted, Lease, Outcome, Reason};
+use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -59,6 +60,7 @@ impl Sending {
         directory: &dyn ProvisioningDirectory,
         reads: &Reads,
         lease: &Lease,
+        running: Option<&RunningAttempt>,
         StoredPayload { subject, external_id }: StoredPayload,
         linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
@@ -103,10 +105,7 @@ impl Sending {
         // End the attempt before the engine does. The facts learnt so far are then written, so that a slow destination is
         // brought up to date over several attempts.
         let time = self.client.total_timeout() * 8 / 10;
-        let outcome = match tokio::time::timeout(time, provisioner.bring(subject)).await {
-            Ok(brought) => brought.err().unwrap_or(Outcome::Succeeded),
-            Err(_) => Outcome::retry(Reason::Timeout),
-        };
+        let outcome = bring_within(time, &mut provisioner, subject, lease, running).await;
         let outcome = match outcome {
             // The next attempt goes on from there, so this one does not count.
             Outcome::Retry { reason, not_before } if provisioner.has_advanced => {
@@ -212,6 +211,7 @@ impl Sending {
         let base = Destination::parse_with(&destination.base_url, self.client.policy()).map_err(Unusable::Url)?;
         let secret = self.secrets.resolve(&destination.secret).map_err(Unusable::Secret)?;
         Ok(Peer {
+            needed_proof: Arc::default(),
             client: &self.client,
             id: destination.id,
             base,
@@ -271,4 +271,30 @@ async fn look(
         return Ok(Look::End(Outcome::Cancelled { reason: Reason::Superseded }));
     }
     Ok(Look::Send(destination, method, Box::new(compared)))
+}
+
+/// The proof of a 404 triples the requests, and a later attempt would have to repeat them all. So it triples the `time` too.
+async fn bring_within(
+    time: Duration,
+    provisioner: &mut Provisioner<'_>,
+    subject: Subject,
+    lease: &Lease,
+    running: Option<&RunningAttempt>,
+) -> Outcome {
+    let reads = provisioner.reads;
+    let needed_proof = Arc::clone(&provisioner.peer.needed_proof);
+    let out_of_time = async {
+        tokio::time::sleep(time).await;
+        let Some(running) = running.filter(|_| needed_proof.load(Ordering::Relaxed)) else { return };
+        running.keep_slot();
+        // The rest is for writing what the attempt has learnt.
+        if matches!(reads.extend(lease, running, time * 3).await, Ok(true)) {
+            tokio::time::sleep(time * 2).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        brought = provisioner.bring(subject) => brought.err().unwrap_or(Outcome::Succeeded),
+        () = out_of_time => Outcome::retry(Reason::Timeout),
+    }
 }

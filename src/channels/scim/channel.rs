@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, RunningAttempt, Transport};
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 
@@ -160,10 +160,22 @@ struct ScimTransport {
 #[async_trait]
 impl Transport<Effect> for ScimTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        self.send(lease, None).await
+    }
+
+    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
+        self.send(lease, Some(running)).await
+    }
+}
+
+impl ScimTransport {
+    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         let Some(sending) = &self.sending else { return left_for_newer().into() };
         let payload = &lease.delivery.payload;
         match serde_json::from_str::<StoredPayload>(payload) {
-            Ok(stored) => sending.attempt(&*self.directory, &self.reads, lease, stored, &self.linking_by_name).await,
+            Ok(stored) => {
+                sending.attempt(&*self.directory, &self.reads, lease, running, stored, &self.linking_by_name).await
+            }
             Err(_) if serde_json::from_str(payload).ok() == Some(test_payload()) => {
                 sending.test(&self.reads, lease).await.unwrap_or_else(|outcome| outcome).into()
             }

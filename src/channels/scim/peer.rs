@@ -1,7 +1,7 @@
 //! Sends requests to one destination (RFC 7644 3).
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use chrono::{DateTime, Utc};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -43,6 +43,8 @@ pub(super) struct Peer<'a> {
     pub(super) quirks: &'a Quirks,
     /// Set by the first request.
     pub(super) was_asked: AtomicBool,
+    /// A 404 has needed proof, which takes further requests.
+    pub(super) needed_proof: Arc<AtomicBool>,
     /// A retry for each refusal whose status the operator has named. It applies only if that refusal ends the attempt, because
     /// many refusals have a remedy within the attempt.
     pub(super) retries: Mutex<Vec<Outcome>>,
@@ -242,6 +244,7 @@ impl Peer<'_> {
         if answer.status() != 404 || answer.is_empty_list() {
             return Ok(answer);
         }
+        self.needed_proof.store(true, Ordering::Relaxed);
         if !self.is_present().await? {
             return Err(Outcome::Retry { reason: Reason::Code(answer.status), not_before: answer.retry_after });
         }
@@ -258,7 +261,8 @@ impl Peer<'_> {
             match answer.outcome() {
                 // A maintenance page may have the status 200, but it is no JSON.
                 Outcome::Succeeded if answer.body.is_ok() => return Ok(true),
-                outcome @ Outcome::Retry { .. } => return Err(outcome),
+                // Some destinations fail at a list without a filter, and answer the next probe.
+                outcome @ Outcome::Retry { .. } if !matches!(answer.status(), 500 | 502 | 504) => return Err(outcome),
                 _ if answer.is_empty_list() => return Ok(true),
                 _ => {}
             }

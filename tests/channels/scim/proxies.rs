@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use postrider_actors::Outcome;
 use serde_json::Value;
@@ -80,6 +81,31 @@ async fn a_change_or_deletion_is_retried_until_the_destination_itself_answers() 
         played.answer(&[("GET /v2/ServiceProviderConfig", "200 OK", "{}"), ("", NOT_FOUND, "")]);
         assert_eq!(played.attempt().await, Outcome::Succeeded);
     }
+}
+
+#[tokio::test]
+async fn a_probe_that_the_destination_fails_leads_to_the_next() {
+    let answers = [
+        ("GET /v2/Users?count=1", "500 Internal Server Error", ""),
+        ("GET /v2/ServiceProviderConfig", "200 OK", "{}"),
+        ("", NOT_FOUND, ""),
+    ];
+    let played = Played::new(&answers).await.linked("7", None, true).await;
+    played.world.purge(played.ada).await;
+    assert_eq!(played.attempt().await, Outcome::Succeeded);
+}
+
+#[tokio::test]
+async fn a_slow_destination_gets_time_to_prove_that_a_resource_is_gone() {
+    let answers = [("GET /v2/Users?count=1", "200 OK", "{}"), ("", NOT_FOUND, "")];
+    let played = Played::new(&answers).await.linked("7", None, true).await;
+    played.world.execute("delete from postrider.deliveries; delete from postrider.delivery_orderings").await;
+    played.world.purge(played.ada).await;
+    played.front.takes(Duration::from_millis(600));
+    let subsystem = played.world.start_within(Duration::from_secs(3)).await;
+    played.world.settled().await;
+    subsystem.shut_down().await;
+    assert_eq!(played.world.rows().await.last().unwrap().status, "succeeded");
 }
 
 #[tokio::test]
