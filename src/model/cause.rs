@@ -74,7 +74,7 @@ const ALL: [(Cause, &str, &str); 17] = [
     (
         Cause::SessionRefused,
         "smtp_session",
-        "the relay refuses the session, because it is busy or does not accept this machine; look into its log",
+        "the relay refuses the session, because it is busy or does not accept this machine; read the text of its refusal",
     ),
     (
         Cause::NoLogin,

@@ -74,8 +74,8 @@ pub fn error_in_words(error: &str) -> String {
 
 /// Says how to see the text behind `error`. `None` unless the error is a refusal by a relay or a receiver.
 pub fn how_to_read_refusal(error: &str) -> Option<&'static str> {
-    const HOW: &str = "to read the text of the refusal, start `serve` with `POSTRIDER_LOG=info,postrider::refusals=debug` \
-                       (in Rust, use that log filter), send again, and look into the log of `serve`";
+    const HOW: &str = "to read the text of the refusal, restart `serve` with `POSTRIDER_LOG=info,postrider::refusals=debug` \
+                       (in Rust, use that log filter), retry or test again, and look into the log of `serve`";
     (error.parse::<u16>().is_ok() || NAMED_REFUSALS.contains(&error)).then_some(HOW)
 }
 

@@ -218,7 +218,10 @@ impl Situation {
                 error: Some(fault.error.clone()),
                 ..Diagnosis::new(
                     "cancelled",
-                    format!("it was cancelled after this error: {}", fault.read(channel).clause),
+                    format!(
+                        "an operator, a test or your service cancelled it after this error: {}",
+                        fault.read(channel).clause
+                    ),
                 )
             },
             Self::UnderWay => Diagnosis::new("being sent", "an attempt is under way"),
@@ -256,7 +259,9 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
     let about_proxies = fault.advice_about_proxies(channel).filter(|_| has_failed);
     let step = match (reading.advice.as_deref().or(about_proxies), party, has_failed) {
         (Some(advice), ..) => advice,
-        (None, Party::Person, true) => "no action is needed; if a person misses a mail, check the address",
+        (None, Party::Person, true) => {
+            "no action is needed; if a person misses a mail, check the address, and at a new provider that the sender is verified and the account has left its sandbox"
+        }
         (None, Party::Person, false) => "no action is needed, because the mail is tried again",
         (None, Party::Relay, _) => "check that the mail relay runs, and its URL in --smtp-url",
         (None, Party::Customer, false) => "tell the customer to fix the endpoint; Postrider keeps trying meanwhile",

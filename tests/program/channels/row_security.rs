@@ -63,7 +63,7 @@ async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
 }
 
 #[tokio::test]
-async fn doctor_names_a_policy_only_if_it_hides_a_row_from_reading_or_changing() {
+async fn doctor_reports_hidden_rows_only_if_a_policy_hides_one() {
     let database = support::granted_database().await;
     Mail::new("Hi", "Hello").to("ada@rcpt.example").send(&mut database.connect().await).await.unwrap();
     // A silent name server would make each run wait.

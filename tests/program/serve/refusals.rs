@@ -132,7 +132,7 @@ async fn a_failed_test_of_an_endpoint_keeps_its_error() {
     let _serve = site.serve().await;
     site.webhooks(&["test", "acme"]).await.failed(1, &[FILTER]);
     let shown = show(&site.database, &text(&site.database, ONLY_ID).await).await;
-    assert!(shown.contains("cancelled after this error: the endpoint answered 401"), "{shown}");
+    assert!(shown.contains("cancelled it after this error: the endpoint answered 401"), "{shown}");
 }
 
 #[tokio::test]
