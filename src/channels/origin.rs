@@ -22,6 +22,7 @@ use crate::model::delivery::metadata::Metadata;
 use crate::model::delivery::{InvalidDelivery, NewDelivery};
 use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES, Tables};
 use crate::model::event::Occurred;
+use crate::model::names;
 use crate::queue::Reads;
 
 const SHORTEST_WAIT: Duration = Duration::from_secs(1);
@@ -87,7 +88,11 @@ pub(super) async fn is_foreign<T>(
     if is_marked(connection, lease).await? {
         return Ok(own == Tables::Reference);
     }
-    if own == Tables::Reference || lookups::has_looked() || has_mark(connection, lease, mark_of_both()).await? {
+    if own == Tables::Reference || lookups::has_looked() {
+        return Ok(false);
+    }
+    // In SCIM, a directory with separate tables would delete an account that the reference tables still have.
+    if lease.delivery.channel.as_str() != names::SCIM && has_mark(connection, lease, mark_of_both()).await? {
         return Ok(false);
     }
     match in_reference(connection).await {
