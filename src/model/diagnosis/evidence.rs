@@ -116,7 +116,9 @@ fn are_several(witnesses: &[Witness<'_>], got_out: &Successes, counts: fn(Party)
         // The subject of a webhook is its customer.
         Party::Customer => {
             let customers = distinct(&witnesses, |finding| finding.facts.counts.subject.as_ref());
-            (customers > 1 && stand_for_all(&witnesses, customers, got_out))
+            // No other alert watches endpoints, so a fault of our own network must show here.
+            let are_unreached = have_errors(&witnesses, &["dns", "connection", "tls", "timeout"]);
+            (customers > 1 && (are_unreached || stand_for_all(&witnesses, customers, got_out)))
                 || witnesses.iter().any(|one| one.finding.facts.has_fault && one.finding.party() == Party::Service)
         }
         _ => stand_for_all(&witnesses, distinct(&witnesses, |finding| Some(&finding.facts.owner)), got_out),
@@ -134,7 +136,14 @@ fn stand_for_all(witnesses: &[Witness<'_>], receivers: i64, got_out: &Successes)
     let failing: HashSet<&String> = witnesses.iter().map(|one| &one.finding.facts.owner).collect();
     let their_successes = got_out.owners.iter().filter(|owner| failing.contains(owner)).count();
     let took_most = got_out.owners.is_empty() || their_successes * 2 > got_out.owners.len();
-    receivers >= SEVERAL || took_most || has_own_fault
+    // A server that is switched off refuses the connection, but keeps its name.
+    let may_be_off = have_errors(witnesses, &["connection"]);
+    let lack_name_server = receivers > 1 && have_errors(witnesses, &["dns"]);
+    (receivers >= SEVERAL && !may_be_off) || lack_name_server || took_most || has_own_fault
+}
+
+fn have_errors(witnesses: &[Witness<'_>], errors: &[&str]) -> bool {
+    witnesses.iter().all(|one| errors.contains(&one.finding.facts.root_fault().error.as_str()))
 }
 
 /// Several mails to one person count once, and so does one mail to several people.

@@ -196,6 +196,9 @@ const OUTAGES: &[Kind] = &[
     Kind::new("no network, with logouts for two small clients", |site| {
         site.lately(LOGOUT, &["wiki", "forum"], 3..9, Fate::Retrying("dns"))
     }),
+    Kind::new("a firewall rejects the logouts for three small clients", |site| {
+        site.lately(LOGOUT, &["staging", "wiki", "forum"], 3..9, Fate::Retrying("connection"))
+    }),
     Kind::new("a claimer stays down", |site| {
         site.statement = Some(
             r#"update postrider.replicas set actors = '[{"name": "email/claimer", "state": "down", "restarts": 6}]'
