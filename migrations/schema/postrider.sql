@@ -110,65 +110,70 @@ CREATE TABLE postrider.compatibility (
 -- claim changes no indexed column, and the fillfactor leaves room for the claimed row on its page.
 CREATE TABLE postrider.deliveries (
     -- A UUID of version 7, so it sorts by the time of recording. Receivers deduplicate on it.
-    id                uuid NOT NULL,
+    id                  uuid NOT NULL,
     -- Shared by the deliveries of one event. The event need not have a row in events.
-    event_id          uuid NOT NULL,
-    channel           text NOT NULL,
+    event_id            uuid NOT NULL,
+    channel             text NOT NULL,
     -- The receiver or tenant: the unit of holds, limits and fairness.
-    owner             text NOT NULL,
+    owner               text NOT NULL,
     -- The thing that the delivery is about, such as an account.
-    subject           text,
+    subject             text,
     -- Deliveries with the same channel and key are sent one at a time, in commit order.
-    ordering_key      text,
+    ordering_key        text,
     -- The place in the key's order, drawn under the lock of the row in delivery_orderings.
-    ordinal           bigint,
+    ordinal             bigint,
     -- A URL or another address that the channel understands, copied at recording.
-    destination       text NOT NULL,
-    payload           jsonb NOT NULL,
+    destination         text NOT NULL,
+    payload             jsonb NOT NULL,
     -- pending, succeeded, failed or cancelled. A delivery stays pending during an attempt.
-    status            text NOT NULL DEFAULT 'pending',
+    status              text NOT NULL DEFAULT 'pending',
     -- While pending, the time of recording or of an operator's last retry. The maximum age counts from then.
-    status_since      timestamptz NOT NULL DEFAULT statement_timestamp(),
+    status_since        timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- False while it waits behind the head of its ordering key.
-    claimable         boolean NOT NULL DEFAULT true,
+    claimable           boolean NOT NULL DEFAULT true,
     -- The earliest start of the next attempt. While claim_token is set: the end of the lease.
-    due_at            timestamptz NOT NULL DEFAULT statement_timestamp(),
+    due_at              timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- Set during a lease. An outcome is written only if it has this token.
-    claim_token       uuid,
+    claim_token         uuid,
     -- The number of attempts that have begun.
-    attempt           integer NOT NULL DEFAULT 0,
+    attempt             integer NOT NULL DEFAULT 0,
     -- The value of attempt at an operator's last retry. The backoff starts over from there.
-    attempts_at_retry integer NOT NULL DEFAULT 0,
+    attempts_at_retry   integer NOT NULL DEFAULT 0,
     -- A status code or a kind of error, never a receiver's text.
-    last_error        text,
-    created_at        timestamptz NOT NULL DEFAULT statement_timestamp(),
+    last_error          text,
+    created_at          timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- The leases in a row that ran out without an outcome. Each doubles the next lease.
-    lapsed_leases     smallint NOT NULL DEFAULT 0,
+    lapsed_leases       smallint NOT NULL DEFAULT 0,
     -- The place in the order of claims. Unlike due_at, it stays during a lease. Set both to reschedule by hand.
-    ready_at          timestamptz NOT NULL DEFAULT statement_timestamp(),
+    ready_at            timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- With a claim token: the attempt counts for a limit over all replicas. If not claimable: an older release moved it
     -- into a lane.
-    parked            boolean NOT NULL DEFAULT false,
+    parked              boolean NOT NULL DEFAULT false,
     -- A small object of the host's own, for operators to read. Never a secret.
-    metadata          jsonb,
+    metadata            jsonb,
     -- While this delivery waits, no other is recorded with this key.
-    dedup_key         text,
+    dedup_key           text,
     -- Tells the pending deliveries of a dedup_key apart: the claim token or id of an earlier one, a random value, or
     -- all zeros. After an operator's retry, a digest of the former key.
-    dedup_after       uuid,
+    dedup_after         uuid,
     -- W3C Trace Context: the trace, and the span that recorded it.
-    traceparent       text,
+    traceparent         text,
     -- The latest attempts: number, end in milliseconds since 1970, milliseconds it took, outcome, replica, error, code
     -- of the answer. Null: the first one succeeded, or none ended.
-    history           text[],
+    history             text[],
     -- The delivery fails unsent at this time, if that is before its channel's maximum age.
-    expires_at        timestamptz,
+    expires_at          timestamptz,
     -- When the secret part of its payload was erased. It cannot be retried then.
-    erased_at         timestamptz,
+    erased_at           timestamptz,
     -- How long the attempt that succeeded took.
-    success_millis    integer,
+    success_millis      integer,
     -- The HTTP status or SMTP code of the attempt that succeeded.
-    success_code      smallint,
+    success_code        smallint,
+    -- After a failure at the receiver: its time, plus any Retry-After. The end of an outage brings the retry forward no
+    -- further.
+    earliest_retry_at   timestamptz,
+    -- The end of an outage has shortened a backoff. That happens once, or once more after an operator's retry.
+    was_brought_forward boolean NOT NULL DEFAULT false,
     PRIMARY KEY (id)
 ) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=1, fillfactor=50, autovacuum_vacuum_cost_limit=10000);
 
@@ -248,9 +253,9 @@ CREATE CONSTRAINT TRIGGER deliveries_claimed_are_claimable AFTER UPDATE OF claim
     FOR EACH ROW WHEN (new.claim_token IS NOT NULL AND (new.status <> 'pending' OR new.parked AND NOT new.claimable))
     EXECUTE FUNCTION postrider.refuse_broken_rule();
 
--- Erases a mail's sealed body, or schedules that, however the delivery ends.
+-- Erases the sealed part of a mail or a simple message, or schedules that, however the delivery ends.
 CREATE TRIGGER deliveries_erase_sealed_body AFTER UPDATE OF status ON postrider.deliveries
-    FOR EACH ROW WHEN ((new.channel = ANY (ARRAY['announcement', 'email'])) AND new.status <> 'pending' AND new.status <> old.status AND (new.payload -> 'message') ? 'sealed')
+    FOR EACH ROW WHEN (new.status <> 'pending' AND new.status <> old.status AND ((new.channel = ANY (ARRAY['announcement', 'email'])) OR new.owner = 'provider' AND new.payload ? 'postrider_simple') AND (new.payload -> 'message') ? 'sealed')
     EXECUTE FUNCTION postrider.erase_sealed_body();
 
 CREATE CONSTRAINT TRIGGER deliveries_error_is_a_kind AFTER UPDATE OF last_error ON postrider.deliveries

@@ -1417,6 +1417,30 @@ alter table postrider.operator_plans add column act text;
 comment on column postrider.operator_plans.act is 'The id and the fields of its entry in the history, as JSON. Null if an earlier release made it.';
 $text$),
 
+(0, 'postrider.queue_migrations', true, -54, $text$end of outages$text$,
+'7d3ad67532ffda964115b5c8c5f7b8a6729d775f648e81fa753e3510d217066bd4e7443276108dfb3f8d172ac4ce25bb',
+'{postrider.deliveries}'::text[],
+$text$alter table postrider.deliveries
+    add column earliest_retry_at timestamptz,
+    add column was_brought_forward boolean not null default false;
+comment on column postrider.deliveries.earliest_retry_at is
+    'After a failure at the receiver: its time, plus any Retry-After. The end of an outage brings the retry forward no further.';
+comment on column postrider.deliveries.was_brought_forward is
+    'The end of an outage has shortened a backoff. That happens once, or once more after an operator''s retry.';
+$text$),
+
+(0, 'postrider.queue_migrations', true, -55, $text$sealed simple messages$text$,
+'c2ca412fde44bc29bd74fa2876899a39f2781407ce80d7aa7e868d7a67efc761ed8cd1ff55b56773ddf0e43618f50881',
+'{postrider.deliveries,postrider.deliveries}'::text[],
+$text$drop trigger deliveries_erase_sealed_body on postrider.deliveries;
+create trigger deliveries_erase_sealed_body
+    after update of status on postrider.deliveries
+    for each row when (new.status <> 'pending' and new.status <> old.status
+                       and (new.channel in ('announcement', 'email') or (new.owner = 'provider' and new.payload ? 'postrider_simple'))
+                       and new.payload -> 'message' ? 'sealed')
+    execute function postrider.erase_sealed_body();
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2177,7 +2201,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 53 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 55 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;
