@@ -20,6 +20,8 @@ const DOUBT_LASTS: Duration = Duration::from_secs(120);
 const BURST: Duration = Duration::from_secs(60);
 /// The words for a dead address are about the relay only after this time. It leaves a code time to reach the spare.
 const SEEMS_DEAD_FOR: Duration = Duration::from_secs(120);
+/// If all users share one domain, no accepted mail refutes such words. So they count only for this long.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
 
 /// The refusals since a relay last accepted a mail.
 #[derive(Default)]
@@ -32,6 +34,7 @@ pub(super) struct Refusals {
 
 struct Streak {
     since: Instant,
+    refused_at: Instant,
     /// The witnesses, and the mails that are too weak to be one.
     mails: usize,
     witnesses: Vec<Candidate>,
@@ -43,10 +46,10 @@ struct Streak {
 
 impl Streak {
     /// Notes an accepted mail. A server that does not relay calls outside addresses dead, and still accepts its own domain.
-    fn outlasts(&mut self, accepted: &Candidate) -> bool {
+    fn outlasts(&mut self, accepted: &Candidate, began: Instant) -> bool {
         let is_other_domain = self.refused_domain.is_some_and(|domain| domain != accepted.domain);
         let may_be_local = is_other_domain && *self.local_domain.get_or_insert(accepted.domain) == accepted.domain;
-        may_be_local && self.witnesses.len() == WITNESSES
+        may_be_local && self.witnesses.len() == WITNESSES && began < self.refused_at + FORGOTTEN_AFTER
     }
 }
 
@@ -59,9 +62,17 @@ impl Refusals {
         // The retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded;
         let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && why.is_final());
-        let new = Streak { since: now, mails: 0, witnesses: Vec::new(), refused_domain: None, local_domain: None };
-        let Streak { since, mails, witnesses, refused_domain, .. } =
+        let new = Streak {
+            since: now,
+            refused_at: now,
+            mails: 0,
+            witnesses: Vec::new(),
+            refused_domain: None,
+            local_domain: None,
+        };
+        let Streak { since, refused_at, mails, witnesses, refused_domain, .. } =
             self.streaks.entry((why.step, why.is_final())).or_insert(new);
+        *refused_at = now;
         *refused_domain = seems_dead.then_some(mail.domain);
 
         let is_other_person = witnesses.iter().all(|other| other.recipient != mail.recipient);
@@ -97,7 +108,7 @@ impl Refusals {
 
     /// An accepted mail refutes the refusals from before it `began`.
     pub(super) fn accepted(&mut self, mail: &Candidate, began: Instant) {
-        self.streaks.retain(|_, streak| streak.since > began || streak.outlasts(mail));
+        self.streaks.retain(|_, streak| streak.since > began || streak.outlasts(mail, began));
         self.accepted_at = Some(began);
     }
 }

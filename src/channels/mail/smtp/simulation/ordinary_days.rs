@@ -41,6 +41,18 @@ fn a_burst_of_dead_addresses_stays_off_the_spare_once_two_domains_get_mail() {
 }
 
 #[test]
+fn a_burst_of_dead_addresses_is_forgotten_although_all_users_share_one_domain() {
+    let dead = Fate::Unwanted(Step::Rcpt, UNAVAILABLE);
+    let world = World::empty(0)
+        .with_spares(1)
+        .with_calls(3, 0..10, Kind::Reset, dead)
+        .with_calls(1, 7000..7001, Kind::Reset, Fate::Local)
+        .with_calls(1, 8000..8001, Kind::Reset, dead);
+    let ours = queue::run(&world, false);
+    assert!(ours.logs[1].iter().all(|offer| offer.mail != 4), "{:?}", ours.logs[1]);
+}
+
+#[test]
 fn local_mail_neither_fails_waiting_resets_nor_keeps_them_from_the_spare() {
     let ours = queue::run(&scorecard::only_local_mail(0).with_spares(1), false);
     assert_eq!(ours.seen.iter().filter(|seen| seen.arrived.is_none()).count(), 2);
