@@ -262,7 +262,11 @@ impl Peer<'_> {
                 // A maintenance page may have the status 200, but it is no JSON.
                 Outcome::Succeeded if answer.body.is_ok() => return Ok(true),
                 // Some destinations fail at a list without a filter, and answer the next probe.
-                outcome @ Outcome::Retry { .. } if !matches!(answer.status(), 500 | 502 | 504) => return Err(outcome),
+                outcome @ Outcome::Retry { .. }
+                    if answer.retry_after.is_some() || !matches!(answer.status(), 500 | 502 | 504) =>
+                {
+                    return Err(outcome);
+                }
                 _ if answer.is_empty_list() => return Ok(true),
                 _ => {}
             }
