@@ -58,8 +58,8 @@ fn judge(used: &[(String, SecretRef)], secrets: &dyn Secrets) -> Check {
 /// Compares `key` with the endpoints and with the keys of the last start. There is no check if it fits.
 pub async fn webhook_key(connection: &mut PgConnection, key: &WebhookKey) -> Result<Vec<Check>, sqlx::Error> {
     const NAME: &str = "webhook key";
-    const NEXT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after `postrider webhooks reseal` \
-                        with both keys (docs/keys.md also covers a lost key)";
+    const NEXT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
+                        `postrider webhooks reseal --webhook-key NEW --webhook-key OLD` (docs/keys.md also covers a lost key)";
     let KeyFit { unopened, derived, lacks_a_last_key, has_a_last_key } = KeyFit::read(connection, key).await?;
     let is_another = lacks_a_last_key && !has_a_last_key;
     let check = if unopened > 0 {

@@ -266,7 +266,15 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
         suggested.extend(commands(&operator.enter(help).await.ok()));
     }
     let with_a_relay = suggested.take("test email --to ADDRESS").unwrap();
-    let values = [("CHANNEL", "webhook"), ("OTHER", "email"), ("ID", &failed)];
+    let values = [
+        ("CHANNEL", "webhook"),
+        ("OTHER", "email"),
+        ("ID", &failed),
+        ("CUSTOMER", "acme"),
+        ("TIME", "3h"),
+        ("NEW", &key),
+        ("OLD", &key),
+    ];
     for plain in suggested.iter().filter(|command| !command.contains('{')) {
         operator.adapt(plain, &values).await;
     }
