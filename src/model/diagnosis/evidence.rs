@@ -127,7 +127,7 @@ fn are_several(witnesses: &[Witness<'_>], got_out: &Successes, counts: fn(Party)
 }
 
 /// Whether the trouble of this many `receivers` is that of the channel. At night, a staging client that is off may get all the
-/// deliveries. So one or two receivers count only if they took most of the latest successes, or if the fault is not theirs.
+/// deliveries. So one or two receivers count only if they took most of the latest successes, or if the fault seems to be ours.
 fn stand_for_all(witnesses: &[Witness<'_>], receivers: i64, got_out: &Successes) -> bool {
     let is_ours = |one: &Witness<'_>| one.finding.party() == Party::Service;
     // A backlog beside a receiver's fault may come from that fault.
