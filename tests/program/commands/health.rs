@@ -1,12 +1,9 @@
-//! `postrider health` and `postrider top`: a running `serve` as people see it.
+//! `postrider health` asks a running `serve` whether it is ready.
 
-use serde_json::Value;
 use tokio::net::TcpListener;
-use tokio::process::Command;
 
 use crate::world::Receiving;
 use support::eventually;
-use support::peer::{python, script};
 use support::program::{PATIENCE, Scratch, Serve, command, key, run};
 
 #[tokio::test]
@@ -44,39 +41,4 @@ async fn while_it_starts_it_is_alive_and_not_ready() {
     assert_eq!((starting.code, starting.stdout.as_str()), (Some(8), "starting\n"));
     let (code, _, body) = Serve::get_from(&listen, "/health/live").await.unwrap();
     assert_eq!((code, body.as_str()), (200, "starting\n"));
-}
-
-#[tokio::test]
-async fn top_shows_the_tree_and_gives_the_terminal_back() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
-    let receiving = Receiving::content(&scratch).await;
-    let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
-    let once = run(&["top", "--listen", serve.address()]).await.ok();
-    assert!(!once.contains('\x1b'), "{once}");
-    for line in ["supervisor                  running", "├── backchannel_logout      running", "└── gauge "]
-    {
-        assert!(once.contains(line), "{line} in {once}");
-    }
-    for key in ["q", "\x03"] {
-        let mut live = Command::new(python());
-        live.arg(script("terminal.py")).args(["└── gauge", key, env!("CARGO_BIN_EXE_postrider"), "top", "--listen"]);
-        let output = live.arg(serve.address()).output().await.unwrap();
-        let seen: Value = serde_json::from_slice(&output.stdout).unwrap();
-        assert_eq!((&seen["code"], &seen["restored"]), (&0.into(), &true.into()), "{seen}");
-        let drawn = seen["drawn"].as_str().unwrap();
-        assert!(drawn.starts_with("\x1b[?1049h\x1b[?25l") && drawn.ends_with("\x1b[?25h\x1b[?1049l"), "{drawn:?}");
-        let frame = drawn.split("\x1b[H").nth(1).unwrap();
-        let lines: Vec<String> = frame.split("\r\n").map(without_escapes).collect();
-        assert!(lines.len() <= 24 && lines.iter().all(|line| line.chars().count() <= 80), "{lines:#?}");
-    }
-    let address = serve.address().to_owned();
-    serve.terminate().await;
-    run(&["top", "--listen", &address]).await.failed(7, &["no `postrider serve` answers on"]);
-}
-
-fn without_escapes(line: &str) -> String {
-    let mut parts = line.split('\x1b');
-    let first = parts.next().unwrap_or_default().to_owned();
-    let after = |part: &str| part.split_once(|c: char| c.is_ascii_alphabetic()).map(|(_, text)| text.to_owned());
-    first + &parts.filter_map(after).collect::<String>()
 }

@@ -9,6 +9,7 @@ mod exit_codes;
 mod health;
 mod keys;
 mod mail;
+mod manuals;
 pub mod migrate;
 mod scim;
 mod stalls;

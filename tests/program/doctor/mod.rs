@@ -1,6 +1,7 @@
 //! `postrider doctor` finds what is wrong and says how to fix it.
 
 mod privileges;
+mod seal_keys;
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use serde_json::Value;
 use crate::issuer::Issuer;
 use crate::world::{Receiving, name_server};
 use support::outbound::dns::{Dns, Found};
-use support::program::{Done, Scratch, key, run};
+use support::program::{Done, Scratch, command, key, run, run_command};
 use support::{TestDatabase, sized};
 
 /// Returns the results by name. Every check that did not pass must say how to fix it.
@@ -24,6 +25,15 @@ fn results(done: &Done) -> BTreeMap<String, String> {
     }
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     checks.iter().map(|check| (text(&check["name"]), text(&check["result"]))).collect()
+}
+
+/// The result and the words of each check with this name.
+pub async fn doctor(database: &TestDatabase, variables: &[(&str, &str)], name: &str) -> Vec<String> {
+    let mut doctor = command(&["doctor", "--json", "--name-server", name_server()]);
+    doctor.env("DATABASE_URL", database.url()).envs(variables.iter().copied());
+    let report: Value = serde_json::from_str(&run_command(doctor).await.stdout).unwrap();
+    let checks = report["checks"].as_array().unwrap().iter().filter(|check| check["name"] == name);
+    checks.map(|check| format!("{} {} {}", check["result"], check["found"], check["mend"]).replace('"', "")).collect()
 }
 
 async fn execute(database: &TestDatabase, statement: &'static str) {
@@ -197,9 +207,8 @@ async fn a_key_set_that_cannot_be_read_is_a_warning_with_the_next_step() {
 #[tokio::test]
 async fn a_proxy_in_the_environment_is_named_as_unused_without_its_password() {
     let database = support::granted_database().await;
-    let mut doctor =
-        support::program::command(&["doctor", "--database-url", &database.url(), "--name-server", name_server()]);
+    let mut doctor = command(&["doctor", "--database-url", &database.url(), "--name-server", name_server()]);
     doctor.env("https_proxy", "http://kim:hunter2@127.0.0.1:9");
-    let told = support::program::run_command(doctor).await.stdout;
+    let told = run_command(doctor).await.stdout;
     assert!(told.contains("https_proxy is set, but Postrider uses no proxy") && !told.contains("hunter2"), "{told}");
 }

@@ -79,20 +79,6 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
     assert_eq!(names(&helps), names(&docs));
 }
 
-#[tokio::test]
-async fn shells_complete_what_the_program_has_and_each_command_has_a_manual_page() {
-    for shell in ["bash", "zsh", "fish"] {
-        let script = run(&["completions", shell]).await.ok();
-        assert!(script.contains("deliveries") && script.contains("slots-per-sender"), "{shell}");
-    }
-    let scratch = support::program::Scratch::new();
-    let folder = scratch.arg("man/man1");
-    run(&["man", "--out", &folder]).await.ok();
-    let page = std::fs::read_to_string(scratch.path("man/man1/postrider-deliveries-retry.1")).unwrap();
-    assert!(page.contains("postrider"), "{page}");
-    run(&["man", "--out", "/dev/null/nowhere"]).await.failed(1, &["cannot write to", "nowhere"]);
-}
-
 #[test]
 fn every_link_of_the_documentation_leads_somewhere_and_every_page_is_in_the_book() {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));

@@ -1,33 +1,19 @@
-//! Keys from variables and from the settings file, and `doctor`'s check that waiting mail can be opened.
+//! Keys from variables, and `doctor`'s check of the webhook key.
 
-use postrider::channels::mail::links::LinkKey;
-use postrider::channels::mail::{Mail, SealKey};
+use postrider::channels::mail::Mail;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 
-use crate::channels::mail::custom::Post;
+use crate::channels::mail::custom::secret;
 use crate::channels::webhook::Site;
+use crate::doctor::doctor;
 use crate::world::{RSA_KEY, name_server};
+use support::eventually;
 use support::program::{PATIENCE, Scratch, Serve, command, run_command};
-use support::{TestDatabase, eventually};
-
-fn secret(byte: u8) -> (String, SealKey) {
-    let secret = LinkKey::from_bytes(&[byte; 32]).unwrap();
-    (secret.to_text().trim().to_owned(), SealKey::new(&secret).unwrap())
-}
 
 fn pem(algorithm: SigningAlgorithm) -> String {
     SigningKey::generate(algorithm).unwrap().to_pkcs8_pem().unwrap()
-}
-
-/// The result and the words of each check with this name.
-async fn doctor(database: &TestDatabase, variables: &[(&str, &str)], name: &str) -> Vec<String> {
-    let mut doctor = command(&["doctor", "--json", "--name-server", name_server()]);
-    doctor.env("DATABASE_URL", database.url()).envs(variables.iter().copied());
-    let report: Value = serde_json::from_str(&run_command(doctor).await.stdout).unwrap();
-    let checks = report["checks"].as_array().unwrap().iter().filter(|check| check["name"] == name);
-    checks.map(|check| format!("{} {} {}", check["result"], check["found"], check["mend"]).replace('"', "")).collect()
 }
 
 #[tokio::test]
@@ -108,40 +94,6 @@ async fn every_key_can_be_in_a_variable_and_none_is_shown() {
         let done = run_command(serve).await.failed(2, &[named]);
         assert!(!done.stderr.contains(&value[value.len() - 7..]), "{done:?}");
     }
-}
-
-#[tokio::test]
-async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
-    let [(own, of_own), (other, of_other)] = [0x8a, 0x9b].map(secret);
-    let post = Post::start(Scratch::new(), &format!("POSTRIDER_SEAL_KEY={own}\n")).await;
-    let check = async |variables: &[(&str, &str)]| doctor(&post.database, variables, "seal keys").await.concat();
-    assert_eq!(check(&[]).await, "");
-    let delayed = "select postrider.send_mail('{bob@rcpt.example}', sealed => $1, delay => '1 hour')";
-    let sealed = of_own.seal(None, &["bob@rcpt.example".into()], b"J{}").unwrap();
-    sqlx::query(delayed).bind(sealed).execute(post.database.pool()).await.unwrap();
-    assert!(check(&[]).await.starts_with("pass"));
-    let too_early = check(&[("POSTRIDER_SEAL_KEY", &other)]).await;
-    assert!(too_early.starts_with("fail") && too_early.contains(&of_own.id()), "{too_early}");
-
-    let id = post.send(Mail::new("Code", "493817").to("ada@rcpt.example").sealed(&of_other)).await;
-    let found = check(&[]).await;
-    let lacks = format!("fail email has at least 1 waiting for the seal key {}, which no replica has", of_other.id());
-    assert!(found.starts_with(&lacks) && !found.contains(&of_own.id()), "{found}");
-    let large = of_other.seal(None, &["eve@rcpt.example".into()], &[b'M'; 200_000]).unwrap();
-    let in_bulk = "select postrider.send_mail('{eve@rcpt.example}', sealed => $1, bulk => true)";
-    sqlx::query(in_bulk).bind(large).execute(post.database.pool()).await.unwrap();
-    assert!(check(&[]).await.contains(&lacks.replace("email", "announcement")));
-    assert!(check(&[("POSTRIDER_SEAL_KEY", &other)]).await.contains("restart the replicas"));
-
-    std::fs::write(post.scratch.path("settings"), format!("POSTRIDER_SEAL_KEY={own},{other}\n")).unwrap();
-    post.serve.signal("HUP");
-    post.becomes(id, "succeeded").await;
-    let Post { database, serve, .. } = post;
-    serve.terminate().await;
-    sqlx::query("delete from postrider.replicas").execute(database.pool()).await.unwrap();
-    assert!(doctor(&database, &[], "seal keys").await[0].starts_with("warn"));
-    let both = format!("{own},{other}");
-    assert!(doctor(&database, &[("POSTRIDER_SEAL_KEY", &both)], "seal keys").await[0].starts_with("pass"));
 }
 
 #[tokio::test]

@@ -1,0 +1,41 @@
+//! `postrider doctor` checks that a replica can open the sealed mail that waits.
+
+use postrider::channels::mail::Mail;
+
+use crate::channels::mail::custom::{Post, secret};
+use crate::doctor::doctor;
+use support::program::Scratch;
+
+#[tokio::test]
+async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
+    let [(own, of_own), (other, of_other)] = [0x8a, 0x9b].map(secret);
+    let post = Post::start(Scratch::new(), &format!("POSTRIDER_SEAL_KEY={own}\n")).await;
+    let check = async |variables: &[(&str, &str)]| doctor(&post.database, variables, "seal keys").await.concat();
+    assert_eq!(check(&[]).await, "");
+    let delayed = "select postrider.send_mail('{bob@rcpt.example}', sealed => $1, delay => '1 hour')";
+    let sealed = of_own.seal(None, &["bob@rcpt.example".into()], b"J{}").unwrap();
+    sqlx::query(delayed).bind(sealed).execute(post.database.pool()).await.unwrap();
+    assert!(check(&[]).await.starts_with("pass"));
+    let too_early = check(&[("POSTRIDER_SEAL_KEY", &other)]).await;
+    assert!(too_early.starts_with("fail") && too_early.contains(&of_own.id()), "{too_early}");
+
+    let id = post.send(Mail::new("Code", "493817").to("ada@rcpt.example").sealed(&of_other)).await;
+    let found = check(&[]).await;
+    let lacks = format!("fail email has at least 1 waiting for the seal key {}, which no replica has", of_other.id());
+    assert!(found.starts_with(&lacks) && !found.contains(&of_own.id()), "{found}");
+    let large = of_other.seal(None, &["eve@rcpt.example".into()], &[b'M'; 200_000]).unwrap();
+    let in_bulk = "select postrider.send_mail('{eve@rcpt.example}', sealed => $1, bulk => true)";
+    sqlx::query(in_bulk).bind(large).execute(post.database.pool()).await.unwrap();
+    assert!(check(&[]).await.contains(&lacks.replace("email", "announcement")));
+    assert!(check(&[("POSTRIDER_SEAL_KEY", &other)]).await.contains("restart the replicas"));
+
+    std::fs::write(post.scratch.path("settings"), format!("POSTRIDER_SEAL_KEY={own},{other}\n")).unwrap();
+    post.serve.signal("HUP");
+    post.becomes(id, "succeeded").await;
+    let Post { database, serve, .. } = post;
+    serve.terminate().await;
+    sqlx::query("delete from postrider.replicas").execute(database.pool()).await.unwrap();
+    assert!(doctor(&database, &[], "seal keys").await[0].starts_with("warn"));
+    let both = format!("{own},{other}");
+    assert!(doctor(&database, &[("POSTRIDER_SEAL_KEY", &both)], "seal keys").await[0].starts_with("pass"));
+}
