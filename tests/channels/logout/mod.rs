@@ -3,11 +3,10 @@
 
 mod domain;
 mod guarantees;
-mod log;
+pub mod log;
 mod prepared;
 mod relying_parties;
 mod relying_party;
 pub mod token;
-mod trace;
 mod transport;
 pub mod world;

@@ -12,3 +12,4 @@ mod logs;
 mod named_certificates;
 mod resolver;
 mod retry_after;
+mod trace;
