@@ -25,11 +25,11 @@ use crate::queue::rows::interval;
 
 const FIRST_OF_TERMS: usize = 15;
 
-pub(super) const IN_IDS: &str = "d.id between $9 and $10";
-pub(super) const IN_PERIOD: &str = "d.status_since >= coalesce($6, '-infinity')
-    and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')";
+/// The part of the condition that every search has. Each term adds a condition of its own.
 const IN_FILTER: &str = "d.channel = any ($1) and d.status = any ($2) and ($3 is null or d.subject = $3)
-    and ($4 is null or d.ordering_key = $4) and ($5 is null or d.last_error = $5)";
+    and ($4 is null or d.ordering_key = $4) and ($5 is null or d.last_error = $5)
+    and d.status_since >= coalesce($6, '-infinity')
+    and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')";
 
 /// The parameters `$12` to `$14`.
 pub(super) type Lists<'a> = (&'a [String], &'a [String], &'a [Option<DateTime<Utc>>]);
@@ -53,7 +53,7 @@ impl<'a> Statements<'a> {
         let terms = search.terms.iter().zip(FIRST_OF_TERMS..);
         let terms =
             terms.map(|(term, number)| format!(" and ({})", term.condition.replace("$0", &format!("${number}"))));
-        let condition = format!("{IN_FILTER} and {IN_PERIOD}{}", terms.collect::<String>());
+        let condition = format!("{IN_FILTER}{}", terms.collect::<String>());
         Self { search, channels, statuses, condition }
     }
 
@@ -71,14 +71,13 @@ impl<'a> Statements<'a> {
         most: u32,
     ) -> Result<Vec<Uuid>, sqlx::Error> {
         self.statuses.retain(|status| statuses.contains(status));
-        let statement = [
+        let condition = &self.condition;
+        let statement = format!(
             "select d.id from postrider.deliveries d
-              where d.status <> 'succeeded' and (d.status <> 'cancelled' or d.ordering_key is null) and",
-            IN_IDS,
-            "and",
-            &self.condition,
-            "order by d.status_since, d.id limit $11",
-        ];
+              where d.status <> 'succeeded' and (d.status <> 'cancelled' or d.ordering_key is null)
+                and d.id between $9 and $10 and {condition}
+              order by d.status_since, d.id limit $11"
+        );
         self.ids(connection, &statement, self.search.ids(), most, NO_LISTS).await
     }
 
@@ -101,20 +100,18 @@ impl<'a> Statements<'a> {
         marks: &str,
         most: u32,
     ) -> Result<(Vec<Uuid>, Vec<i32>, Option<DateTime<Utc>>), sqlx::Error> {
+        let condition = &self.condition;
         // Arrays are read much faster than as many rows.
-        let statement = [
-            "select coalesce(pg_catalog.array_agg(m.id order by m.status_since, m.id), '{}'),
-                    coalesce(pg_catalog.array_agg(m.marks order by m.status_since, m.id), '{}'), pg_catalog.max(m.status_since)
-               from (select d.id, d.status_since,",
-            marks,
-            "as marks from postrider.deliveries d
-              where d.channel = $13[1] and d.status = $13[2] and d.status <> 'succeeded'
-                and (d.status_since, d.id) > (coalesce($14[1], '-infinity'), $12[1]::uuid) and d.status_since <= $14[2] and",
-            IN_IDS,
-            "and",
-            &self.condition,
-            "order by d.status_since, d.id limit $11) m",
-        ];
+        let statement = format!(
+            "select coalesce(pg_catalog.array_agg(m.id order by m.status_since, m.id), '{{}}'),
+                    coalesce(pg_catalog.array_agg(m.marks order by m.status_since, m.id), '{{}}'), pg_catalog.max(m.status_since)
+               from (select d.id, d.status_since, {marks} as marks
+                       from postrider.deliveries d
+                      where d.channel = $13[1] and d.status = $13[2] and d.status <> 'succeeded'
+                        and (d.status_since, d.id) > (coalesce($14[1], '-infinity'), $12[1]::uuid) and d.status_since <= $14[2]
+                        and d.id between $9 and $10 and {condition}
+                      order by d.status_since, d.id limit $11) m"
+        );
         let (since, id) = after.unzip();
         let (id, pair) = ([id.unwrap_or_default().to_string()], [channel.to_owned(), status.to_string()]);
         let mut rows =
@@ -125,7 +122,7 @@ impl<'a> Statements<'a> {
     pub(super) async fn ids(
         &self,
         connection: &mut PgConnection,
-        statement: &[&str],
+        statement: &str,
         ids: Ids,
         number: u32,
         lists: Lists<'_>,
@@ -133,17 +130,17 @@ impl<'a> Statements<'a> {
         Ok(self.rows(connection, statement, ids, number, lists).await?.into_iter().map(|(id,)| id).collect())
     }
 
-    /// Runs the statement that these pieces make. It is not kept, so that each run is planned for its own values.
+    /// Runs a statement. It is not kept, so that each run is planned for its own values.
     pub(super) async fn rows<T: for<'r> FromRow<'r, PgRow> + Send + Unpin>(
         &self,
         connection: &mut PgConnection,
-        statement: &[&str],
+        statement: &str,
         ids: Ids,
         number: u32,
         lists: Lists<'_>,
     ) -> Result<Vec<T>, sqlx::Error> {
         let arguments = self.arguments(ids, number, lists).map_err(sqlx::Error::Encode)?;
-        sqlx::query_as_with(AssertSqlSafe(statement.join(" ")), arguments).persistent(false).fetch_all(connection).await
+        sqlx::query_as_with(AssertSqlSafe(statement), arguments).persistent(false).fetch_all(connection).await
     }
 
     fn arguments(&self, ids: Ids, number: u32, lists: Lists<'_>) -> Result<PgArguments, sqlx::error::BoxDynError> {

@@ -1,4 +1,6 @@
-//! A search can walk the ids, newest first, in several ways. `statement.rs` lists the parameters.
+//! A search can walk the ids, newest first, in several ways. `statement.rs` lists the parameters and the planner hints.
+//!
+//! The operator's filters decide a part of each statement. Each gap in a statement takes a whole condition, table or subquery.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::Status;
@@ -7,7 +9,7 @@ use uuid::Uuid;
 
 use super::Walked;
 use super::ids::{Ids, first_id_at, time_of};
-use super::statement::{IN_IDS, IN_PERIOD, Lists, NO_LISTS, Statements};
+use super::statement::{Lists, NO_LISTS, Statements};
 use super::term::{Index, Term};
 
 /// A host in Rust makes ids by its own clock. This is how far that clock may be ahead of the database's.
@@ -15,18 +17,8 @@ const CLOCK_LEAD: TimeDelta = TimeDelta::minutes(1);
 
 /// The index `deliveries_period_owner`.
 const SUCCEEDED_BY_OWNER: Index = Index { key: "d.owner", scope: "(d.status = 'succeeded') is true" };
-/// All keys share this list, which is made only as far as one of them reads it.
-const WITH_PERIODS: &str =
-    "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))";
-const EACH_KEY: &str = "(select distinct pg_catalog.unnest(postrider.lower_forms(words => k.key)) from pg_catalog.unnest($12) as k (key)) as k (key)";
-const EACH_OWNER: &str = "pg_catalog.unnest($13) as k (key)";
 
-/// The pending and failed deliveries with the search's ordering key or error. Each of the two has an index.
-const UNFINISHED: &str = "select d.id from postrider.deliveries d
-     where d.channel = any ($1) and d.status in ('pending', 'failed') and d.status = any ($2)
-       and ($4 is null or d.ordering_key = $4) and ($5 is null or d.last_error = $5)";
-
-/// A step reads this many times its budget of [`UNFINISHED`]. Those of one outage lie together, so each costs little.
+/// A step reads this many times its budget of pending and failed deliveries. Those of one outage lie together, so each costs little.
 const UNFINISHED_FACTOR: u32 = 10;
 
 #[derive(Clone, Copy)]
@@ -69,10 +61,12 @@ struct Step<'a> {
 
 impl Step<'_> {
     async fn newest(self) -> Result<Option<Walked>, sqlx::Error> {
-        let newest = "select d.id from postrider.deliveries d where";
-        let beyond = [newest, IN_IDS, "order by d.id desc offset $11 limit 1"];
-        let beyond = self.statements.ids(self.connection, &beyond, self.ids, self.budget, NO_LISTS).await?;
-        let matches = [newest, IN_IDS, "and", &self.statements.fits(), "order by d.id desc limit $11"];
+        let beyond = "select d.id from postrider.deliveries d where d.id between $9 and $10 order by d.id desc offset $11 limit 1";
+        let beyond = self.statements.ids(self.connection, beyond, self.ids, self.budget, NO_LISTS).await?;
+        let fits = self.statements.fits();
+        let matches = format!(
+            "select d.id from postrider.deliveries d where d.id between $9 and $10 and {fits} order by d.id desc limit $11"
+        );
         self.read_above(beyond.into_iter().max(), &matches, NO_LISTS).await
     }
 
@@ -81,37 +75,47 @@ impl Step<'_> {
         let keys = if term.index.is_some() { &term.values[..term.values.len() - owners.len()] } else { &[] };
         let lists = (keys, owners, &[][..]);
         let has_successes = !owners.is_empty() && self.statements.statuses.contains(&Status::Succeeded);
-        let indexes =
-            [term.index.map(|index| (index, EACH_KEY)), has_successes.then_some((&SUCCEEDED_BY_OWNER, EACH_OWNER))];
-        let indexes: Vec<_> = indexes.into_iter().flatten().collect();
+        let mut indexes = Vec::new();
+        if let Some(index) = term.index {
+            let each_key = "(select distinct pg_catalog.unnest(postrider.lower_forms(words => k.key))
+                               from pg_catalog.unnest($12) as k (key))";
+            indexes.push((index, each_key));
+        }
+        if has_successes {
+            indexes.push((&SUCCEEDED_BY_OWNER, "pg_catalog.unnest($13)"));
+        }
 
         let mut beyond = Vec::new();
         if !indexes.is_empty() {
             let each = u32::try_from(keys.len() + owners.len()).ok().and_then(|keys| self.budget.checked_div(keys));
+            let each = each.unwrap_or(0).max(self.wanted);
             let ends: Vec<_> =
                 indexes.iter().map(|(index, keys)| read(index, keys, "true", "offset $11 limit 1")).collect();
-            let (ends, each) = (ends.join(" union all "), each.unwrap_or(0).max(self.wanted));
-            beyond = self.statements.ids(self.connection, &[WITH_PERIODS, &ends], self.ids, each, lists).await?;
+            let ends = ends.join(" union all ");
+            // All keys share the list of periods, which is made only as far as one of them reads it.
+            let ends = format!(
+                "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))
+                 {ends}"
+            );
+            beyond = self.statements.ids(self.connection, &ends, self.ids, each, lists).await?;
         }
 
         let fits = self.statements.fits();
-        // No index has these in the order of their ids, so all of the owners' are read.
-        let not_succeeded = [
-            "(select d.id from postrider.deliveries d
-               where d.channel = any ($1) and d.owner = any ($13) and d.status <> 'succeeded' and d.status = any ($2) and (",
-            IN_IDS,
-            ") is true and",
-            &fits,
-            "offset 0)",
-        ];
-        let parts = indexes.iter().map(|(index, keys)| read(index, keys, &fits, "limit $11"));
-        let parts: Vec<_> = parts.chain(term.owners.is_some().then(|| not_succeeded.join(" "))).collect();
-        let matches = [
-            WITH_PERIODS,
-            "select distinct m.id from (",
-            &parts.join(" union all "),
-            ") m order by m.id desc limit $11",
-        ];
+        let mut parts: Vec<_> = indexes.iter().map(|(index, keys)| read(index, keys, &fits, "limit $11")).collect();
+        if term.owners.is_some() {
+            // No index has these in the order of their ids, so all of the owners' are read.
+            parts.push(format!(
+                "(select d.id from postrider.deliveries d
+                   where d.channel = any ($1) and d.owner = any ($13) and d.status <> 'succeeded' and d.status = any ($2)
+                     and (d.id between $9 and $10) is true and {fits}
+                  offset 0)"
+            ));
+        }
+        let parts = parts.join(" union all ");
+        let matches = format!(
+            "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))
+             select distinct m.id from ({parts}) m order by m.id desc limit $11"
+        );
         self.read_above(beyond.into_iter().max(), &matches, lists).await
     }
 
@@ -125,61 +129,76 @@ impl Step<'_> {
         let pairs = statuses.flat_map(|status| channels.iter().map(|channel| (channel.clone(), status.to_string())));
         let (channels, statuses): (Vec<String>, Vec<String>) = pairs.unzip();
 
-        let entries = [
-            "pg_catalog.unnest($12) with ordinality as c (name, nth)
-             cross join lateral (
-                   select d.status_since, d.id from postrider.deliveries d where d.channel = c.name and d.status = $13[c.nth] and",
-            IN_PERIOD,
-            "and",
-            IN_IDS,
-        ]
-        .join(" ");
         // Several entries, so that it shows if a host's clock was further ahead.
-        let ends = [
-            "select c.nth, e.status_since, e.id from",
-            &entries,
-            "order by d.status_since desc, d.id desc offset $11 limit 20) e",
-        ];
+        let ends = "
+            select c.nth, e.status_since, e.id
+              from pg_catalog.unnest($12) with ordinality as c (name, nth)
+             cross join lateral (
+                   select d.status_since, d.id from postrider.deliveries d
+                    where d.channel = c.name and d.status = $13[c.nth]
+                      and d.status_since >= coalesce($6, '-infinity')
+                      and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')
+                      and d.id between $9 and $10
+                    order by d.status_since desc, d.id desc offset $11 limit 20) e";
         let ends: Vec<(i64, DateTime<Utc>, Uuid)> =
-            self.statements.rows(self.connection, &ends, self.ids, self.budget, (&channels, &statuses, &[])).await?;
+            self.statements.rows(self.connection, ends, self.ids, self.budget, (&channels, &statuses, &[])).await?;
         let beyond = ends.iter().map(|(_, since, id)| first_id_at(time_of(*id).max(*since) + CLOCK_LEAD)).max();
         let end_of = |nth| ends.iter().filter(|end| end.0 == nth).map(|end| end.1).max();
         let read_to: Vec<_> = (1..).take(channels.len()).map(end_of).collect();
 
-        let unfinished = if has_few_unfinished {
-            ["union all", UNFINISHED, "and (", IN_IDS, ") is true"].join(" ")
-        } else {
-            String::new()
-        };
-        let matches = [
-            "select m.id from (select e.id from",
-            &entries,
-            "and d.status_since >= coalesce($14[c.nth], '-infinity') offset 0) e",
-            &unfinished,
-            "order by 1 desc) m cross join lateral (select from postrider.deliveries d where d.id = m.id and",
-            &self.statements.fits(),
-            "offset 0) d order by m.id desc limit $11",
+        let mut candidates = vec![
+            "select e.id
+               from pg_catalog.unnest($12) with ordinality as c (name, nth)
+              cross join lateral (
+                    select d.status_since, d.id from postrider.deliveries d
+                     where d.channel = c.name and d.status = $13[c.nth]
+                       and d.status_since >= coalesce($6, '-infinity')
+                       and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')
+                       and d.id between $9 and $10
+                       and d.status_since >= coalesce($14[c.nth], '-infinity')
+                    offset 0) e",
         ];
+        if has_few_unfinished {
+            candidates.push(
+                "select d.id from postrider.deliveries d
+                  where d.channel = any ($1) and d.status in ('pending', 'failed') and d.status = any ($2)
+                    and ($4 is null or d.ordering_key = $4) and ($5 is null or d.last_error = $5)
+                    and (d.id between $9 and $10) is true",
+            );
+        }
+        let candidates = candidates.join(" union all ");
+        let fits = self.statements.fits();
+        let matches = format!(
+            "select m.id
+               from ({candidates} order by 1 desc) m
+              cross join lateral (select from postrider.deliveries d where d.id = m.id and {fits} offset 0) d
+              order by m.id desc limit $11"
+        );
         self.read_above(beyond, &matches, (&channels, &statuses, &read_to)).await
     }
 
-    /// Whether [`UNFINISHED`] applies, and is within the budget.
+    /// Whether the search has an ordering key or an error whose pending and failed deliveries are within the budget. Each of the
+    /// two has an index.
     async fn has_few_unfinished(&mut self) -> Result<bool, sqlx::Error> {
         let filter = &self.statements.search.filter;
         if filter.error.is_none() && filter.ordering_key.is_none() {
             return Ok(false);
         }
         // It asks for no id, so that the index by error answers without the table.
-        let beyond = ["select from (", UNFINISHED, ") d offset $11 limit 1"];
+        let beyond = "
+            select from (select d.id from postrider.deliveries d
+                          where d.channel = any ($1) and d.status in ('pending', 'failed') and d.status = any ($2)
+                            and ($4 is null or d.ordering_key = $4) and ($5 is null or d.last_error = $5)) d
+            offset $11 limit 1";
         let budget = self.budget.saturating_mul(UNFINISHED_FACTOR);
-        Ok(self.statements.rows::<()>(self.connection, &beyond, self.ids, budget, NO_LISTS).await?.is_empty())
+        Ok(self.statements.rows::<()>(self.connection, beyond, self.ids, budget, NO_LISTS).await?.is_empty())
     }
 
     /// Runs `matches` for the ids above `beyond`, the highest one that the budget does not reach.
     async fn read_above(
         self,
         beyond: Option<Uuid>,
-        matches: &[&str],
+        matches: &str,
         lists: Lists<'_>,
     ) -> Result<Option<Walked>, sqlx::Error> {
         let Some(ids) = beyond.map_or(Some(self.ids), |beyond| self.ids.above(beyond)) else { return Ok(None) };
@@ -191,13 +210,13 @@ impl Step<'_> {
 /// A statement that reads the entries of each key from an index, the newest first. It asks for an order that only this index
 /// has: a column that is compared by `=` would not count for it. The lateral join keeps the order of the periods.
 fn read(Index { key, scope }: &Index, keys: &str, fits: &str, limit: &str) -> String {
-    let deliveries = "select d.id from postrider.deliveries d"; // scripts/check-statements.py cannot read a format
     let column = format!("postrider.index_key(id => d.id, key => {key})");
     format!(
-        "select e.id from {keys} cross join lateral (
+        "select e.id from {keys} as k (key) cross join lateral (
              select e.id from periods p cross join lateral (
-                 {deliveries} where {scope} and {column} = any (array[postrider.index_key(id => p.id, key => k.key)])
-                    and {IN_IDS} and {fits}
+                 select d.id from postrider.deliveries d
+                  where {scope} and {column} = any (array[postrider.index_key(id => p.id, key => k.key)])
+                    and d.id between $9 and $10 and {fits}
                   order by {column} desc, d.id desc limit $11 + 1) e
              {limit}) e"
     )
