@@ -195,6 +195,7 @@ async fn behind_owner_id(connection: &mut PgConnection, name: &str) -> Result<Op
         "select n.name
            from postrider.deliveries d,
                 lateral (values (d.subject), (pg_catalog.lower(d.payload #>> '{message,address}'))) as n (name)
+          -- Planner hint: in a subquery, the function runs only once.
           where d.id = any ((select postrider.deliveries_of(channels => '{announcement,email}', owners => array[$1]))::uuid[])
             and n.name <> d.owner and postrider.account_id(id => n.name)::text = d.owner
           limit 1",

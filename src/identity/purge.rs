@@ -38,6 +38,7 @@ pub async fn delete_account(
     // The channel also sends large mail, such as a last export of the account's data. That stays.
     let announcements = "select postrider.erase_deliveries(array(
          select d.id from postrider.deliveries d
+          -- Planner hint: in a subquery, the function runs only once.
           where d.id = any ((select postrider.deliveries_of(channels => '{announcement}', owners => array[$1]))::uuid[])
             and d.ordering_key is null and not d.payload ? 'message'
           order by d.id

@@ -43,10 +43,12 @@ pub(crate) const MAIL_TO_ADDRESS: &str = "postrider.periods() as p (id)
       cross join lateral (
             select d.channel, d.owner, d.subject
               from postrider.deliveries d
+             -- Planner hint: this repeats the condition and the key of the index deliveries_period_address.
              where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true
                and postrider.index_key(id => d.id, key => pg_catalog.lower(coalesce(
                        d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
                    = postrider.index_key(id => p.id, key => n.address)
+               -- Planner hint: `is true` rules out other indexes, and `offset 0` keeps one look-up for each period.
                and (d.channel in ('email', 'announcement') and pg_catalog.lower(d.payload #>> '{message,address}') = n.address) is true
             offset 0) d";
 

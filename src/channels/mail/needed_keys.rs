@@ -50,6 +50,7 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
                             then (select pg_catalog.substr(b.content, 1, 9) from postrider.bodies b where b.id = d.event_id)
                             when p.start ~ '^[A-Za-z0-9+/]{12}$' then pg_catalog.decode(p.start, 'base64') end as head
                   from postrider.deliveries d,
+                       -- Planner hint: with `offset 0`, `start` and `head` are computed once, not for each use.
                        lateral (select pg_catalog.left(d.payload #>> '{message,sealed}', 12) as start offset 0) as p
                  where d.id = w.id and (d.channel = any ($1) or d.payload ? $4)
                 offset 0) as s

@@ -206,6 +206,7 @@ pub(crate) async fn has_former_customer(
     let exists = sqlx::query_scalar(
         "select exists (
              select from postrider.deliveries d
+              -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
               where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'
                 and d.subject <> (select e.owner from postrider.webhook_endpoints e where e.id = $1::uuid))",
     );

@@ -85,6 +85,7 @@ async fn redirect_pending(
     let ids: Vec<Uuid> = sqlx::query_scalar(
         "select d.id
            from postrider.deliveries d
+          -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
           where d.channel = 'webhook' and d.owner = $1 and d.status = 'pending' and d.status <> 'succeeded'
             and d.destination <> (select e.url from postrider.webhook_endpoints e where e.id = $1::uuid)
             and d.created_at >= coalesce($2, '-infinity'::timestamptz) and d.created_at < coalesce($3, 'infinity'::timestamptz)
@@ -192,7 +193,9 @@ pub async fn replay_accepted(
          originals as materialized (
              select d.id, d.ordering_key is not null as is_ordered, d.created_at < coalesce($3, 'infinity'::timestamptz) as in_period
                from postrider.deliveries d
+              -- Planner hint: in a subquery, the function runs only once.
               where d.id = any ((select postrider.deliveries_of(channels => '{webhook}', owners => array[$1]))::uuid[])
+                -- Planner hint: `is true` rules out the index deliveries_by_status.
                 and (d.status = 'succeeded') is true and d.metadata -> 'copy_of' is null
                 and d.created_at >= coalesce($2, '-infinity'::timestamptz)
                 and (d.subject <> (select e.owner from endpoint e)) is not true),
@@ -202,6 +205,7 @@ pub async fn replay_accepted(
          unfinished as (
              select d.id, d.ordinal
                from postrider.deliveries d
+              -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
               where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'
                 and d.ordering_key is not null and (select is_needed from reordered)
                 and (d.subject <> (select e.owner from endpoint e)) is not true),

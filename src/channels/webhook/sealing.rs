@@ -199,6 +199,7 @@ async fn forget_unused(
         let unfinished = sqlx::query_scalar(
             "select distinct d.destination
                from postrider.deliveries d
+              -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
               where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'",
         );
         let urls: Vec<String> = unfinished.bind(credentials.id.to_string()).fetch_all(connection).await?;

@@ -7,7 +7,7 @@
 //! - They ask for an order that only the right index has. A column that is compared by `=` does not count for the
 //!   order, so they compare it by `>=` and `<=` if necessary.
 //! - They join by `ctid` or by `= any (array[…])`, which allow only a look-up for each row.
-//! - They put other conditions in `(…) is true`, which matches no partial index.
+//! - They put other conditions in `(…) is true`, which matches only a partial index that has the very same condition.
 //!
 //! tests/database/queue/connection/plans.rs checks this.
 //!
@@ -19,6 +19,7 @@
 //! | `status <> 'succeeded'` beside a narrower condition | Repeats the condition of the partial index `deliveries_by_owner`. |
 //! | `status = concat($1)` | Hides the value, so that no partial index matches. |
 //! | `limit (select $1)` | Hides the limit, so that the planner prefers a plan that starts fast. |
+//! | `id = any (array(select …))` | Runs the subquery first, and then looks up each row. A join could scan the table. |
 //! | `offset 0` | Keeps the planner from merging a subquery into the outer query. |
 
 use std::time::Duration;

@@ -23,7 +23,9 @@ pub async fn delete_of_owner(
     let events: Vec<Uuid> = sqlx::query_scalar(
         "with of_owner as materialized (
              select d.id from postrider.deliveries d
+              -- Planner hint: in a subquery, the function runs only once.
               where d.id = any ((select postrider.deliveries_of(channels => array[$1], owners => array[$2]))::uuid[])
+                -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
                 and (d.channel = $1 and d.ordering_key is null) is true
               order by d.id
                 for update)

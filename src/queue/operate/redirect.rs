@@ -67,6 +67,7 @@ pub(crate) async fn follow_receivers(
                       from (select distinct n.channel, n.ordering_key from named n where n.ordering_key is not null) k
                       join postrider.deliveries behind on behind.channel = k.channel and behind.ordering_key = k.ordering_key
                      where behind.status in ('pending', 'failed')))
+                -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
                 and (d.status = 'pending') is true
               order by d.id
                 for no key update skip locked),

@@ -12,6 +12,7 @@ pub(crate) async fn leave_key(transaction: &mut PgConnection, id: DeliveryId) ->
     let left: Option<(String, String, i64, bool)> = sqlx::query_as(
         "update postrider.deliveries d set ordering_key = null, ordinal = null
            from postrider.deliveries was
+          -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
           where d.id = $1 and was.id = $1 and (d.status = 'failed' and d.ordering_key is not null) is true
       returning d.channel, was.ordering_key, was.ordinal, d.attempts_at_retry > 0",
     )

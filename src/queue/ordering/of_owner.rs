@@ -104,6 +104,7 @@ pub(crate) async fn cancel_listed(
         let mut transaction = Connection::begin(&mut *connection).await?;
         let listed = choose(
             "select d.id from postrider.deliveries d
+              -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
               where d.id = any ($1) and (d.channel = $2) is true and d.status in ('pending', 'failed')
                 and ($3 or d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
               order by d.id

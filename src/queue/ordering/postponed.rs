@@ -54,6 +54,7 @@ async fn complete(transaction: &mut PgConnection, keys: &[Key]) -> Result<HashSe
                 select r.id
                   from postrider.delivery_releases r
                  where exists (select from free) and r.channel = ($1::text[])[1] and r.due_at = '-infinity'
+                   -- Planner hint: `is true` keeps the subquery from becoming a join.
                    and ((r.channel, r.ordering_key) in (select free.channel, free.ordering_key from free)) is true
                  limit 5000
                    for update skip locked))

@@ -145,6 +145,7 @@ pub(super) async fn make_heads_claimable(
                     ready_at = greatest(d.due_at, heads.held_until, pg_catalog.statement_timestamp())
                from heads
               where d.id = heads.id and d.status = 'pending' and not d.claimable and not d.parked
+                -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
                 and d.id in (select free.id from free) and (d.channel = heads.channel) is true
           returning 1),
          taken as materialized (

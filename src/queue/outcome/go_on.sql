@@ -67,6 +67,7 @@ next as (
            ready_at = greatest(d.due_at, e.held_until, statement_timestamp())
       from ended e
      where d.ctid = e.next_row
+       -- Planner hint: `is true` hides a condition from the indexes, so that the row is looked up by its `ctid`.
        and (d.status = 'pending' and not d.claimable and not d.parked and d.claim_token is null) is true
  returning d.claim_token, d.id, d.owner, d.subject, d.ordering_key, d.destination, d.payload::text as payload,
            d.traceparent, d.attempt, d.attempts_at_retry, d.ready_at, statement_timestamp() as claimed_at,

@@ -42,6 +42,7 @@ async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended
                 success_code = case when o.error is null then o.code end
            from unnest($1::uuid[], $2::integer[], $3::integer[], $4::text[], $5::text[], $6::smallint[])
                 as o (id, attempt, took, outcome, error, code)
+          -- Planner hint: unlike a plain `=`, the array allows only a look-up for each outcome.
           where d.id = any (array[o.id]) and d.status = 'cancelled' and d.attempt = o.attempt
             -- The attempt has no entry yet. One that was deferred shares its number with the next.
             and (d.history is null

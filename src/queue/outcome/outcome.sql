@@ -29,6 +29,7 @@ update postrider.deliveries d
                case when e.outcome in ('retried', 'deferred') then 'pending' else e.outcome end as status
           from unnest($1::uuid[], $2::uuid[], $3::text[], $4::interval[], $5::text[], $6::integer[], $7::smallint[], $8::interval[])
                as e (id, token, outcome, wait, error, took, code, least_wait)) o
+ -- Planner hint: unlike a plain `=`, the array allows only a look-up for each outcome.
  where d.id = any (array[o.id])
    and d.claim_token = o.token -- the fence
    -- The limit on waits for rows, which locked.rs explains. It is set here and not in the session, so that claims can use the same

@@ -126,6 +126,7 @@ pub(crate) async fn let_test_pass(
     sqlx::query(
         "update postrider.delivery_holds h
             set tests = array(select d.id from postrider.deliveries d
+                               -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
                                where d.id = any (h.tests) and (d.status = 'pending') is true) || $3
           where h.channel = $1 and h.owner = $2",
     )

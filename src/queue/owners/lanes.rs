@@ -33,6 +33,7 @@ pub(in crate::queue) async fn ask(
                 case when h.tests is null then '{}' else array(
                      select d.id from postrider.deliveries d
                       where d.id = any (h.tests)
+                        -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
                         and (d.status = 'pending' and d.attempt = 0 and d.due_at <= statement_timestamp()) is true) end as tests,
                 case when $3 then ", marked_attempts!("$1", "o.owner"), "::integer else 0 end as under_way
            from unnest($2::text[]) as o (owner)

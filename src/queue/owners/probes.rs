@@ -88,6 +88,7 @@ pub(crate) async fn put_first(connection: &mut PgConnection, id: DeliveryId) -> 
         is_ready!("chosen.channel", "chosen.owner"),
         " order by d.ready_at limit 1)
           where chosen.id = $1
+            -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
             and (chosen.status = 'pending' and chosen.claimable and chosen.claim_token is null
                  and chosen.due_at <= pg_catalog.statement_timestamp()) is true
             and (select postrider.lane_state(l) = 'paused'

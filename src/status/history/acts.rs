@@ -172,6 +172,7 @@ pub(super) async fn act_page(
                                      from (select b.kind, b.payload from postrider.events b
                                             where b.id >= (e.payload ->> 'act')::uuid and b.id < e.id
                                               and b.recorded_at >= coalesce($6, '-infinity'::timestamptz)
+                                            -- Planner hint: `offset 0` keeps the filter outside, so that the events are read by id.
                                             order by b.id desc offset 0) e
                                     where {MATCHES}
                                     limit 1) is null

@@ -196,6 +196,7 @@ const TEXT: &str = concat!(
 /// Two of the values of [`TEXT`], with a space between them.
 const TWO_TEXTS: &str = concat!(
     "exists (
+         -- Planner hint: with `offset 0`, the array is built once, not for each use.
          select from (select array[d.subject, d.ordering_key, d.dedup_key, d.owner, d.event_id::text,
                                    pg_catalog.split_part(d.destination, '?', 1), ",
     event_type!(),

@@ -84,6 +84,7 @@ impl Sample {
             ),
             Self::SomeOfEachError => format!(
                 "select {COLUMNS}
+                   -- Planner hint: with `not materialized`, each step searches the index instead of a copy of all errors.
                    from (with recursive errors as not materialized (
                              select d.last_error as error, d.owner
                                from postrider.deliveries d
