@@ -50,7 +50,10 @@ pub(crate) async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send +
 /// Makes a signature, and returns the function that hands it to its caller.
 type Job = Box<dyn FnOnce() -> Box<dyn FnOnce()> + Send>;
 
-/// Signs on at most one thread for each core. Each channel has its own, so a reset does not queue behind a mass logout.
+/// Signs on as many threads as the runtime has workers, and on at most one for each core. With more, the signed tokens and their TLS
+/// handshakes would pile up on the runtime, in front of the host's routes.
+///
+/// Each channel has its own threads, so a reset does not queue behind a mass logout.
 #[derive(Clone)]
 pub(super) struct SigningThreads {
     jobs: Arc<Mutex<VecDeque<Job>>>,
@@ -59,7 +62,10 @@ pub(super) struct SigningThreads {
 
 impl Default for SigningThreads {
     fn default() -> Self {
-        Self::new(std::thread::available_parallelism().map_or(1, NonZeroUsize::get))
+        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        // A host may make its channels before it starts its runtime.
+        let workers = Handle::try_current().map_or(cores, |runtime| runtime.metrics().num_workers());
+        Self::new(workers.min(cores))
     }
 }
 
@@ -156,6 +162,7 @@ mod tests {
 
     use postrider_actors::EngineConfig;
     use postrider_actors::internal::begin_attempt;
+    use tokio::runtime::Builder;
 
     use super::*;
 
@@ -196,6 +203,16 @@ mod tests {
         let signing = threads.sign_token(None, SigningAlgorithm::Rs256, || ());
         let signed = timeout(Duration::from_secs(600), signing).await.unwrap();
         assert!(matches!(signed, Err(Outcome::Deferred { .. })), "{signed:?}");
+    }
+
+    #[test]
+    fn no_more_threads_sign_than_the_runtime_has_workers_or_the_machine_has_cores() {
+        let cores = thread::available_parallelism().unwrap().get();
+        let threads = || SigningThreads::default().free_threads.available_permits();
+        let threads_in = |runtime: &mut Builder| runtime.build().unwrap().block_on(async { threads() });
+        assert_eq!(threads_in(&mut Builder::new_current_thread()), 1);
+        assert_eq!(threads_in(Builder::new_multi_thread().worker_threads(cores + 1)), cores);
+        assert_eq!(threads(), cores);
     }
 
     #[tokio::test]
