@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use postrider_actors::internal::{discount_wait, time_limit};
@@ -20,7 +20,7 @@ use crate::model::mutex::IgnorePoison;
 
 pub(super) const WAITING_TO_SIGN: ErrorKind = ErrorKind::new(
     "waiting_to_sign",
-    "the replica is busy signing other tokens; if this lasts, give it more CPU or a shorter RSA key",
+    "the replica is busy signing other tokens; if this lasts, give it more cores and worker threads, or a shorter RSA key",
 );
 
 /// From this many bytes on, encoding a mail takes about a millisecond. A login's mail is smaller, so recording it needs no thread.
@@ -54,19 +54,10 @@ type Job = Box<dyn FnOnce() -> Box<dyn FnOnce()> + Send>;
 /// handshakes would pile up on the runtime, in front of the host's routes.
 ///
 /// Each channel has its own threads, so a reset does not queue behind a mass logout.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct SigningThreads {
     jobs: Arc<Mutex<VecDeque<Job>>>,
-    free_threads: Arc<Semaphore>,
-}
-
-impl Default for SigningThreads {
-    fn default() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        // A host may make its channels before it starts its runtime.
-        let workers = Handle::try_current().map_or(cores, |runtime| runtime.metrics().num_workers());
-        Self::new(workers.min(cores))
-    }
+    free_threads: Arc<OnceLock<Arc<Semaphore>>>,
 }
 
 impl std::fmt::Debug for SigningThreads {
@@ -76,8 +67,13 @@ impl std::fmt::Debug for SigningThreads {
 }
 
 impl SigningThreads {
-    fn new(threads: usize) -> Self {
-        Self { jobs: Arc::default(), free_threads: Arc::new(Semaphore::new(threads)) }
+    /// Counts the threads at the first signature, because a host may make its channels outside the runtime that runs them.
+    fn free_threads(&self) -> &Arc<Semaphore> {
+        self.free_threads.get_or_init(|| {
+            let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+            let workers = Handle::current().metrics().num_workers();
+            Arc::new(Semaphore::new(workers.min(cores)))
+        })
     }
 
     /// Signs a token. In an attempt, the wait does not count against the receiver, which keeps its whole time to answer.
@@ -132,7 +128,7 @@ impl SigningThreads {
         if self.jobs.locked().is_empty() {
             return;
         }
-        let Ok(thread) = Arc::clone(&self.free_threads).try_acquire_owned() else { return };
+        let Ok(thread) = Arc::clone(self.free_threads()).try_acquire_owned() else { return };
         let threads = self.clone();
         // Each batch is a task of its own, so that the host's blocking tasks get their turn in a small pool.
         tokio::task::spawn_blocking(move || {
@@ -166,13 +162,19 @@ mod tests {
 
     use super::*;
 
+    fn busy_threads() -> SigningThreads {
+        let threads = SigningThreads::default();
+        threads.free_threads().forget_permits(usize::MAX);
+        threads
+    }
+
     /// Signs while the only thread is busy for so many seconds. Returns the signing thread, and the time left for the receiver.
     async fn sign_after(busy_for: u64) -> (Result<ThreadId, Outcome>, Duration) {
-        let threads = SigningThreads::new(0);
+        let threads = busy_threads();
         let freed = threads.clone();
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_secs(busy_for)).await;
-            freed.free_threads.add_permits(1);
+            freed.free_threads().add_permits(1);
             freed.start_batch();
         });
         let running = begin_attempt(&EngineConfig::default());
@@ -199,7 +201,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_token_outside_an_attempt_does_not_wait_for_ever() {
-        let threads = SigningThreads::new(0);
+        let threads = busy_threads();
         let signing = threads.sign_token(None, SigningAlgorithm::Rs256, || ());
         let signed = timeout(Duration::from_secs(600), signing).await.unwrap();
         assert!(matches!(signed, Err(Outcome::Deferred { .. })), "{signed:?}");
@@ -208,16 +210,17 @@ mod tests {
     #[test]
     fn no_more_threads_sign_than_the_runtime_has_workers_or_the_machine_has_cores() {
         let cores = thread::available_parallelism().unwrap().get();
-        let threads = || SigningThreads::default().free_threads.available_permits();
-        let threads_in = |runtime: &mut Builder| runtime.build().unwrap().block_on(async { threads() });
+        let threads_in = |runtime: &mut Builder| {
+            let threads = SigningThreads::default();
+            runtime.build().unwrap().block_on(async { threads.free_threads().available_permits() })
+        };
         assert_eq!(threads_in(&mut Builder::new_current_thread()), 1);
         assert_eq!(threads_in(Builder::new_multi_thread().worker_threads(cores + 1)), cores);
-        assert_eq!(threads(), cores);
     }
 
     #[tokio::test]
     async fn a_panic_reaches_only_its_own_caller() {
-        let threads = SigningThreads::new(1);
+        let threads = SigningThreads::default();
         let mut callers = Vec::new();
         for nth in 0..200 {
             let threads = threads.clone();
