@@ -117,7 +117,6 @@ pub(crate) async fn progress(
                 pg_catalog.count(*) filter (where d.subject = $1 and d.payload ? 'announcement' and d.last_error is not null)
            from (select d.status, d.subject, d.payload, d.last_error
                    from postrider.deliveries d
-                  -- Planner hint: the two `case` expressions repeat the key and the condition of the index deliveries_period_subject.
                   cross join lateral (
                         select postrider.index_key(id => d.id, key => case when d.channel = any ('{email,announcement}')
                                                                    and d.payload #> '{message,recipients,1}' is not null then ''

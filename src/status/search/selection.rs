@@ -46,7 +46,6 @@ const REPLACED: Rule = Rule {
                            partition by d.channel, coalesce(postrider.name_digest(name => d.dedup_key), d.dedup_after)
                                order by d.id desc) as nth
                    from postrider.deliveries d
-                  -- Planner hint: this repeats the condition and the key of the index deliveries_period_address.
                   where (d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true and d.dedup_after is not null
                     and postrider.index_key(id => d.id, key => pg_catalog.lower(
                             coalesce(d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}')))
