@@ -6,6 +6,8 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use crate::queue::harness::postgres;
 use crate::queue::query_plans::{Explained, explained};
+use support::eventually;
+use support::program::PATIENCE;
 
 async fn run(connection: &mut PgConnection, statements: &str) {
     sqlx::raw_sql(AssertSqlSafe(statements.to_owned())).execute(connection).await.unwrap();
@@ -92,6 +94,9 @@ async fn under_an_old_snapshot_cleanup_passes_no_deleted_row_again() {
     let database = &explained.postgres.database;
     let [connection, backup, host] =
         &mut [database.connect().await, database.connect().await, database.connect().await];
+    // New statistics would change the plans between two passes.
+    run(connection, "alter table postrider.deliveries set (autovacuum_enabled = off)").await;
+    run(connection, "alter table postrider.bodies set (autovacuum_enabled = off)").await;
     let old = finished(3500, "succeeded", "8 days") + &finished(3500, "failed", "31 days");
     run(connection, &(old + &finished(1, "succeeded", "1 day") + ADD_BODIES)).await;
     run(backup, "begin isolation level repeatable read; select from postrider.channels").await;
@@ -107,5 +112,6 @@ async fn under_an_old_snapshot_cleanup_passes_no_deleted_row_again() {
 
     run(host, "rollback").await;
     run(backup, "rollback").await;
-    assert_eq!(pass(&explained).await.0, 1, "the row that was locked");
+    // A worker of autovacuum can still have a snapshot that is as old as the backup's.
+    eventually(PATIENCE, "the row that was locked is deleted", async || pass(&explained).await.0 == 1).await;
 }
