@@ -391,6 +391,19 @@ mod tests {
     }
 
     #[test]
+    fn a_suspect_without_an_outcome_gives_way_when_its_lease_has_ended() {
+        let mut scheduler = for_receivers();
+        let now = Instant::now();
+        let facts = RowFacts { is_suspect: true, ..RowFacts::default() };
+        scheduler.begin_attempts(vec![Claimed { lease: simulation::lease(0, 0, 1), facts }], LEASE, now);
+        scheduler.begin_claim(32, postrider_actors::Search::All, now + LEASE / 2);
+        assert!(scheduler.suspect.is_some());
+        scheduler.begin_claim(32, postrider_actors::Search::All, now + LEASE);
+        assert!(scheduler.suspect.is_none());
+        assert!(scheduler.attempts.is_empty());
+    }
+
+    #[test]
     fn without_a_backlog_the_longest_waiting_mail_goes_first() {
         let mut scheduler = for_people(32);
         let now = Instant::now();

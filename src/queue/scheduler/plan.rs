@@ -365,3 +365,27 @@ fn non_empty<T>(items: impl IntoIterator<Item = T>) -> Option<Vec<T>> {
     let items = Vec::from_iter(items);
     if items.is_empty() { None } else { Some(items) }
 }
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::queue::scheduler::Policy;
+
+    #[test]
+    fn the_test_message_of_a_held_owner_takes_one_of_the_claims_slots() {
+        let mut scheduler = Scheduler::new(Policy { slots: 32, adapts: true, ..Policy::default() });
+        let now = Instant::now();
+        let since = DateTime::UNIX_EPOCH;
+        let busy = Found { owner: "busy".into(), first: since, last: since, seen: 100, is_paced: false };
+        scheduler.turns.found(&[busy], None, true, now);
+        let mut claim = scheduler.begin_claim(2, Search::All, now);
+        let tests = vec![uuid::Uuid::nil()];
+        let held = Lane { owner: "held".into(), state: LaneState::Held, tests, ..Lane::default() };
+        scheduler.note_lanes(&mut claim, vec![held]);
+
+        let take = scheduler.take_in_turns(&mut claim, now).unwrap();
+        assert_eq!(take.listed.len(), 1);
+        assert_eq!(take.shares.iter().map(|share| share.most).sum::<u32>(), 1);
+    }
+}
