@@ -99,7 +99,7 @@ impl Failure {
         self.exit
     }
 
-    /// Whether the database could not be reached, or refused the login. Limit your retries, because a wrong password stays wrong.
+    /// Whether the database could not be reached, or refused the credentials. Limit your retries, because a wrong password stays wrong.
     pub fn is_unreachable(&self) -> bool {
         self.exit == Exit::Unreachable
     }

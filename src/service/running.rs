@@ -158,7 +158,7 @@ impl Postrider {
         self.0.server.as_ref().map(Server::address)
     }
 
-    /// `/health/live`, `/health/ready` and `/health/actors`. They need no login, and name no receiver and no person.
+    /// `/health/live`, `/health/ready` and `/health/actors`. They need no authentication, and name no receiver and no person.
     pub fn health_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.0.switch.only(&["/health/live", "/health/ready", "/health/actors"])
     }
@@ -169,7 +169,7 @@ impl Postrider {
         self.current().readiness.answer(name, query)
     }
 
-    /// `/metrics`, without a login. It needs [`Builder::install_metrics`](super::Builder::install_metrics).
+    /// `/metrics`, without authentication. It needs [`Builder::install_metrics`](super::Builder::install_metrics).
     pub fn metrics_routes<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.0.switch.only(&["/metrics"])
     }
@@ -181,7 +181,7 @@ impl Postrider {
         self.0.switch.only(&ADMIN_PATHS)
     }
 
-    /// The admin page at `/admin`, behind your own login. `who` identifies the visitor of each request, and `None` refuses the request.
+    /// The admin page at `/admin`, behind your own authentication. `who` identifies the visitor of each request, and `None` refuses the request.
     /// The page follows a [reload](Self::reload), and answers 404 while [`Settings::admin_page`] is off. Needs the feature `service`.
     ///
     /// ```

@@ -198,7 +198,7 @@ impl Subsystem {
     }
 
     /// Like [`Subsystem::spawn`], and cleanup also deletes rows of `postrider.events` at the age `keep_events`. That
-    /// includes the acts of operators. No delivery depends on its event. `None` keeps them for ever.
+    /// includes the actions of operators. No delivery depends on its event. `None` keeps them for ever.
     ///
     /// Most hosts use [`Settings::keep_events`](crate::Settings::keep_events) instead.
     ///

@@ -59,7 +59,7 @@ impl Settings {
         let mut policy = policy.with_limits(limits);
         let shared = for_all(&self.slots_per_sender).map(|set| set.max(policy.least_slots_per_sender().unwrap_or(set)));
         if let Some(slots) = for_one(&policy, &self.slots_per_sender).or(shared) {
-            // Without the channel's own number of slots, 1 means 1.
+            // Clear the channel's default, or the engine would read 1 as "not set".
             policy = policy.with_default_slots_per_sender(NonZeroUsize::MIN).with_least_slots_per_sender(slots);
         }
         if !self.send {

@@ -30,7 +30,7 @@ const LONGEST_NAME: usize = 100;
 pub struct Token {
     #[serde(skip)]
     pub(super) id: Uuid,
-    /// A unique name. Acts are recorded with the author `token NAME`.
+    /// A unique name. The history shows its actions under the author `token NAME`.
     pub name: String,
     /// The customer that it is limited to.
     pub customer: Option<String>,
