@@ -191,7 +191,7 @@ impl Postrider {
     /// # struct Colleague { name: String }
     /// # fn host(post: postrider::Postrider) {
     /// let admin: axum::Router = post.admin_routes_for(|request| {
-    ///     let colleague = request.extensions.get::<Colleague>()?; // left there by your login
+    ///     let colleague = request.extensions.get::<Colleague>()?; // left there by your authentication
     ///     Some(Visitor { operator: Operator::new(&colleague.name)?, role: Role::Operator })
     /// });
     /// # }

@@ -158,7 +158,7 @@ struct Colleague {
 #[allow(dead_code)]
 fn the_admin_page(post: Postrider, site: Router) -> Anything<Router> {
     let admin = post.admin_routes_for(|request| {
-        let colleague = request.extensions.get::<Colleague>()?; // left there by your login
+        let colleague = request.extensions.get::<Colleague>()?; // left there by your authentication
         Some(Visitor { operator: Operator::new(&colleague.name)?, role: Role::Operator })
     });
     let site = site.merge(admin);
