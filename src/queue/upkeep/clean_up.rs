@@ -23,12 +23,16 @@ const BATCH: i64 = 1000;
 
 /// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a standby
 /// may still need.
+///
+/// Processes without a role do not count. These are autovacuum, which keeps no deleted row while it vacuums, and connections that
+/// are still starting. Since PostgreSQL 18, those are listed without a database, as a standby is.
 const BEGIN: &str = "
     select postrider.erase_overdue($1), statement_timestamp(),
            (select h.xmin::text
               from (select coalesce(a.backend_xmin, a.backend_xid)
                       from pg_stat_activity a
-                     where a.pid <> pg_backend_pid() and (a.datname is null or a.datname = current_database())
+                     where a.pid <> pg_backend_pid() and a.usesysid is not null
+                       and (a.datid is null or a.datname = current_database())
                      union all
                     select s.xmin from pg_replication_slots s) as h (xmin)
              where h.xmin is not null

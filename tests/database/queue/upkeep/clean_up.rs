@@ -6,10 +6,8 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use crate::queue::harness::postgres;
 use crate::queue::query_plans::{Explained, explained};
-use support::eventually;
-use support::program::PATIENCE;
 
-async fn run(connection: &mut PgConnection, statements: &str) {
+pub(super) async fn run(connection: &mut PgConnection, statements: &str) {
     sqlx::raw_sql(AssertSqlSafe(statements.to_owned())).execute(connection).await.unwrap();
 }
 
@@ -18,7 +16,7 @@ async fn bodies(connection: &mut PgConnection) -> i64 {
 }
 
 /// Adds deliveries that all ended at the same time.
-fn finished(rows: u32, status: &str, ago: &str) -> String {
+pub(super) fn finished(rows: u32, status: &str, ago: &str) -> String {
     format!(
         "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status, status_since)
          select id, id, 'laws', 'owner', 'destination', jsonb_build_object('text', repeat('x', 400)), '{status}', now() - interval '{ago}'
@@ -112,6 +110,5 @@ async fn under_an_old_snapshot_cleanup_passes_no_deleted_row_again() {
 
     run(host, "rollback").await;
     run(backup, "rollback").await;
-    // A worker of autovacuum can still have a snapshot that is as old as the backup's.
-    eventually(PATIENCE, "the row that was locked is deleted", async || pass(&explained).await.0 == 1).await;
+    assert_eq!(pass(&explained).await.0, 1, "the row that was locked");
 }

@@ -2,3 +2,4 @@
 
 pub mod audit;
 mod clean_up;
+mod snapshots;
