@@ -24,8 +24,9 @@ const BATCH: i64 = 1000;
 /// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a standby
 /// may still need.
 ///
-/// Processes without a role do not count. These are autovacuum, which keeps no deleted row while it vacuums, and connections that
-/// are still starting. Since PostgreSQL 18, those are listed without a database, as a standby is.
+/// Processes without a role do not count. Autovacuum keeps deleted rows only while it analyzes, which is usually brief, and
+/// cleanup then only takes longer. A connection that is still starting has no database in PostgreSQL 18's list, so it would
+/// pass for a standby.
 const BEGIN: &str = "
     select postrider.erase_overdue($1), statement_timestamp(),
            (select h.xmin::text

@@ -10,7 +10,7 @@ use support::program::{PATIENCE, Scratch};
 use support::{eventually, role};
 
 fn options(scratch: &Scratch, name: &str) -> Options {
-    Options::new(Binaries::find(None).unwrap(), scratch.path(name))
+    Options::new(Binaries::find(None).unwrap(), scratch.path(name)).throw_away()
 }
 
 async fn connect(server: &PrivatePostgres) -> PgConnection {
@@ -40,7 +40,7 @@ async fn starts_over(server: &PrivatePostgres, connection: &mut PgConnection) ->
 #[tokio::test]
 async fn a_long_autovacuum_of_the_hosts_table_is_no_old_snapshot() {
     let scratch = Scratch::new();
-    let options = options(&scratch, "db").throw_away().setting("autovacuum", "on").setting("autovacuum_naptime", "1s");
+    let options = options(&scratch, "db").setting("autovacuum", "on").setting("autovacuum_naptime", "1s");
     let server = PrivatePostgres::start(options).await.unwrap();
     let connection = &mut connect(&server).await;
     install(connection).await;
@@ -58,7 +58,7 @@ async fn a_long_autovacuum_of_the_hosts_table_is_no_old_snapshot() {
 #[tokio::test]
 async fn a_connection_that_is_still_starting_is_no_old_snapshot() {
     let scratch = Scratch::new();
-    let server = PrivatePostgres::start(options(&scratch, "db").throw_away()).await.unwrap();
+    let server = PrivatePostgres::start(options(&scratch, "db")).await.unwrap();
     let connection = &mut connect(&server).await;
     install(connection).await;
     let delayed = server.connect_options("template1").options([("post_auth_delay", "600")]);
@@ -75,9 +75,9 @@ async fn a_connection_that_is_still_starting_is_no_old_snapshot() {
 }
 
 #[tokio::test]
-async fn a_backup_on_a_standby_without_a_slot_is_an_old_snapshot() {
+async fn the_feedback_of_a_standby_without_a_slot_is_an_old_snapshot() {
     let scratch = Scratch::new();
-    PrivatePostgres::start(options(&scratch, "primary").throw_away()).await.unwrap().stop().await.unwrap();
+    PrivatePostgres::start(options(&scratch, "primary")).await.unwrap().stop().await.unwrap();
     let copy =
         tokio::process::Command::new("cp").args(["-a", &scratch.arg("primary"), &scratch.arg("standby")]).status();
     assert!(copy.await.unwrap().success());
@@ -87,6 +87,7 @@ async fn a_backup_on_a_standby_without_a_slot_is_an_old_snapshot() {
     let standby = PrivatePostgres::start(following.setting("hot_standby_feedback", "on")).await.unwrap();
 
     let (connection, backup) = (&mut connect(&primary).await, &mut connect(&standby).await);
+    // Otherwise the standby could report a newer snapshot between the two passes.
     run(backup, "begin isolation level repeatable read; select").await;
     wait_until(connection, "select exists (select from pg_stat_replication where backend_xmin is not null)").await;
     install(connection).await;
