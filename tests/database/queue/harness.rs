@@ -10,7 +10,7 @@ use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder, testing};
 use postrider_actors::laws::{Harness, Look, Wish, channel_named};
 use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, Outcome, Transport};
 use sqlx::postgres::PgConnectOptions;
-use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection, PgPool};
+use sqlx::{PgConnection, PgPool};
 
 use support::TestDatabase;
 
@@ -181,21 +181,6 @@ impl Harness for Postgres {
     }
 
     async fn set_reachable(&self, reachable: bool) {
-        let mut elsewhere = self.database.options().database("postgres").connect().await.unwrap();
-        let name = self.database.name();
-        let allow = format!("alter database {name} with allow_connections {reachable}");
-        sqlx::query(AssertSqlSafe(allow)).execute(&mut elsewhere).await.unwrap();
-        if !reachable {
-            // A session ends some time after its signal. A starting one shows only by its lock on the database.
-            let end = "select pg_terminate_backend(pid)
-                         from (select pid from pg_locks join pg_database d on classid = d.tableoid and objid = d.oid
-                                where datname = $1
-                                union all
-                               select pid from pg_stat_activity where datname = $1) sessions";
-            while !sqlx::query(end).bind(name).fetch_all(&mut elsewhere).await.unwrap().is_empty() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        }
-        elsewhere.close().await.unwrap();
+        self.database.set_reachable(reachable).await;
     }
 }

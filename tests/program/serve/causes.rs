@@ -182,8 +182,8 @@ async fn a_missing_right_and_exhausted_connections_are_named() {
     ready(&serve).await;
 
     let limit = |most: i32| format!("alter role {role} connection limit {most}");
-    let end = format!("select pg_terminate_backend(pid) from pg_stat_activity where usename = '{role}'");
-    administer(&database, &[limit(0), end]).await;
+    administer(&database, &[limit(0)]).await;
+    database.end_sessions().await;
     let words = ["cannot claim deliveries", "sqlstate=\"53300\"", "too many connections for role"];
     says(&serve, "database refuses: too many connections for role", &words).await;
     assert!(errors(&serve, "resources").await > 0.0);

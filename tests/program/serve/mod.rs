@@ -8,6 +8,6 @@ mod parts;
 mod refusals;
 mod relay_faults;
 mod reload;
-pub mod running;
+mod running;
 mod surroundings;
 mod tls_faults;

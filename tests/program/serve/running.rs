@@ -109,7 +109,7 @@ async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_afte
     let serve =
         process.start(&scratch, &receiving, &["--database-url", &database.url(), "--poll-interval", "100ms"]).await;
     eventually(PATIENCE, "ready", async || serve.get("/health/ready").await.0 == 200).await;
-    set_reachable(&database, false).await;
+    database.set_reachable(false).await;
     let name = database.name();
     let reason =
         format!("database refuses: database \"{name}\" is not currently accepting connections (SQLSTATE 55000)");
@@ -123,22 +123,11 @@ async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_afte
     let asked = run(&["health", "--listen", serve.address()]).await;
     assert_eq!((asked.code, asked.stdout), (Some(8), verbose));
     assert_eq!(serve.get("/health/live").await.0, 200, "a restart would not mend the database");
-    set_reachable(&database, true).await;
+    database.set_reachable(true).await;
     eventually(PATIENCE, "ready again", async || serve.get("/health/ready").await.0 == 200).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
     eventually(PATIENCE, "it delivers again", async || status(&database, id).await == "succeeded").await;
     serve.terminate().await;
-}
-
-pub async fn set_reachable(database: &support::TestDatabase, reachable: bool) {
-    use sqlx::ConnectOptions;
-    let mut elsewhere = database.options().database("postgres").connect().await.unwrap();
-    let allow = format!("alter database {} with allow_connections {reachable}", database.name());
-    sqlx::query(sqlx::AssertSqlSafe(allow)).execute(&mut elsewhere).await.unwrap();
-    if !reachable {
-        let end = "select pg_terminate_backend(pid) from pg_stat_activity where datname = $1";
-        sqlx::query(end).bind(database.name()).execute(&mut elsewhere).await.unwrap();
-    }
 }
 
 #[tokio::test]

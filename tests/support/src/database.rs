@@ -1,12 +1,14 @@
 //! A database for one test.
 
 use std::thread;
+use std::time::{Duration, Instant};
 
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection, PgPool};
 use uuid::Uuid;
 
 use super::cluster::{administration, create_empty, create_migrated, url};
+use super::program::PATIENCE;
 use super::role;
 
 /// A migrated database for one test. It is dropped with this value, even if sessions are still connected.
@@ -92,6 +94,35 @@ impl TestDatabase {
 
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Lets the database accept connections, or refuses new ones and ends its sessions.
+    pub async fn set_reachable(&self, reachable: bool) {
+        let mut elsewhere = administration().connect().await.unwrap();
+        let allow = format!("alter database {} with allow_connections {reachable}", self.name);
+        sqlx::query(AssertSqlSafe(allow)).execute(&mut elsewhere).await.unwrap();
+        elsewhere.close().await.unwrap();
+        if !reachable {
+            self.end_sessions().await;
+        }
+    }
+
+    /// Ends all sessions of the database, and waits until they are gone.
+    pub async fn end_sessions(&self) {
+        let mut elsewhere = administration().connect().await.unwrap();
+        // A session ends some time after its signal. A starting one shows only by its lock on the database.
+        let end = "select pg_terminate_backend(pid)
+                     from (select pid from pg_locks join pg_database d on classid = d.tableoid and objid = d.oid
+                            where datname = $1
+                            union all
+                           select pid from pg_stat_activity where datname = $1) sessions";
+        // The laws need a future that is `Send`, and the compiler cannot prove that of `eventually`.
+        let began = Instant::now();
+        while !sqlx::query(end).bind(&self.name).fetch_all(&mut elsewhere).await.unwrap().is_empty() {
+            assert!(began.elapsed() < PATIENCE, "the sessions did not end");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        elsewhere.close().await.unwrap();
     }
 
     /// Drops the database now, and panics if that fails. A value that is only dropped prints the failure instead.

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 
-use crate::serve::running::set_reachable;
 use crate::world::{NO_RETRIES, Receiving, empty_answer, in_full_size_within, sign_out, status};
 use support::outbound::receiver::Step;
 use support::program::{PATIENCE, Scratch, run};
@@ -56,8 +55,8 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     let mut serve = healthy.serve(&scratch, &flags).await;
 
     // The outage comes first. A claim whose answer it swallowed would keep its lease for longer than SEEN_WITHIN.
-    set_reachable(&database, false).await;
-    set_reachable(&database, true).await;
+    database.set_reachable(false).await;
+    database.set_reachable(true).await;
     let mut connection = database.connect().await;
     let logout = sign_out(&mut connection, &format!("https://127.0.0.1:{}/logout", broken.port())).await;
     sign_out(&mut connection, "https://127.0.0.1:1/logout").await;

@@ -296,11 +296,11 @@ async fn browse(serve: &Serve, id: Uuid, hostile: Uuid, owner: String) {
 async fn without_its_database_the_page_says_so_and_what_to_do() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let serve = quiet(&scratch, &database, &[]).await;
-    crate::serve::running::set_reachable(&database, false).await;
+    database.set_reachable(false).await;
     let (code, _, body) = serve.get("/admin/deliveries").await;
     assert_eq!(code, 503);
     assert!(body.contains("The database does not answer") && body.contains("Nothing is lost"), "{body}");
-    crate::serve::running::set_reachable(&database, true).await;
+    database.set_reachable(true).await;
     eventually(PATIENCE, "it is there again", async || serve.get("/admin/deliveries").await.0 == 200).await;
     serve.terminate().await;
 }
