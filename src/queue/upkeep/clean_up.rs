@@ -24,9 +24,9 @@ const BATCH: i64 = 1000;
 /// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a standby
 /// may still need.
 ///
-/// Processes without a role do not count. Autovacuum keeps deleted rows only while it analyzes, which is usually brief, and
-/// cleanup then only takes longer. A connection that is still starting has no database in PostgreSQL 18's list, so it would
-/// pass for a standby.
+/// Processes without a role do not count. The snapshot of autovacuum holds back deleted rows only during an analyze. That is
+/// usually brief, and only slows cleanup. Since PostgreSQL 18, `pg_stat_activity` lists a starting connection without a
+/// database, so it would pass for a standby.
 const BEGIN: &str = "
     select postrider.erase_overdue($1), statement_timestamp(),
            (select h.xmin::text

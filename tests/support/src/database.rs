@@ -107,7 +107,7 @@ impl TestDatabase {
         }
     }
 
-    /// Ends all sessions of the database, and waits until they are gone.
+    /// Ends all sessions of the database, the test's own too, and waits until none is left. Refuse new connections first.
     pub async fn end_sessions(&self) {
         let mut elsewhere = administration().connect().await.unwrap();
         // A session ends some time after its signal. A starting one shows only by its lock on the database.

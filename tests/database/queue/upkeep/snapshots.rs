@@ -87,7 +87,7 @@ async fn the_feedback_of_a_standby_without_a_slot_is_an_old_snapshot() {
     let standby = PrivatePostgres::start(following.setting("hot_standby_feedback", "on")).await.unwrap();
 
     let (connection, backup) = (&mut connect(&primary).await, &mut connect(&standby).await);
-    // Otherwise the standby could report a newer snapshot between the two passes.
+    // Hold one snapshot, so that the standby reports the same one in both passes.
     run(backup, "begin isolation level repeatable read; select").await;
     wait_until(connection, "select exists (select from pg_stat_replication where backend_xmin is not null)").await;
     install(connection).await;
