@@ -25,8 +25,8 @@ const BATCH: i64 = 1000;
 /// may still need.
 ///
 /// Processes without a role do not count. The snapshot of autovacuum holds back deleted rows only during an analyze. That is
-/// usually brief, and only slows cleanup. Since PostgreSQL 18, `pg_stat_activity` lists a starting connection without a
-/// database, so it would pass for a standby.
+/// usually brief, and only slows cleanup. Since PostgreSQL 18, `pg_stat_activity` shows a starting connection with no role
+/// and no database, so it would otherwise pass for a standby.
 const BEGIN: &str = "
     select postrider.erase_overdue($1), statement_timestamp(),
            (select h.xmin::text

@@ -1,4 +1,4 @@
-//! `src/bin/postrider/serve`: its start, its work, its metrics and its end.
+//! Tests of `postrider serve`: how it starts, delivers, reports metrics and stops.
 
 mod causes;
 mod dev;

@@ -87,7 +87,7 @@ impl TestDatabase {
         if self.is_granted { role::log_in(&self.superuser_url()) } else { self.superuser_url() }
     }
 
-    /// A URL for what the database's owner does: dumps, grants, and changes of the schema.
+    /// A superuser's URL, for tasks such as dumps, grants and schema changes.
     pub fn superuser_url(&self) -> String {
         url(&self.name)
     }
@@ -107,7 +107,8 @@ impl TestDatabase {
         }
     }
 
-    /// Ends all sessions of the database, the test's own too, and waits until none is left. Refuse new connections first.
+    /// Ends all sessions of the database, the test's own too, and waits until none is left.
+    /// The caller must block new connections first.
     pub async fn end_sessions(&self) {
         let mut elsewhere = administration().connect().await.unwrap();
         // A session ends some time after its signal. A starting one shows only by its lock on the database.
