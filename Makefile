@@ -213,8 +213,8 @@ upgrades: prerequisites
 		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test program -- no_login_notices_an_upgrade --nocapture
 
 .PHONY: rolling-upgrade
-rolling-upgrade: FROM = bec60d90
-## Test an upgrade: Replace two replicas of the commit FROM, by default 0.6.0, under load. Takes a minute after the builds. OLD=FILE and
+rolling-upgrade: FROM = c9a8c7d9
+## Test an upgrade: Replace two replicas of the commit FROM, by default 0.7.0, under load. Takes a minute after the builds. OLD=FILE and
 ## NEW=FILE take built programs.
 rolling-upgrade: prerequisites
 	$(if $(NEW),,$(BUILD_PROGRAM))
