@@ -98,7 +98,8 @@ async fn no_transaction_is_open_while_a_command_asks() {
     std::fs::write(scratch.path("text"), "We move.").unwrap();
     let announce = format!("announce --subject News --text-file {}", scratch.arg("text"));
     for line in [&announce, "deliveries move email announcement", "deliveries cancel --channel announcement"] {
-        let asked = format!("{} {line} --by ida --database-url '{}'", env!("CARGO_BIN_EXE_postrider"), database.url());
+        let asked =
+            format!("'{}' {line} --by ida --database-url '{}'", env!("CARGO_BIN_EXE_postrider"), database.url());
         let mut terminal = Command::new("script");
         terminal.args(["--quiet", "--return", "--command", &asked, "/dev/null"]);
         let mut child = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();

@@ -129,7 +129,7 @@ async fn an_interrupt_ends_after_the_batch_says_what_was_done_and_the_next_run_g
 async fn on_a_terminal_it_asks_and_does_nothing_without_a_yes() {
     let database = failed(3).await;
     let program = env!("CARGO_BIN_EXE_postrider");
-    let asked = format!("{program} deliveries cancel --owner ann --database-url '{}'", database.url());
+    let asked = format!("'{program}' deliveries cancel --owner ann --database-url '{}'", database.url());
     for (answer, code, left) in [("n\n", 1, 6), ("y\n", 0, 3)] {
         let mut terminal = Command::new("script");
         terminal.args(["--quiet", "--return", "--command", &asked, "/dev/null"]);

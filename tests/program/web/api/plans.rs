@@ -67,7 +67,7 @@ impl Site {
     /// Runs a command on a terminal, up to its question.
     pub async fn prompt(&self, words: &str) -> (String, Child) {
         let (program, url) = (env!("CARGO_BIN_EXE_postrider"), self.database.url());
-        let line = format!("{program} {words} --by ada --database-url '{url}'");
+        let line = format!("'{program}' {words} --by ada --database-url '{url}'");
         let mut script = Command::new("script");
         script.args(["--quiet", "--return", "--command", &line, "/dev/null"]).env_remove("DATABASE_URL");
         let mut terminal = script.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
