@@ -11,6 +11,7 @@ import pathlib
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 FENCE = re.compile(r"^\s*(```+|~~~+)")
@@ -22,7 +23,18 @@ DELIMITERS = re.compile(r"^\s*\|?\s*:?-+:?\s*(\|\s*:?-+:?\s*)*\|?\s*$")
 ELSEWHERE = re.compile(r"^([a-z][a-z0-9+.-]*:|//)", re.IGNORECASE)
 
 
+def files_below(folder: pathlib.Path) -> Iterator[pathlib.Path]:
+    """The Markdown files of a source archive, without those of builds and installed packages."""
+    for path in folder.iterdir():
+        if path.is_dir() and not path.is_symlink() and path.name not in ("target", "node_modules"):
+            yield from files_below(path)
+        elif path.suffix == ".md":
+            yield path
+
+
 def files():
+    if not (ROOT / ".git").exists():
+        return sorted(files_below(ROOT))
     command = ["git", "-C", str(ROOT), "ls-files", "--cached", "--others", "--exclude-standard", "-z", "--", "*.md"]
     names = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     return [path for name in sorted(set(names.split("\0")) - {""}) if (path := ROOT / name).exists()]
