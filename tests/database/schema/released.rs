@@ -1,6 +1,6 @@
 //! SQL that hosts and operators wrote for a release works on an upgraded and on a new database.
 
-use support::releases::{self, DUMP, released};
+use support::releases;
 
 use crate::schema::site::{Site, Way};
 
@@ -49,7 +49,7 @@ async fn grant_each(site: &mut Site, release: &str, promised: &[(String, String)
 
 #[tokio::test]
 async fn the_grants_calls_and_dependent_objects_of_each_release_work_on_an_upgraded_and_on_a_new_database() {
-    for (release, _) in released(DUMP) {
+    for (release, _) in releases::dumps() {
         let text = std::fs::read_to_string(releases::file(&release, ".hosts.sql")).expect(&release);
         let [grants, objects, calls] = ["Grants", "Objects", "Calls"].map(|heading| part(&text, heading));
         let mut upgraded = Site::restored(&release).await;

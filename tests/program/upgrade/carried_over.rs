@@ -12,7 +12,7 @@ use uuid::Uuid;
 use crate::upgrade::letters::channel_name;
 use crate::upgrade::receivers::Mood;
 use crate::upgrade::world::World;
-use crate::upgrade::{DUMP, dump, released};
+use crate::upgrade::{DUMP, dump, dumps, released};
 use support::{TestDatabase, migrate};
 
 const SOON: Duration = Duration::from_secs(120);
@@ -76,7 +76,7 @@ async fn is_read_as_written(connection: &mut PgConnection, row: &Value) {
 
 #[tokio::test]
 async fn what_an_earlier_release_left_pending_is_delivered() {
-    for (release, file) in released(DUMP) {
+    for (release, file) in dumps() {
         let world = World::new(Mood::Well).await;
         let site = Site { database: dump::restore(&file, world.receivers.port()).await, world };
         migrate(&mut site.database.connect().await).await;

@@ -5,7 +5,7 @@ use sqlx::PgConnection;
 
 use crate::upgrade::receivers::Mood;
 use crate::upgrade::world::{World, seal_key};
-use crate::upgrade::{DUMP, dump, released};
+use crate::upgrade::{dump, dumps_since};
 use support::program::PATIENCE;
 use support::{eventually, migrate};
 
@@ -41,10 +41,7 @@ pub async fn store(connection: &mut PgConnection) {
 
 #[tokio::test]
 async fn the_large_and_bulk_mail_of_an_earlier_release_arrives_whole_and_a_replaced_one_does_not() {
-    let mut dumps = released(DUMP);
-    dumps.retain(|(release, _)| !["0.1.0-schema10", "0.1.0-schema18", "0.2.0"].contains(&release.as_str()));
-    assert!(!dumps.is_empty());
-    for (release, file) in dumps {
+    for (release, file) in dumps_since("0.3.0") {
         let world = World::new(Mood::Well).await;
         let database = dump::restore(&file, world.receivers.port()).await;
         migrate(&mut database.connect().await).await;

@@ -47,4 +47,4 @@ mod settings;
 mod under_load;
 mod world;
 
-use support::releases::{DUMP, keep_dump, released};
+use support::releases::{DUMP, dumps, dumps_since, keep_dump, released};

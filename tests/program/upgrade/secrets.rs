@@ -1,7 +1,6 @@
 //! Sealed mail, the sealed headers and secrets of endpoints, and API tokens. No migration can rewrite them, so each release
 //! must read those of earlier ones.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
@@ -18,7 +17,7 @@ use sqlx::PgConnection;
 use crate::upgrade::dump::{self, Tokens};
 use crate::upgrade::receivers::Mood;
 use crate::upgrade::world::{World, loopback, seal_key, webhook_key};
-use crate::upgrade::{DUMP, http, released};
+use crate::upgrade::{dumps_since, http};
 use support::{eventually, migrate};
 
 const SOON: Duration = Duration::from_secs(60);
@@ -66,17 +65,12 @@ fn operator() -> Operator {
     Operator::new("kim").unwrap()
 }
 
-/// The dumps of the releases that have these features.
-fn dumps() -> Vec<(String, PathBuf)> {
-    let mut dumps = released(DUMP);
-    dumps.retain(|(release, _)| !["0.1.0-schema10", "0.1.0-schema18"].contains(&release.as_str()));
-    assert!(!dumps.is_empty());
-    dumps
-}
+/// The first release that has these features.
+const FIRST_RELEASE: &str = "0.2.0";
 
 #[tokio::test]
 async fn the_mail_headers_and_secrets_that_an_earlier_release_sealed_arrive_whole() {
-    for (release, file) in dumps() {
+    for (release, file) in dumps_since(FIRST_RELEASE) {
         let world = World::new(Mood::Well).await;
         let database = dump::restore(&file, world.receivers.port()).await;
         let connection = &mut database.connect().await;
@@ -126,7 +120,7 @@ async fn move_endpoint(connection: &mut PgConnection, url: String) {
 
 #[tokio::test]
 async fn the_tokens_of_an_earlier_release_allow_what_they_allowed_and_no_more() {
-    for (release, file) in dumps() {
+    for (release, file) in dumps_since(FIRST_RELEASE) {
         let database = dump::restore(&file, 1).await;
         migrate(&mut database.connect().await).await;
         let (address, _) = http::serve(router(Api::new(database.options()))).await;

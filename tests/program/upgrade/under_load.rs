@@ -1,27 +1,19 @@
 //! Upgrades each release's database while a host logs in without pause. `make upgrades ROWS=5000000` does it at full size.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Instant;
 
 use async_trait::async_trait;
 use postrider::queue::migration_sql;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use crate::upgrade::{DUMP, dump, released};
+use crate::upgrade::{dump, dumps};
 use support::logins::{Failure, Logins, Records, Rule, Settings, Verdict};
 use support::{TestDatabase, role, sized};
 
 /// Enough for concurrent builds of the indexes.
 pub fn many_rows() -> u32 {
     sized(800, 5000)
-}
-
-/// The small size leaves out four releases in the middle. The first release passes through their migrations too.
-fn dumps() -> Vec<(String, PathBuf)> {
-    let mut dumps = released(DUMP);
-    let in_the_middle = ["0.1.0-schema18", "0.2.0", "0.3.0", "0.4.0"];
-    dumps.retain(|(release, _)| support::is_full() || !in_the_middle.contains(&release.as_str()));
-    dumps
 }
 
 /// The dump of a release, with `rows` more deliveries and a fifth as many events, but enough for concurrent builds.

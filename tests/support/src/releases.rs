@@ -15,9 +15,28 @@ pub fn released(ending: &str) -> Vec<(String, PathBuf)> {
         Some((name, path))
     };
     let mut found: Vec<_> = folder.filter_map(of).collect();
-    found.sort();
+    // By their numbers, so that 0.10.0 follows 0.9.0.
+    found.sort_by_key(|(release, _)| {
+        release.split(|c: char| !c.is_ascii_digit()).flat_map(str::parse).collect::<Vec<u32>>()
+    });
     assert!(!found.is_empty(), "no release has a file *{ending}");
     found
+}
+
+/// The dumps of `oldest` and all later releases. The small size has only the first and the last, so that it does not
+/// grow with each release. The first passes through the migrations of those in between.
+pub fn dumps_since(oldest: &str) -> Vec<(String, PathBuf)> {
+    let mut dumps: Vec<_> = released(DUMP).into_iter().skip_while(|(release, _)| release != oldest).collect();
+    assert!(!dumps.is_empty(), "release {oldest} has no dump");
+    if !crate::is_full() && dumps.len() > 2 {
+        dumps.drain(1..dumps.len() - 1);
+    }
+    dumps
+}
+
+/// Like [`dumps_since`] the first release.
+pub fn dumps() -> Vec<(String, PathBuf)> {
+    dumps_since("0.1.0-schema10")
 }
 
 /// One file of a release.
