@@ -127,6 +127,8 @@ impl World {
         let engine = EngineConfig {
             poll_interval: soon,
             gauge_interval: soon,
+            // An audit can time out on a busy machine, and a test waits for its metrics.
+            audit_interval: Duration::from_secs(5),
             send_timeout: SEND_TIMEOUT,
             shutdown_deadline: LEASE,
             lease: LEASE,
