@@ -46,8 +46,9 @@ install_chromium() { install chromium; }
 have_umoci() { have umoci; }
 install_umoci() { install umoci; }
 
-# For a database in German.
-have_locales() { locale -a | grep -ix 'de_DE.utf-\?8' >/dev/null; }
+# For databases in German and Turkish.
+have_locale() { locale -a | grep -ix "$1.utf-\?8" >/dev/null; }
+have_locales() { have_locale de_DE && have_locale tr_TR; }
 install_locales() { install locales-all; }
 
 have_curl() { have curl; }
@@ -110,7 +111,7 @@ ensure chromium Chromium chromium
 ensure curl curl curl
 ensure ps ps procps
 ensure umoci umoci umoci
-ensure locales "the locale de_DE.UTF-8" locales-all
+ensure locales "the locales de_DE.UTF-8 and tr_TR.UTF-8" locales-all
 ensure node "Node.js with npm" "nodejs npm"
 
 complete() {

@@ -228,10 +228,13 @@ async fn a_server_that_outlived_its_owner_is_ended_by_the_next_start() {
     drop(start(&scratch.data()).await.unwrap());
     let cluster = scratch.data().join("pg");
     let owner = fs::metadata(&cluster).unwrap();
+    let postgres = Binaries::find(None).unwrap().folder().join("postgres");
+    let mut command = Command::new(&postgres);
+    // Root owns the cluster if the server ran in a user namespace. The survivor then needs one too.
     if owner.uid() == 0 {
-        return; // Runs in a user namespace, which this test cannot enter.
+        command = Command::new("unshare");
+        command.args(["--user", "--map-user=65534", "--map-group=65534"]).arg(&postgres);
     }
-    let mut command = Command::new(Binaries::find(None).unwrap().folder().join("postgres"));
     command.arg("-D").arg(&cluster).args(["-c", "listen_addresses=", "-k"]).arg(&cluster).stderr(Stdio::null());
     let mut survivor = command.uid(owner.uid()).gid(owner.gid()).spawn().unwrap();
     support::eventually(Duration::from_secs(60), "the survivor is ready", async || {

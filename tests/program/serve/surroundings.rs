@@ -68,13 +68,13 @@ async fn a_sleeping_database_and_a_port_without_tls_get_their_own_advice() {
 
 #[tokio::test]
 async fn an_address_is_found_and_erased_in_any_letter_case_under_a_turkish_locale() {
+    // PostgreSQL 14 needs the locale from the machine.
+    support::peer::needed();
     let (database, other) = (support::empty_database().await, support::empty_database().await);
-    // Before PostgreSQL 15, the machine would need that locale.
-    if text(&other, "show server_version_num").await.as_str() < "15" {
-        return;
-    }
+    let has_icu_databases = text(&other, "show server_version_num").await.as_str() >= "15";
+    let locale = if has_icu_databases { "locale_provider icu icu_locale 'tr'" } else { "locale 'tr_TR.UTF-8'" };
     let (name, url) = (database.name(), database.url());
-    let create = format!("create database {name} template template0 encoding utf8 locale_provider icu icu_locale 'tr'");
+    let create = format!("create database {name} template template0 encoding utf8 {locale}");
     for statement in [format!("drop database {name}"), create] {
         sqlx::query(sqlx::AssertSqlSafe(statement)).execute(other.pool()).await.unwrap();
     }
