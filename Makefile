@@ -17,26 +17,15 @@ export POSTRIDER_TEST_SIZE = $(SIZE)
 export NEXTEST_PROFILE = $(if $(filter full,$(SIZE)),full,default)
 chaos failovers progress simulate upgrades: SIZE = full
 # At any time, some six tests wait for a timer and use no core. The full size has bounds on time, so it runs fewer at once.
-THREADS := $(shell echo $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + $(if $(filter full,$(SIZE)),4,6))))
-export NEXTEST_TEST_THREADS ?= $(THREADS)
-export RUST_TEST_THREADS ?= $(THREADS)
+# More than 24 would exhaust PostgreSQL's connections.
+CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
+THREADS := $(shell threads=$$(($(CORES) + $(if $(filter full,$(SIZE)),4,6))); echo $$((threads < 24 ? threads : 24)))
+RUN_TESTS = env NEXTEST_TEST_THREADS=$(or $(NEXTEST_TEST_THREADS),$(THREADS)) RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) \
+	POSTRIDER_TEST_EXAMPLES_BUILT=yes scripts/run-tests.sh
 # With --workspace, the dependencies get the features that the tests need, so the tests compile none of them again.
 BUILD_PROGRAM = $(CARGO) build $(CARGO_FLAGS) --workspace --bin postrider
 # The lints with other features than the tests' have a folder of their own, so that they need not wait for Cargo's lock.
 OTHER_BUILDS = target/other
-NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
-ifdef NEXTEST
-RUN_TESTS = $(CARGO) nextest run $(CARGO_FLAGS) --workspace
-# Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
-# The statements behind those programs all run in other tests too, which STATEMENTS=yes checks.
-# The no_world_ tests stay, because .ci/run runs them in the full size only here.
-SIMULATED = kind(lib) & test(/::simulation::/) & not test(/::no_world_/)
-OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(admin::jobs|api::clients))::/) \
-	| test(/^scim::(django|interruptions|provision|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
-ON_POSTGRES = -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))' -- $(addprefix --skip ,$(REPETITIONS))
-else
-RUN_TESTS = $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests --no-fail-fast
-endif
 # Tests start Python hundreds of times. Without these, it may compile each package at each start.
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX = $(CURDIR)/target/pycache
@@ -55,16 +44,9 @@ demo: prerequisites
 help:
 	@awk -f scripts/help.awk Makefile
 
-PEER_TESTS = $(shell grep '^[a-z]' tests/peers/tests.txt)
-LONG_TESTS = $(shell grep '^[a-z]' tests/long.txt)
-REPETITIONS = $(shell sed -n '/^\# ON ONE RELEASE/,$$p' tests/long.txt | grep '^[a-z]')
-WITHOUT_PEERS = -- $(addprefix --skip ,$(PEER_TESTS))
-
-test test-long: export POSTRIDER_TEST_WITHOUT_PEERS = yes
 ## Test: Test every feature with PostgreSQL alone. SIZE=full has full volumes and timers, and adds test-long's tests.
 ## STATEMENTS=yes names the SQL that no test has run. POSTGRES=14 takes that release of PostgreSQL.
 test: build-tests
-	@$(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins --tests -- --list 2>/dev/null | scripts/check-test-lists.sh
 	@$(if $(POSTGRES),POSTRIDER_PG_BIN=$$(scripts/postgres-of-version.sh $(POSTGRES)) && export POSTRIDER_PG_BIN &&) \
 		POSTRIDER_PG_STATEMENTS=$(filter yes,$(STATEMENTS)) scripts/with-postgres.sh $(MAKE) --no-print-directory test-on-server
 
@@ -76,23 +58,19 @@ build-tests: prerequisites
 test-docs:
 	$(CARGO) test $(CARGO_FLAGS) --workspace --doc
 
-# Every TLS client would parse all of the machine's roots. The tests bring their own, so any one certificate will do here.
-test-on-server test-long: export SSL_CERT_FILE = $(CURDIR)/tests/data/keys/refused_certificate.pem
-test-on-server test-long: export SSL_CERT_DIR =
-test-on-server test-long test-postgres test-postgres-18: export POSTRIDER_TEST_EXAMPLES_BUILT = yes
 ## Part of test.
 test-on-server:
-	@$(RUN_TESTS) $(WITHOUT_PEERS) $(if $(filter full,$(SIZE)),,$(addprefix --skip ,$(LONG_TESTS)))
+	@$(RUN_TESTS) $(if $(filter full,$(SIZE)),short-and-long,short)
 	@$(if $(filter yes,$(STATEMENTS)),scripts/check-statements.py)
 
 # The examples in the documentation compile while these tests wait for their timers.
-## Test: Run tests/long.txt and the examples in the documentation.
+## Test: Run the slow tests and the examples in the documentation.
 test-long: build-tests
-	@scripts/with-postgres.sh scripts/meanwhile.sh 0 test-docs $(RUN_TESTS) $(WITHOUT_PEERS) $(LONG_TESTS)
+	@scripts/with-postgres.sh scripts/meanwhile.sh 0 test-docs $(RUN_TESTS) long
 
 ## Test: Run the tests that need third-party servers, frameworks or a browser, and install those.
-test-peers: prerequisites peers patroni
-	@scripts/with-postgres.sh $(RUN_TESTS) -- $(PEER_TESTS)
+test-peers: build-tests peers patroni
+	@scripts/with-postgres.sh $(RUN_TESTS) peers
 
 # test-drivers prints the table of drivers and rules of docs/rust-drivers.md. It builds the library once more, with a host's
 # features.
@@ -107,12 +85,16 @@ test-drivers: prerequisites
 	scripts/oldest.py tests/drivers target/oldest-drivers sqlx08 tokio-postgres diesel diesel-async sea-orm
 	$(RUN_DRIVERS) --locked --manifest-path target/oldest-drivers/Cargo.toml
 
+# Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
+# The statements behind those programs all run in other tests too, which STATEMENTS=yes checks.
+SIMULATED = kind(lib) & test(/::simulation::/)
+OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(admin::jobs|api::clients))::/) \
+	| test(/^scim::(django|interruptions|provision|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
 test-postgres-18: VERSION = 18
 ## Test: Run the tests on another release of PostgreSQL, such as VERSION=14.
-test-postgres test-postgres-18: prerequisites peers
-	$(if $(NEXTEST),,$(CARGO) build $(CARGO_FLAGS) --workspace --examples)
+test-postgres test-postgres-18: build-tests peers
 	binaries=$$(scripts/postgres-of-version.sh $(VERSION)) && \
-		POSTRIDER_PG_BIN="$$binaries" scripts/with-postgres.sh $(RUN_TESTS) $(ON_POSTGRES)
+		POSTRIDER_PG_BIN="$$binaries" scripts/with-postgres.sh $(RUN_TESTS) all -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))'
 
 # test-install packages the crates of the last commit. From the packages and from a git URL alike, outside the checkout, it
 # installs the program and builds the README's example, and each must deliver. Conda provides glibc 2.28 for test-dist.
@@ -151,7 +133,7 @@ test-chart: prerequisites peers
 
 ## Test: Test with Apache and mod_auth_openidc, Postfix, Exim, OpenSMTPD, scim2-server and applications in Node.js.
 interop: prerequisites peers
-	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test channels -- interop:: scim::
+	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test channels -- --include-ignored interop:: scim::
 
 .PHONY: mail-servers
 mail-servers: export POSTRIDER_MAIL_SERVERS_TABLE = $(CURDIR)/target/mail-servers.md
@@ -159,7 +141,7 @@ mail-servers: export POSTRIDER_MAIL_SERVERS_TABLE = $(CURDIR)/target/mail-server
 ## minutes, and needs root or sudo.
 mail-servers: prerequisites peers
 	@: >"$$POSTRIDER_MAIL_SERVERS_TABLE"
-	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test channels -- interop::stock:: --test-threads=1; \
+	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --test channels -- --include-ignored interop::stock:: --test-threads=1; \
 		status=$$?; cat "$$POSTRIDER_MAIL_SERVERS_TABLE"; exit $$status
 
 ## Test under faults: Fuzz the parsers of peers' input. SECONDS=600 runs longer. Needs a nightly compiler.
@@ -194,7 +176,7 @@ chaos: prerequisites
 .PHONY: failovers patroni
 ## Test under faults: Fail over four Patroni clusters, and print the stalls. Takes three minutes on an idle machine.
 failovers: prerequisites patroni
-	POSTRIDER_FAILOVERS_LONG=1 $(CARGO) test $(CARGO_FLAGS) --workspace --test chaos -- patroni:: --nocapture
+	POSTRIDER_FAILOVERS_LONG=1 $(CARGO) test $(CARGO_FLAGS) --workspace --test chaos -- --include-ignored patroni:: --nocapture
 
 ## Part of failovers.
 patroni: peers
@@ -307,7 +289,8 @@ schema: prerequisites
 .PHONY: scorecard
 ## Renew generated files: tests/scorecard.md, after a change of a rule or of a simulated world.
 scorecard: prerequisites
-	POSTRIDER_RENEW_SCORECARD=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --lib --test program the_scorecard_is_up_to_date
+	POSTRIDER_RENEW_SCORECARD=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --lib --test program -- \
+		--include-ignored the_scorecard_is_up_to_date
 
 ## Check: Run the four targets that start with lint-.
 lint: lint-source lint-workspace lint-features lint-packages

@@ -5,16 +5,12 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from areas import AREAS, NOT_RUN, SUITES, Area, Suite
 from build import build
 from judge import Test, judge, measure
 from results import Fate, Results
 from sample import Mutant, draw
-
-# `make test` leaves out the tests in these lists too.
-SKIPPED = ("tests/long.txt", "tests/peers/tests.txt")
 
 
 def build_viable(mutants: list[Mutant], results: Results) -> dict[str, str]:
@@ -29,12 +25,15 @@ def build_viable(mutants: list[Mutant], results: Results) -> dict[str, str]:
             results.add_fate(mutant, Fate.UNVIABLE)
 
 
+def list_tests(program: str, *options: str) -> list[str]:
+    output = subprocess.check_output([program, "--list", "--format=terse", *options], text=True)
+    return [line.removesuffix(": test") for line in output.splitlines()]
+
+
 def tests_of(suite: Suite, program: str) -> list[Test]:
-    command = [program, "--list", "--format=terse"]
-    command += [f"--skip={name}" for name in NOT_RUN]
-    for file in SKIPPED:
-        command += [f"--skip={line}" for line in Path(file).read_text().splitlines() if line[:1].islower()]
-    names = [line.removesuffix(": test") for line in subprocess.check_output(command, text=True).splitlines()]
+    ignored = set(list_tests(program, "--ignored"))
+    listed = list_tests(program, *(f"--skip={name}" for name in NOT_RUN))
+    names = [name for name in listed if name not in ignored]
     for prefix in suite.prefixes:
         if not any(name.startswith(prefix) for name in names):
             sys.exit(f"No test of {suite.binary} begins with {prefix}. Correct the suite in scripts/mutants/areas.py.")

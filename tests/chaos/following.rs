@@ -84,6 +84,7 @@ async fn is_not_ready_because(serve: &Serve, cause: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn actors_pages_commands_and_the_hosts_pool_leave_a_fenced_server() {
     let (mut old, mut new) = tokio::join!(Server::start(), Server::start());
     let (files, mailbox) = (program::Scratch::new(), Mailbox::start(None).await.unwrap());
@@ -154,6 +155,7 @@ async fn a_linked_postrider_follows_a_failover_also_after_its_follower_has_died(
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_lost_connection_does_not_lead_back_to_an_old_primary_that_runs_again() {
     let (mut old, mut new) = tokio::join!(Server::start(), Server::start());
     let (first, second) = (old.options().get_port(), new.options().get_port());
@@ -174,6 +176,7 @@ async fn a_lost_connection_does_not_lead_back_to_an_old_primary_that_runs_again(
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_standby_behind_the_address_is_named_and_logged_as_one_outage() {
     let mut server = Server::start().await;
     let (files, mailbox) = (program::Scratch::new(), Mailbox::start(None).await.unwrap());
@@ -236,6 +239,7 @@ async fn a_lease_that_could_not_be_given_back_is_given_back_later() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn claims_go_on_after_the_primary_vanished_while_it_waited_for_its_standby() {
     let mut server = Server::start().await;
     let queue = interrupt_a_claim(&mut server, Proxy::go_silent).await;
@@ -245,6 +249,7 @@ async fn claims_go_on_after_the_primary_vanished_while_it_waited_for_its_standby
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn silent_connections_cost_no_call_and_no_place_in_the_pool() {
     let server = Server::start().await;
     let pool = queue::pool(&server.options().into(), SOON, 1);

@@ -118,6 +118,7 @@ async fn a_long_wait_for_a_lock_is_noticed_with_its_blocker() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_slow_login_that_waits_for_no_lock_breaks_no_rule() {
     let verdict = Rig::start("select pg_sleep(1.2)").await.logins.stop().await;
     assert!(verdict.is_clean() && verdict.longest_login > Duration::from_secs(1), "{verdict}");

@@ -75,6 +75,7 @@ async fn nothing_is_sent_before_a_standby_that_commits_wait_for_has_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn calls_that_wait_for_a_missing_standby_leave_no_connections_behind() {
     commits::leave_no_connections_behind().await;
 }

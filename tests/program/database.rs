@@ -53,6 +53,7 @@ async fn it_is_made_migrated_and_kept_across_runs_and_kills() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn its_end_ends_serve_with_the_reason() {
     let scratch = Scratch::new();
     let (data, folder) = (scratch.arg("data"), scratch.path("data"));

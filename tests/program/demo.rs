@@ -44,6 +44,7 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_second_demo_is_refused_while_the_first_runs_and_clears_what_that_left_when_it_was_interrupted() {
     let database = support::granted_database().await;
     let mut first = command(&["demo", "--database-url", &database.url()]);

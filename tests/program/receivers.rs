@@ -201,15 +201,17 @@ impl Site {
 
 /// Makes a test of each function for each kind.
 macro_rules! for_each_kind {
-    ($($test:ident),+ $(,)?) => {
-        for_each_kind!(@ client, CLIENT, $($test),+);
+    ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
+        // Endpoints get no attribute, so that `make test` runs each test for one kind.
         for_each_kind!(@ endpoint, ENDPOINT, $($test),+);
-        for_each_kind!(@ stream, STREAM, $($test),+);
-        for_each_kind!(@ destination, DESTINATION, $($test),+);
+        for_each_kind!(@ client, CLIENT, $($(#[$attribute])* $test),+);
+        for_each_kind!(@ stream, STREAM, $($(#[$attribute])* $test),+);
+        for_each_kind!(@ destination, DESTINATION, $($(#[$attribute])* $test),+);
     };
-    (@ $module:ident, $kind:ident, $($test:ident),+) => {
+    (@ $module:ident, $kind:ident, $($(#[$attribute:meta])* $test:ident),+) => {
         mod $module {
             $(#[tokio::test]
+            $(#[$attribute])*
             async fn $test() {
                 super::$test(super::Site::new(super::$kind).await).await;
             })+
@@ -221,11 +223,14 @@ for_each_kind!(
     an_added_receiver_is_listed_and_bad_input_changes_nothing,
     a_change_keeps_what_it_does_not_name,
     each_verb_takes_the_name_that_the_list_shows,
+    #[ignore = "slow: make test-long"]
     a_new_url_applies_to_waiting_deliveries_only_on_request,
     a_retry_goes_to_the_corrected_url,
     a_test_message_tells_whether_the_receiver_works,
     a_test_that_succeeds_ends_a_hold_with_probes,
+    #[ignore = "slow: make test-long"]
     a_held_receiver_gets_nothing_until_it_is_released,
+    #[ignore = "slow: make test-long"]
     a_receiver_that_does_not_answer_is_held_automatically,
     a_removed_receiver_leaves_no_hold_and_no_waiting_delivery,
 );

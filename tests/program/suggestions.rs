@@ -241,6 +241,7 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn each_command_that_a_message_suggests_works_as_printed() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (receiving, names) = (Receiving::content(&scratch).await, Dns::saying(Found::at(&["127.0.0.1"])).await);

@@ -8,6 +8,7 @@ use support::peer::{python, script};
 use support::program::{Scratch, run};
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn top_shows_the_tree_and_gives_the_terminal_back() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;

@@ -46,6 +46,7 @@ fn found(defect: Defect) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow: make test-long"]
 fn every_seeded_defect_is_found_by_the_rule_it_breaks() {
     println!("{:<24} {:<28} {:<6} also found by", "defect", "found by", "seeds");
     let mut missed = Vec::new();

@@ -92,6 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs third-party programs: make test-peers"]
     fn ps_tells_a_server_from_another_process_with_its_id() {
         let cluster = Path::new("/Application Support/postrider/cluster");
         let mut shell = Command::new("sh");

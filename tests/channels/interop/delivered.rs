@@ -100,6 +100,7 @@ fn assert_as_composed(delivered: &[u8], sample: &Sample) {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn c21_a_difficult_message_arrives_as_it_was_composed_with_no_header_doubled() {
     let sample = difficult();
     let wire = String::from_utf8(sample.message().bytes().to_vec()).unwrap();
@@ -108,12 +109,14 @@ async fn c21_a_difficult_message_arrives_as_it_was_composed_with_no_header_doubl
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn c20_a_message_to_a_local_part_that_is_not_ascii_arrives_as_it_was_composed() {
     let sample = Sample { to: address("björn.ünal@mail.test"), ..difficult() };
     assert_as_composed(&through_postfix(&sample.message()).await, &sample);
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_dkim_signature_still_verifies_in_the_mailbox() {
     let mut verifier = Peer::start("verify_dkim.py");
     for algorithm in [SigningAlgorithm::Rs256, SigningAlgorithm::EdDsa] {

@@ -53,6 +53,7 @@ fn assert_same_in_seven_bits(delivered: &[u8]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_relay_without_8bitmime_gets_seven_bits_unless_the_content_is_signed() {
     let (world, relaying) = (World::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
     let smtp = relaying.smtp_at(&relay("smtp", PASSWORD, relaying.postfix.ports.bare));
@@ -61,6 +62,7 @@ async fn a_relay_without_8bitmime_gets_seven_bits_unless_the_content_is_signed()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_signature_is_made_over_seven_bits_and_covers_the_callers_headers() {
     let (world, relaying) = (World::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
     let key = SigningKey::generate(SigningAlgorithm::EdDsa).unwrap();
@@ -87,6 +89,7 @@ async fn a_signature_is_made_over_seven_bits_and_covers_the_callers_headers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_pdf_opens_from_the_mailbox_and_its_signature_holds() {
     let (world, relaying) = (World::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
     let key = SigningKey::generate(SigningAlgorithm::EdDsa).unwrap();

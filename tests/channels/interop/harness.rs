@@ -11,6 +11,7 @@ use support::eventually;
 use support::outbound::Ca;
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn postfix_ends_with_its_value_and_so_does_its_folder() {
     let mut postfix = Postfix::start(&Ca::new()).await;
     postfix.restart().await;
@@ -23,6 +24,7 @@ async fn postfix_ends_with_its_value_and_so_does_its_folder() {
 
 /// This happens when the tests are ended from outside.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn postfix_ends_when_the_process_that_started_it_is_gone_without_a_word() {
     let mut postfix = Postfix::start(&Ca::new()).await;
     let (folder, master) = (postfix.folder().to_owned(), postfix.master());
@@ -34,6 +36,7 @@ async fn postfix_ends_when_the_process_that_started_it_is_gone_without_a_word() 
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_server_whose_port_was_taken_meanwhile_is_tried_on_another() {
     let other = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = other.local_addr().unwrap().port();

@@ -74,6 +74,7 @@ impl Site {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_link_that_arrives_through_postfix_verifies_the_address() {
     let site = Site::new().await;
     let account = site.joins("björn", "björn.ünal@mail.test").await;
@@ -90,6 +91,7 @@ async fn the_link_that_arrives_through_postfix_verifies_the_address() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn an_announcement_reaches_through_postfix_everybody_who_wants_it_once() {
     const READERS: usize = 20;
     const SUBJECT: &str = "新しい利用規約 — from 1 January";
@@ -136,6 +138,7 @@ async fn an_announcement_reaches_through_postfix_everybody_who_wants_it_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn at_the_limits_of_postfix_a_reset_passes_a_newsletter_and_no_mail_fails() {
     const NEWSLETTERS_SEEN: usize = 30;
     let site = Site::at(|ports| ports.limited).await;

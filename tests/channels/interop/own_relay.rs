@@ -7,6 +7,7 @@ use crate::interop::relay::{failed, smtp_trusting, to};
 use support::outbound::Ca;
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn exim_takes_a_message_if_its_self_signed_certificate_is_trusted_and_refuses_unknown_recipients() {
     let own = Ca::of_server(&["127.0.0.1"], |_| ());
     let exim = Exim::start(&own).await;

@@ -44,11 +44,13 @@ async fn passes(name: &str, database_url: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_user_without_root_cargo_or_a_database_follows_each_quick_start_to_a_mail_in_the_inbox() {
     succeeds(script("try_quick_starts.py")).await;
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_wheel_records_with_each_driver_and_carries_all_mail_of_django_allauth() {
     // Django's test runner creates a database of its own.
     let database = empty_database().await;
@@ -56,6 +58,7 @@ async fn the_wheel_records_with_each_driver_and_carries_all_mail_of_django_allau
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_tarball_records_with_each_driver_and_serves_better_auth_and_oidc_provider() {
     let database = empty_database().await;
     // For the frameworks' own tables.

@@ -24,6 +24,7 @@ async fn send_with_refusals(smtp: &Smtp, later: u16) {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn postfix_answers_each_group_for_its_own_message_over_one_connection() {
     let relaying = Relaying::new().await;
     send_with_refusals(&relaying.smtp(), 450).await;
@@ -36,6 +37,7 @@ async fn postfix_answers_each_group_for_its_own_message_over_one_connection() {
 
 /// Exim ends a session whose client sends a command too early.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn exim_answers_each_group_for_its_own_message() {
     let own = Ca::of_server(&["127.0.0.1"], |_| ());
     let exim = Exim::start(&own).await;

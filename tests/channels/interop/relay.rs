@@ -59,6 +59,7 @@ pub fn failed(code: u16) -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn postfix_takes_a_message_over_starttls_and_over_implicit_tls_with_a_login() {
     let relaying = Relaying::new().await;
     assert_eq!(relaying.smtp().send(&to("someone@mail.test")).await, Outcome::Succeeded);
@@ -71,6 +72,7 @@ async fn postfix_takes_a_message_over_starttls_and_over_implicit_tls_with_a_logi
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_password_that_postfix_refuses_is_retried_with_535() {
     let relaying = Relaying::new().await;
     for (scheme, port) in [("smtp", relaying.postfix.ports.starttls), ("smtps", relaying.postfix.ports.implicit)] {
@@ -80,6 +82,7 @@ async fn a_password_that_postfix_refuses_is_retried_with_535() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn without_the_tls_that_postfix_asks_for_the_message_is_retried_with_530() {
     let relaying = Relaying::new().await;
     let plain = format!("smtp+plain://127.0.0.1:{}", relaying.postfix.ports.starttls);
@@ -87,6 +90,7 @@ async fn without_the_tls_that_postfix_asks_for_the_message_is_retried_with_530()
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_certificate_of_an_unknown_authority_ends_the_attempt_before_the_login() {
     let relaying = Relaying::new().await;
     let url = relay("smtps", PASSWORD, relaying.postfix.ports.implicit);
@@ -96,6 +100,7 @@ async fn a_certificate_of_an_unknown_authority_ends_the_attempt_before_the_login
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn recipients_that_postfix_refuses_fail_or_are_retried_by_the_reply_code() {
     let relaying = Relaying::new().await;
     let smtp = relaying.smtp();
@@ -106,6 +111,7 @@ async fn recipients_that_postfix_refuses_fail_or_are_retried_by_the_reply_code()
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn at_a_full_disk_or_a_stopped_filter_mail_is_retried_or_goes_to_the_next_relay() {
     let relaying = Relaying::new().await;
     let (ports, message) = (relaying.postfix.ports, to("someone@mail.test"));
@@ -121,6 +127,7 @@ async fn at_a_full_disk_or_a_stopped_filter_mail_is_retried_or_goes_to_the_next_
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_message_over_postfix_limit_fails_whether_size_is_announced_or_not() {
     let relaying = Relaying::new().await;
     let text = "All work and no play.\n".repeat(SMALL_BYTES / 20);
@@ -134,6 +141,7 @@ async fn a_message_over_postfix_limit_fails_whether_size_is_announced_or_not() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_local_part_that_is_not_ascii_is_delivered_by_smtputf8_and_fails_without_it() {
     let relaying = Relaying::new().await;
     let message = to("björn.ünal@mail.test");
@@ -145,6 +153,7 @@ async fn a_local_part_that_is_not_ascii_is_delivered_by_smtputf8_and_fails_witho
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn an_internationalized_domain_is_delivered_as_a_labels() {
     let relaying = Relaying::new().await;
     assert_eq!(relaying.smtp().send(&to("someone@bücher.test")).await, Outcome::Succeeded);
@@ -152,6 +161,7 @@ async fn an_internationalized_domain_is_delivered_as_a_labels() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn fifty_messages_go_over_few_connections() {
     const AT_ONCE: usize = 5;
     const EACH: usize = 10;
@@ -179,6 +189,7 @@ async fn fifty_messages_go_over_few_connections() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn after_a_restart_of_postfix_the_next_message_goes_out_in_its_first_attempt() {
     let mut relaying = Relaying::new().await;
     let smtp = relaying.smtp();
@@ -191,6 +202,7 @@ async fn after_a_restart_of_postfix_the_next_message_goes_out_in_its_first_attem
 /// Postfix sends 421 on the idle connection and closes it. The client must not take that for the reply to its next
 /// command.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn after_postfix_closed_an_idle_connection_the_next_message_goes_out_in_its_first_attempt() {
     let relaying = Relaying::new().await;
     let smtp = relaying.smtp_at(&relay("smtp", PASSWORD, relaying.postfix.ports.impatient));

@@ -23,17 +23,20 @@ async fn ends_the_session_that_the_logout_token_names_and_no_other(algorithm: Si
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn mod_auth_openidc_ends_the_session_that_an_es256_logout_token_names_and_no_other() {
     ends_the_session_that_the_logout_token_names_and_no_other(SigningAlgorithm::Es256).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn mod_auth_openidc_ends_the_session_that_an_rs256_logout_token_names_and_no_other() {
     ends_the_session_that_the_logout_token_names_and_no_other(SigningAlgorithm::Rs256).await;
 }
 
 /// Apache does not end a session for every logout token, so the tests above are able to fail.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn mod_auth_openidc_refuses_a_logout_token_signed_with_a_key_that_is_not_published() {
     let mut site = Site::<Apache>::new(SigningAlgorithm::Es256).await;
     let (session, mut browser) = site.signed_in(site.world.account).await;
@@ -43,6 +46,7 @@ async fn mod_auth_openidc_refuses_a_logout_token_signed_with_a_key_that_is_not_p
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn mod_auth_openidc_refuses_a_repeat_after_a_lost_answer_unless_it_has_another_jti() {
     let site = Site::<Apache>::new(SigningAlgorithm::Es256).await;
     let mut options = LogoutOptions::default();
@@ -65,6 +69,7 @@ async fn mod_auth_openidc_refuses_a_repeat_after_a_lost_answer_unless_it_has_ano
 
 /// It signs the account out everywhere, because it also keeps the token's `sub`.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn express_openid_connect_ends_every_session_of_the_account_that_a_logout_token_names_and_no_other() {
     let site = Site::<Express>::new(SigningAlgorithm::Es256).await;
     let (alice, mut of_alice) = site.signed_in(site.world.account).await;
@@ -79,6 +84,7 @@ async fn express_openid_connect_ends_every_session_of_the_account_that_a_logout_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn express_openid_connect_refuses_a_logout_token_signed_with_a_key_that_is_not_published() {
     let mut site = Site::<Express>::new(SigningAlgorithm::Es256).await;
     let (session, mut browser) = site.signed_in(site.world.account).await;
@@ -88,6 +94,7 @@ async fn express_openid_connect_refuses_a_logout_token_signed_with_a_key_that_is
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn express_openid_connect_accepts_a_repeat_after_a_lost_answer() {
     let site = Site::<Express>::new(SigningAlgorithm::Es256).await;
     let gateway = losing_the_first_answer(&site).await;

@@ -60,6 +60,7 @@ fn changed(message: &Message, from: &str, to: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn dkimpy_verifies_every_message_by_either_algorithm() {
     let mut verifier = Verifier::start();
     for file in KEYS {
@@ -75,6 +76,7 @@ fn dkimpy_verifies_every_message_by_either_algorithm() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn dkimpy_refuses_a_message_that_was_changed() {
     let mut verifier = Verifier::start();
     for file in KEYS {
@@ -105,6 +107,7 @@ fn dkimpy_refuses_a_message_that_was_changed() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn white_space_that_a_relay_changes_breaks_no_signature() {
     let mut verifier = Verifier::start();
     for file in KEYS {
@@ -124,6 +127,7 @@ fn white_space_that_a_relay_changes_breaks_no_signature() {
 
 /// Amazon SES writes both anew ("Manual DKIM signing in Amazon SES").
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn a_relay_that_replaces_date_and_message_id_need_not_break_the_signature() {
     let mut verifier = Verifier::start();
     let replaced = |message: &Message| {
@@ -140,6 +144,7 @@ fn a_relay_that_replaces_date_and_message_id_need_not_break_the_signature() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn unsubscribe_09_a_signature_covers_both_fields_and_lists_them() {
     let mut verifier = Verifier::start();
     let listed = |message: &Message, verifier: &mut Verifier| {
@@ -159,6 +164,7 @@ fn unsubscribe_09_a_signature_covers_both_fields_and_lists_them() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn a_signature_is_the_same_in_every_attempt_and_changes_nothing_else() {
     let mut reader = Reader::start();
     for file in KEYS {

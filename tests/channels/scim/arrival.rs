@@ -34,6 +34,7 @@ async fn retry_the_failed_one(world: &World) {
 
 /// Without another new member, the group needs no request at all.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_refused_account_joins_a_group_that_the_destination_has_already() {
     let cases = [(PLAIN, false), (WITHOUT_PATCH, true), (PLAIN, true), (WITHOUT_PATCH, false)];
     for (profile, with_ben) in cases.into_iter().take(support::sized(2, 4)) {

@@ -11,6 +11,7 @@ use support::eventually;
 use support::outbound::{Captured, without_refusals};
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
     let site = Site::new().await;
     let (world, paused) = (&site.world, site.destination);
@@ -37,6 +38,7 @@ async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn what_waits_for_a_destination_that_is_removed_is_called_off_and_so_is_what_comes_later() {
     let site = Site::new().await;
     let (world, id) = (&site.world, site.destination);
@@ -65,6 +67,7 @@ async fn a_destination_whose_secret_cannot_be_had_waits_for_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn several_requests_go_over_one_connection() {
     let site = Site::new().await;
     site.world.account("ada").await;

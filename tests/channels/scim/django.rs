@@ -20,6 +20,7 @@ const TABLES: &str = "
     insert into auth_user values (1, '!', null, false, 'ada', 'Ada', 'King Noel', 'ada@a.example', false, true, now())";
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn triggers_on_djangos_tables_provision_its_users_under_their_own_ids_and_names() {
     let (site, scratch) = (Site::new().await, Scratch::new());
     let (world, server) = (&site.world, &site.server);

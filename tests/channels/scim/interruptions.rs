@@ -97,17 +97,20 @@ async fn interrupted(server: ScimServer, seed: u64) {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn whatever_is_interrupted_a_repeat_ends_in_the_same_state_and_nothing_is_there_twice() {
     interrupted(ScimServer::start(None), 1).await;
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn so_it_does_at_a_destination_that_takes_no_patch() {
     interrupted(ScimServer::without_patch(), 2).await;
 }
 
 /// Each attempt has time for one request, or for one and a half.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_slow_destination_gets_there_step_by_step() {
     let site = Site::new().await;
     let (world, front) = (&site.world, &site.front);

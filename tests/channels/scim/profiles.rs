@@ -254,6 +254,7 @@ async fn a_careless_server_gets_accounts_and_groups_and_drops_what_is_emptied() 
 
 /// The destination has the accounts already. The answers to two of the requests are lost, so they are repeated.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_large_group_is_sent_in_parts_that_can_be_repeated() {
     for (profile, size, most) in [(AWS_IAM_IDENTITY_CENTER, 230, 100), (ENTRA_ID, 45, 20)] {
         let (world, mock) = (World::new().await, Mock::new(profile));

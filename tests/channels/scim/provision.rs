@@ -9,6 +9,7 @@ use crate::scim::world::Site;
 const RENAME: &str = "update postrider_identity.accounts set handle = handle || '2' where id = $1";
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn accounts_and_groups_arrive_change_and_go() {
     for server in [ScimServer::start(None), ScimServer::without_patch()] {
         let site = Site::with(server).await;
@@ -45,6 +46,7 @@ async fn accounts_and_groups_arrive_change_and_go() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn what_has_not_changed_is_settled_without_a_request() {
     let site = Site::new().await;
     let ada = site.world.account("ada").await;
@@ -61,6 +63,7 @@ async fn what_has_not_changed_is_settled_without_a_request() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn an_older_change_that_waits_is_superseded_by_a_newer_one_of_the_same_account() {
     let site = Site::new().await;
     let (world, front) = (&site.world, &site.front);
@@ -83,6 +86,7 @@ async fn an_older_change_that_waits_is_superseded_by_a_newer_one_of_the_same_acc
 
 /// A group is sent only with the members that the destination already has, so a new member must be sent before it.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_first_delivery_of_an_account_is_never_superseded() {
     let site = Site::new().await;
     let ada = site.world.account("ada").await;
@@ -96,6 +100,7 @@ async fn the_first_delivery_of_an_account_is_never_superseded() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_user_that_the_destination_has_already_is_linked_if_a_verified_address_matches() {
     let site = Site::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
@@ -112,6 +117,7 @@ async fn a_user_that_the_destination_has_already_is_linked_if_a_verified_address
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_name_alone_takes_over_no_account_unless_the_operator_allows_it() {
     let mut site = Site::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
@@ -145,6 +151,7 @@ async fn a_name_alone_takes_over_no_account_unless_the_operator_allows_it() {
 
 /// An account that takes over a name must not get the resources of the account that had it before.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_user_that_is_somebody_elses_is_left_alone() {
     let site = Site::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
@@ -159,6 +166,7 @@ async fn a_user_that_is_somebody_elses_is_left_alone() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn what_was_deleted_there_is_created_again_and_what_was_changed_there_is_put_right() {
     let site = Site::new().await;
     let (world, server) = (&site.world, &site.server);
@@ -188,6 +196,7 @@ async fn what_was_deleted_there_is_created_again_and_what_was_changed_there_is_p
 
 /// The sender reads the state at send time, so a name may arrive before the change of its last owner.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_name_that_passed_from_one_account_to_another_arrives() {
     let site = Site::new().await;
     let world = &site.world;

@@ -61,6 +61,7 @@ pub const HABITS: &[(&str, Profile)] = &[
 ];
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn accounts_and_groups_arrive_change_and_go_whatever_a_server_is_used_to() {
     let world = World::new().await;
     let (ada, ben, eve) = (world.account("ada").await, world.account("ben").await, world.account("eve").await);
@@ -178,6 +179,7 @@ fn failure(outcome: Outcome) -> String {
 
 /// Neither fault may be taken for "not there".
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn answers_that_cannot_be_read_are_explained_in_words() {
     let endless: &'static str = format!("{{\"Resources\":[{}", " ".repeat(70_000_000)).leak();
     for (head, body, words) in [

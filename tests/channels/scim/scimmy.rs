@@ -30,6 +30,7 @@ async fn arrives(application: &Application, world: &World) {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn scimmy_takes_a_full_sync_then_changes_and_removals() {
     let world = World::new().await;
     let application = Application::start("scim_application.cjs", &world.ca, json!({ "token": TOKEN }));

@@ -18,6 +18,7 @@ async fn populated(world: &World) {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_new_destination_gets_all_that_there_is_and_then_nothing_more() {
     let site = Site::before(populated).await;
     assert_eq!(sync(&site).await, Synchronised { compared: 4, recorded: 4, superseded: 0 });
@@ -29,6 +30,7 @@ async fn a_new_destination_gets_all_that_there_is_and_then_nothing_more() {
 
 /// This happens after an outage of more than MAX_AGE, when each delivery fails in its turn.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn what_failed_is_superseded() {
     let site = Site::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
@@ -47,6 +49,7 @@ async fn what_failed_is_superseded() {
 
 /// The destination does not know of this purge, because its delivery was cancelled.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn what_is_gone_here_is_deleted_there() {
     let site = Site::new().await;
     populated(&site.world).await;
@@ -62,6 +65,7 @@ async fn what_is_gone_here_is_deleted_there() {
 
 /// The account may be there, because an earlier attempt got no answer.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_deletion_of_a_resource_whose_id_was_never_noted_is_not_superseded() {
     let site = Site::new().await;
     let ada = site.world.account("ada").await;

@@ -135,6 +135,7 @@ async fn a_delivery_waits_for_its_secret_and_one_with_a_line_end_in_it_is_never_
 
 /// A stream's order is that of its commits. A retry holds later tokens back, and a refusal does not.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn check_41_a_streams_tokens_come_in_order_and_go_on_after_a_refusal() {
     let world = World::new().await;
     let statuses = ["503 Later", "400 Bad Request", "202 Accepted"];

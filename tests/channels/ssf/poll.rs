@@ -80,6 +80,7 @@ fn at_once() -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn check_42_each_receiver_fetches_its_own_tokens_and_no_others() {
     let site = Site::open().await;
     let subsystem = site.world.start().await;

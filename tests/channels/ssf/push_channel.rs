@@ -15,6 +15,7 @@ const RISC: &str = "https://schemas.openid.net/secevent/risc/event-type/";
 const SSF: &str = "https://schemas.openid.net/secevent/ssf/event-type/";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn checks_28_to_33_a_post_of_the_token_alone_with_the_streams_authorization_verbatim() {
     let world = World::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
@@ -53,6 +54,7 @@ async fn checks_28_to_33_a_post_of_the_token_alone_with_the_streams_authorizatio
 
 /// joserfc reads each token. The peer refuses every claim or member that the specifications do not have.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn checks_01_to_27_each_event_is_told_as_the_specifications_have_it() {
     let world = World::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
@@ -97,6 +99,7 @@ async fn checks_01_to_27_each_event_is_told_as_the_specifications_have_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn check_07_a_receiver_is_told_whom_it_is_about_as_it_asked_and_of_what_it_asked_for() {
     let world = World::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
@@ -150,6 +153,7 @@ async fn c56_every_attempt_sends_the_same_bytes() {
 
 /// Check 27: the receiver is told before its stream is paused and after it is enabled again.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn check_27_a_receiver_is_told_of_its_streams_status_while_everything_else_waits() {
     let world = World::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
@@ -209,6 +213,7 @@ async fn an_accounts_return_recovery_and_end_are_told_under_the_address_that_it_
 
 /// joserfc refuses a token with any claim that the specifications do not have.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_risc_event_has_the_claims_of_the_specification_unless_its_stream_asks_for_others() {
     let world = World::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;

@@ -18,6 +18,7 @@ const ASYNCHRONOUS_BY_A_LIST: Setup = Setup { way: Way::List, is_synchronous: fa
 
 /// The clusters mostly wait for Patroni's timers, so two run at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn replicas_follow_patroni_without_a_signal_and_lose_nothing() {
     let is_long = std::env::var("POSTRIDER_FAILOVERS_LONG").is_ok_and(|value| !value.is_empty());
     let pairs: &[[(Setup, &[Fault]); 2]] = if is_long {

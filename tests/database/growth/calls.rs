@@ -60,6 +60,7 @@ fn sealed_newsletter(calls: u32) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn no_call_costs_more_as_one_of_ten_times_as_many_or_beside_other_peoples_mail() {
     for statistics in ["select", "analyze"] {
         let database = support::database().await;
@@ -76,6 +77,7 @@ async fn no_call_costs_more_as_one_of_ten_times_as_many_or_beside_other_peoples_
 
 /// It still reads each waiting delivery of a sealed mail to several people, because no index has their recipients.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_erasure_parses_no_address_of_other_peoples_sealed_mail() {
     let database = support::database().await;
     let host = &mut database.connect().await;

@@ -84,6 +84,7 @@ async fn costs_beside(server: &PrivatePostgres, rows: u32) -> Costs {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn no_statement_costs_more_beside_ten_times_the_history() {
     let scratch = Scratch::new();
     let options = Options::new(Binaries::find(None).unwrap(), scratch.path("data"))

@@ -34,6 +34,7 @@ async fn older_release(pool: &PgPool, handle: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_migration_for_mail_keeps_what_is_there_and_lets_an_older_release_go_on() {
     let database = older().await;
     migrate(database.pool()).await.unwrap();
@@ -56,6 +57,7 @@ async fn the_migration_for_mail_keeps_what_is_there_and_lets_an_older_release_go
 
 /// An open transaction locks the accounts. The migration gives up, and succeeds when run again.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_migration_for_mail_gives_up_rather_than_hold_up_hosts() {
     let database = older().await;
     let mut open = database.pool().begin().await.unwrap();

@@ -98,6 +98,7 @@ fn own_a_server(data: OsString) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn data_is_kept_across_runs() {
     let scratch = Scratch::new();
     let server = start(&scratch.data()).await.unwrap();
@@ -130,6 +131,7 @@ async fn nothing_listens_on_a_network_and_settings_apply() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn psql_understands_the_url_and_the_command_whatever_the_path() {
     let scratch = Scratch::new();
     for name in [r#"it's "odd" ü 50%"#, "one,two"] {
@@ -169,6 +171,7 @@ async fn a_folder_of_someone_else_is_refused_and_not_touched() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_half_made_cluster_is_made_again() {
     let scratch = Scratch::new();
     let half_made = scratch.data().join("pg.new-4194304");
@@ -182,6 +185,7 @@ async fn a_half_made_cluster_is_made_again() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_cluster_of_another_release_is_not_started() {
     let scratch = Scratch::new();
     drop(start(&scratch.data()).await.unwrap());
@@ -206,6 +210,7 @@ fn a_folder_in_use_is_refused_with_its_owners_pid() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_owner_killed_with_sigkill_takes_its_server_along_and_the_next_start_recovers() {
     let scratch = Scratch::new();
     let mut owner = Owner::start(&scratch.data());
@@ -223,6 +228,7 @@ async fn an_owner_killed_with_sigkill_takes_its_server_along_and_the_next_start_
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_server_that_outlived_its_owner_is_ended_by_the_next_start() {
     let scratch = Scratch::new();
     drop(start(&scratch.data()).await.unwrap());
@@ -249,6 +255,7 @@ async fn a_server_that_outlived_its_owner_is_ended_by_the_next_start() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_server_killed_with_sigkill_is_noticed_and_the_next_start_recovers() {
     let scratch = Scratch::new();
     let durable = Options::new(Binaries::find(None).unwrap(), scratch.data());
@@ -279,6 +286,7 @@ async fn a_server_that_does_not_start_says_why() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_long_path_gets_a_short_socket_folder_that_goes_with_the_server() {
     let scratch = Scratch::new();
     let data = scratch.data().join("long".repeat(25));
@@ -297,6 +305,7 @@ async fn a_long_path_gets_a_short_socket_folder_that_goes_with_the_server() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_folder_that_its_parents_close_to_others_is_used_all_the_same() {
     let scratch = Scratch::new();
     // Closed, open, closed. As root, the test has the server run as another user while that user can enter the folder,

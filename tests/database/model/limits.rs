@@ -99,6 +99,7 @@ async fn c43_a_key_of_500_bytes_is_recorded_and_one_byte_more_is_refused() {
 
 /// An event with many deliveries stays within the limit on a statement's parameters, and delays no other session.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn c43_an_event_of_10_000_deliveries_is_recorded_in_one_call_and_holds_up_nobody() {
     let postgres = postgres().await;
     let mut host = postgres.database.pool().begin().await.unwrap();

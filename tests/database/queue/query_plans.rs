@@ -177,6 +177,7 @@ async fn a_claim_walks_and_locks_only_the_rows_that_it_returns() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_claim_that_finds_nothing_walks_nothing() {
     let large = large().await;
     let quiet = postrider_actors::laws::channel_named("quiet").name;
@@ -186,6 +187,7 @@ async fn a_claim_that_finds_nothing_walks_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_recording_looks_up_each_row_by_its_key() {
     let large = large().await;
     large.postgres.record(wishes(50, None)).await;
@@ -212,6 +214,7 @@ async fn a_recording_looks_up_each_row_by_its_key() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_listing_reads_a_bounded_part_of_the_table() {
     let large = large().await;
     let mut connection = large.connect().await;
@@ -249,6 +252,7 @@ async fn a_listing_reads_a_bounded_part_of_the_table() {
 
 /// The table has 64,500 deliveries of another owner.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn what_is_done_for_one_owner_reads_no_others_deliveries() {
     let large = large().await;
     let ids =
@@ -291,6 +295,7 @@ async fn what_is_done_for_one_owner_reads_no_others_deliveries() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn counting_and_cleanup_go_through_an_index() {
     let large = large().await;
     let channels = [channel().name, postrider_actors::laws::channel_named("other").name];
@@ -359,6 +364,7 @@ async fn what_an_owner_fetches_and_settles_is_found_without_a_walk() {
 
 /// The audit may read ten deliveries for each check, however many more there are.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_audit_walks_indexes_and_no_more_of_them_than_it_was_allowed() {
     let large = large().await;
     let mut connection = large.connect().await;

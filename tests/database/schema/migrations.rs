@@ -220,6 +220,7 @@ fn c36_nothing_that_decides_over_a_lease_or_a_time_in_the_queue_reads_this_hosts
 /// Applies the second migration while a release that knows only the first one writes, and while a host's transaction is
 /// open.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_migration_for_audits_rewrites_nothing_holds_nobody_up_and_lets_an_older_release_go_on() {
     let database = support::empty_database().await;
     let first = include_str!("../../../migrations/queue/0001_deliveries.sql");

@@ -31,6 +31,7 @@ async fn assert_usable(mut site: Site) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_upgrade_by_an_administrator_leaves_everything_to_the_owner() {
     for way in WAYS {
         for (administrator, release) in [("none", "0.2.0"), (":member", "0.1.0-schema10")] {

@@ -71,6 +71,7 @@ async fn has_the_same_result(before: &str, adds_identity: bool) -> TestDatabase 
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_printed_sql_migrates_an_empty_database_as_migrate_does() {
     has_the_same_result("", true).await;
     let database = has_the_same_result("", false).await;
@@ -82,6 +83,7 @@ async fn the_printed_sql_migrates_an_empty_database_as_migrate_does() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_printed_sql_upgrades_each_release_as_migrate_does_and_no_role_gains_by_it() {
     // Without the identity schema in the SQL's wishes, an existing one is still brought up to date.
     for (release, adds_identity) in [("0.1.0-schema10", false), ("0.1.0-schema18", true)] {

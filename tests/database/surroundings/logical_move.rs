@@ -24,6 +24,7 @@ async fn record(connection: &mut PgConnection, numbers: std::ops::Range<usize>) 
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_key_with_a_bulk_import_goes_on_in_order_after_the_move() {
     let folder = std::env::temp_dir().join(format!("postrider-move-{}", uuid::Uuid::new_v4().simple()));
     let options = Options::new(Binaries::find(None).unwrap(), &folder).throw_away().setting("wal_level", "logical");

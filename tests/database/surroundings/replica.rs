@@ -12,6 +12,7 @@ use crate::surroundings::job::{Letters, PATIENCE, greetings, work};
 use support::eventually;
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_replica_is_refused_at_start_and_used_as_soon_as_it_is_the_primary() {
     let folder = std::env::temp_dir().join(format!("postrider-replica-{}", uuid::Uuid::new_v4().simple()));
     let options = || Options::new(Binaries::find(None).unwrap(), &folder).throw_away().setting("max_connections", 50);

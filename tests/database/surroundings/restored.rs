@@ -75,6 +75,7 @@ async fn functions_that_a_restore_without_privileges_opened_to_all_are_named_and
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_schema_without_its_rows_records_from_sql_and_migrate_names_both_repairs() {
     let rows = ["--data-only", "--table", "postrider.*_migrations", "--table", "postrider.compatibility"];
     let drop = "drop schema if exists postrider, postrider_identity cascade";

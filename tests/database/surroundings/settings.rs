@@ -29,8 +29,9 @@ async fn works_with(settings: &[&str]) {
 
 /// Makes a test for each line: Postrider does all of its work under these settings.
 macro_rules! it_works {
-    ($($name:ident: $settings:expr;)*) => {
+    ($($(#[$attribute:meta])* $name:ident: $settings:expr;)*) => {
         $(#[tokio::test]
+        $(#[$attribute])*
         async fn $name() {
             works_with(&$settings).await;
         })*
@@ -41,13 +42,21 @@ it_works! {
     read_only_by_default: ["default_transaction_read_only = on"];
     repeatable_read_by_default: ["default_transaction_isolation = 'repeatable read'"];
     serializable_by_default: ["default_transaction_isolation = serializable"];
+    #[ignore = "slow: make test-long"]
     with_short_waits_for_locks: ["lock_timeout = '1ms'"];
+    #[ignore = "slow: make test-long"]
     with_another_time_zone_and_other_dates: ["timezone = 'Asia/Kathmandu'", "datestyle = 'German'", "intervalstyle = 'sql_standard'"];
+    #[ignore = "slow: make test-long"]
     with_another_encoding_of_clients: ["client_encoding = 'latin1'"];
+    #[ignore = "slow: make test-long"]
     with_other_forms_of_values: ["extra_float_digits = -15", "bytea_output = 'escape'", "standard_conforming_strings = off", "escape_string_warning = on"];
+    #[ignore = "needs third-party programs: make test-peers"]
     with_another_locale: ["lc_messages = 'de_DE.UTF-8'", "lc_time = 'de_DE.UTF-8'", "lc_numeric = 'de_DE.UTF-8'", "lc_monetary = 'de_DE.UTF-8'"];
+    #[ignore = "slow: make test-long"]
     with_plans_of_its_own: ["plan_cache_mode = force_generic_plan", "enable_indexscan = off", sized("jit = off", "jit_above_cost = 0")];
+    #[ignore = "slow: make test-long"]
     with_commits_that_wait_for_no_disk: ["synchronous_commit = off"];
+    #[ignore = "slow: make test-long"]
     with_every_statement_logged: ["log_min_duration_statement = 0", "track_activities = off"];
 }
 
@@ -60,16 +69,19 @@ async fn works_with_a_short(limit: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn with_short_statements() {
     works_with_a_short("statement_timeout").await;
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn with_short_transactions() {
     works_with_a_short("idle_in_transaction_session_timeout").await;
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn with_short_idle_sessions() {
     works_with_a_short("idle_session_timeout").await;
 }
@@ -77,6 +89,7 @@ async fn with_short_idle_sessions() {
 /// PostgreSQL compares text for equality by its bytes, even under a collation that ignores case. A server without ICU
 /// has no such collation. It gets the nearest one, where case only breaks ties.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn with_a_collation_that_ignores_case() {
     let database = support::empty_database().await;
     let connection = &mut database.options().database("postgres").connect().await.unwrap();

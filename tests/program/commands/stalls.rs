@@ -63,6 +63,7 @@ async fn a_command_that_stalls_twice_doubles_its_limit_on_silence() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_command_that_always_stalls_gives_up_and_says_why() {
     let database = support::database().await;
     value(&database, MAIL).await;

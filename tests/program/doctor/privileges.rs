@@ -20,6 +20,7 @@ async fn checked(url: &str, name: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_synchronous_standby_that_the_role_may_not_see_is_not_called_absent() {
     let (scratch, binaries) = (Scratch::new(), Binaries::find(None).unwrap());
     let mut receiver = Command::new(binaries.folder().join("pg_receivewal"));

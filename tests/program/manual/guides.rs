@@ -126,6 +126,7 @@ async fn through_a_transaction_pool(options: PgConnectOptions) -> Anything<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_host_of_the_guide_about_webhooks_records_what_its_endpoint_wants() -> Anything<()> {
     let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
     let (pool, key) = (database.pool(), scratch.path("webhook.key"));

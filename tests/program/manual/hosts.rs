@@ -67,6 +67,7 @@ impl Login {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_service_in_python_tells_everyone_in_its_own_transaction() {
     let login = Login::new().await;
     // Ended once, and then no more.
@@ -80,6 +81,7 @@ print([c.delete('/sessions/s1').status_code for _ in range(2)])";
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_service_in_node_tells_everyone_in_its_own_transaction() {
     let login = Login::new().await;
     let mut service = Command::from(support::peer::command("node"));

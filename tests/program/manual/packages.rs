@@ -30,6 +30,7 @@ async fn delivers(database: &TestDatabase, receiving: &Receiving) {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_package_installs_a_service_whose_settings_every_command_reads() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let file = package("deb", &scratch);
@@ -78,6 +79,7 @@ async fn the_package_installs_a_service_whose_settings_every_command_reads() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_image_delivers_with_nothing_else_in_its_root() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let file = package("image", &scratch);

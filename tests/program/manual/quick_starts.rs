@@ -69,6 +69,7 @@ async fn follow(page: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_quick_start_of_each_page_works_as_printed() {
     for page in ["README.md", "docs/install.md", "docs/mail.md", "docs/scim.md", "docs/ssf.md"] {
         follow(page).await;

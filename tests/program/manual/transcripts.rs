@@ -253,36 +253,43 @@ async fn the_first_mail_in_sql_arrives_as_shown() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_first_mail_in_rust_arrives_as_shown() {
     follow_in_an_empty_database("first-mail-rust.md").await;
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn mail_in_production_works_as_shown() {
     follow_in_an_empty_database("mail-in-production.md").await;
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn logout_for_an_existing_provider_works_as_shown() {
     follow_in_an_empty_database("existing-provider.md").await;
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn webhooks_for_customers_work_as_shown() {
     follow_in_an_empty_database("customer-webhooks.md").await;
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_night_with_a_dead_receiver_goes_as_shown() {
     follow_in_an_empty_database("dead-receiver.md").await;
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_failover_goes_as_shown() {
     follow("failover.md", Scene::with_a_standby().await, Outside::new().await).await;
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_upgrade_from_0_6_0_goes_as_shown() {
     let outside = Outside::new().await;
     let scene = Scene::of_0_6_0(&outside.with_ports("https://hooks.acme.example/in")).await;
@@ -290,6 +297,7 @@ async fn an_upgrade_from_0_6_0_goes_as_shown() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_delivery_that_waits_is_explained_as_shown() {
     follow_in_an_empty_database("waiting.md").await;
 }

@@ -164,6 +164,7 @@ async fn operators_learn_of(database: &TestDatabase, fault: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_missing_right_and_exhausted_connections_are_named() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
@@ -211,6 +212,7 @@ fn carry(listener: TcpListener, socket: PathBuf) -> JoinSet<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_stopped_server_and_one_that_is_frozen_are_told_apart() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;

@@ -160,6 +160,7 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn it_shows_each_failure_once_with_its_reason_until_the_delivery_arrives() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let [own, other] = [1, 2].map(|byte| LinkKey::from_bytes(&[byte; 32]).unwrap());

@@ -58,6 +58,7 @@ async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
 
 /// systemd puts each line of the file into the environment, once.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn under_systemd_a_hangup_applies_the_changed_file_with_its_new_database_url() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.path("settings"));

@@ -67,6 +67,7 @@ async fn a_sleeping_database_and_a_port_without_tls_get_their_own_advice() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn an_address_is_found_and_erased_in_any_letter_case_under_a_turkish_locale() {
     // PostgreSQL 14 needs the locale from the machine.
     support::peer::needed();

@@ -42,6 +42,7 @@ async fn age_the_failures(site: &Site, count: usize) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn each_cause_of_a_tls_error_has_its_sentence_and_the_stored_error_stays_tls() {
     let (site, ca) = (Site::new(accepted()).await, Ca::new());
     let (database, relay) = (site.database.url(), plain_relay().await);

@@ -220,6 +220,7 @@ async fn an_act_says_what_it_changed_and_stores_no_secret() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_other_receivers_a_streams_pause_and_an_announcement_are_in_the_history() {
     let site = Site::new().await;
     let latest = async || site.history(&["--limit", "1"]).await.remove(0);

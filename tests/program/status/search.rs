@@ -58,6 +58,7 @@ async fn typed(serve: &Serve, text: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_box_takes_whatever_the_page_shows_in_any_letter_case() {
     let (site, serve) = site().await;
     let reset = site.id_of("reset").await;
@@ -131,6 +132,7 @@ async fn an_account_id_that_is_a_uuid_finds_the_mail_to_the_account_and_to_its_a
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn actions_on_all_matches_take_the_filters_and_the_time_range_of_the_search() {
     let (site, serve) = site().await;
     let since = site.sql("select to_char(now() at time zone 'UTC' - interval '1 day', 'YYYY-MM-DD\"T\"HH24:MI')").await;
@@ -170,6 +172,7 @@ async fn actions_on_all_matches_take_the_filters_and_the_time_range_of_the_searc
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_command_line_the_page_and_the_api_read_a_time_alike() {
     let (site, serve) = site().await;
     let token = site.token(&["backend"]).await;

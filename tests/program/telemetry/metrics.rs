@@ -32,6 +32,7 @@ fn values<'a>(text: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn every_alert_fires_where_it_should_and_is_quiet_where_it_should_be() {
     promtool(&["check", "rules", "recording.yml", "alerts.yml"]);
     promtool(&["test", "rules", "alerts_test.yml", "databases_test.yml"]);
@@ -89,6 +90,7 @@ fn panels() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn the_dashboard_adds_up_the_chosen_databases_but_not_their_replicas() {
     for panel in panels() {
         assert_eq!(panel.matches("postrider_").count(), panel.matches("{database=~").count(), "{panel}");
@@ -176,6 +178,7 @@ impl Drop for Prometheus {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_prometheus_that_scrapes_a_run_has_every_metric_that_rules_panels_and_docs_name() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
@@ -236,6 +239,7 @@ fn series(metrics: &str) -> BTreeSet<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn metrics_are_named_by_convention_and_no_more_with_more_receivers() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;

@@ -22,6 +22,7 @@ const ABOUT_THE_SCHEMA: [&str; 3] =
     ["postrider.compatibility", "postrider.queue_migrations", "postrider.identity_migrations"];
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_migration_leaves_every_row_of_an_earlier_release_as_it_was() {
     for (release, file) in released(DUMP) {
         let database = dump::restore(&file, 1).await;

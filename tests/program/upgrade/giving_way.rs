@@ -79,6 +79,7 @@ async fn no_login_queues_behind_a_migration_that_waits_for_a_long_transaction() 
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_migration_gives_up_in_the_end_and_names_the_transaction() {
     let database = older().await;
     let (_reader, pid) = session(&database, READER).await;
@@ -171,6 +172,7 @@ async fn the_printed_sql_gives_up_if_a_login_waits_for_an_earlier_lock_of_its_tr
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_program_says_what_a_build_waits_for() {
     let database = older().await;
     let (mut old, pid) = session(&database, OLD_SNAPSHOT).await;

@@ -23,7 +23,7 @@
 //!
 //! ```sh
 //! make api KEEP=VERSION
-//! POSTRIDER_KEEP_RELEASE=VERSION scripts/with-postgres.sh cargo test --workspace --bin postrider --test program -- a_database_in_use the_names_of
+//! POSTRIDER_KEEP_RELEASE=VERSION scripts/with-postgres.sh cargo test --workspace --bin postrider --test program -- --include-ignored a_database_in_use the_names_of
 //! ```
 //!
 //! The statements and the chart's defaults are copied from the source and the manual by hand. Each new flag of `serve` needs a

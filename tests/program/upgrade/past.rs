@@ -33,6 +33,7 @@ const LEASE: Duration = Duration::from_secs(300);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_database_in_use_has_every_state_in_it_and_can_be_kept_for_later_releases() {
     let host = Host::new().await;
     host.fill().await;

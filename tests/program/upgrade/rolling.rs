@@ -7,6 +7,7 @@ use support::migrate;
 
 /// New columns have defaults, and no constraint refuses the rows of an earlier release.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn every_row_can_be_written_as_an_earlier_release_writes_it() {
     for (release, file) in released(DUMP) {
         let database = dump::restore(&file, 1).await;

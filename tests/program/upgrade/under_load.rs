@@ -108,6 +108,7 @@ async fn no_login_notices_an_upgrade() {
 
 /// Logins wait for the whole of it, so only the other two rules hold.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_printed_sql_fails_no_login() {
     for (release, file) in dumps() {
         let printed = async |connection: &mut PgConnection| {

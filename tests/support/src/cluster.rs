@@ -125,7 +125,7 @@ static CLUSTER: Mutex<Option<(PrivatePostgres, PathBuf)>> = Mutex::new(None);
 fn start() -> String {
     let folder = env::temp_dir().join(format!("postrider-test-{}", Uuid::new_v4().simple()));
     let binaries = Binaries::find(None).unwrap_or_else(|error| panic!("{error}"));
-    let options = Options::new(binaries, &folder).throw_away().setting("max_connections", 300);
+    let options = Options::new(binaries, &folder).throw_away().setting("max_connections", 400);
     let cluster = PrivatePostgres::start_blocking(options).unwrap_or_else(|error| panic!("{error}"));
     let url = cluster.url("postgres");
     *CLUSTER.lock().unwrap() = Some((cluster, folder));

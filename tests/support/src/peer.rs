@@ -11,7 +11,10 @@ use serde_json::Value;
 /// also on a machine that has it all.
 pub fn needed() {
     let is_forbidden = env::var_os("POSTRIDER_TEST_WITHOUT_PEERS").is_some();
-    assert!(!is_forbidden, "this test needs more than PostgreSQL: add its name to tests/peers/tests.txt");
+    assert!(
+        !is_forbidden,
+        r#"this test needs more than PostgreSQL: mark it with #[ignore = "needs third-party programs: make test-peers"]"#
+    );
 }
 
 /// The command for an installed program.
@@ -30,7 +33,7 @@ pub fn installed() -> PathBuf {
 /// that is skipped checks nothing.
 pub fn python() -> PathBuf {
     let python = installed().join("bin").join("python");
-    assert!(python.exists(), "{} is missing: run scripts/install-test-peers.sh", python.display());
+    assert!(python.exists(), "{} is missing: run make peers", python.display());
     python
 }
 

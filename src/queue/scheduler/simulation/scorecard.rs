@@ -153,6 +153,7 @@ fn row(name: &str, worlds: impl Iterator<Item = World>) -> Row {
 }
 
 #[test]
+#[ignore = "slow: make test-long"]
 fn the_scorecard_is_up_to_date() {
     let kinds = overloads().into_iter().chain(outages_of_ten_minutes()).chain(others());
     let mut rows: Vec<_> = kinds.map(|(name, kind)| row(name, kind.worlds())).collect();
@@ -170,6 +171,7 @@ fn arrivals(world: &World) -> Vec<Duration> {
 }
 
 #[test]
+#[ignore = "slow: make test-long"]
 fn an_overloaded_receiver_delivers_at_least_half_of_its_capacity() {
     for (name, kind) in overloads() {
         let each = kind.receiver.takes / kind.receiver.workers.unwrap().count as u32;
@@ -183,6 +185,7 @@ fn an_overloaded_receiver_delivers_at_least_half_of_its_capacity() {
 }
 
 #[test]
+#[ignore = "slow: make test-long"]
 fn the_backlog_of_an_outage_arrives_within_30_seconds_of_the_first_success() {
     for (name, kind) in outages_of_ten_minutes() {
         for world in kind.worlds() {

@@ -20,6 +20,7 @@ macro_rules! tests {
         mod $module {
             $(
                 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+                #[ignore = "needs third-party programs: make test-peers"]
                 async fn $situation() {
                     super::situations::$situation(super::server::Kind::$kind).await;
                 }
@@ -38,6 +39,7 @@ tests!(
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn resets_get_the_next_share_of_postfix_before_a_newsletter() {
     situations::resets_get_the_next_share_before_a_newsletter(server::Kind::Postfix).await;
 }

@@ -60,36 +60,43 @@ fn joserfc_refuses(mutations: Vec<Mutation>, algorithm: SigningAlgorithm) {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_accepts_es256() {
     joserfc_accepts(SigningAlgorithm::Es256);
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_accepts_rs256() {
     joserfc_accepts(SigningAlgorithm::Rs256);
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_accepts_eddsa() {
     joserfc_accepts(SigningAlgorithm::EdDsa);
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_refuses_an_es256_token_mutated_in_any_way() {
     joserfc_refuses(mutations::all(), SigningAlgorithm::Es256);
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_refuses_an_rs256_token_with_a_mutated_signature_or_header() {
     joserfc_refuses(mutations::of_signature_and_header(), SigningAlgorithm::Rs256);
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_refuses_an_eddsa_token_with_a_mutated_signature_or_header() {
     joserfc_refuses(mutations::of_signature_and_header(), SigningAlgorithm::EdDsa);
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_accepts_sub_alone_and_sid_alone() {
     for (sub, sid) in [(Some(SUB), None), (None, Some(SID))] {
         let subject = LogoutSubject::new(sub, sid).unwrap();
@@ -103,6 +110,7 @@ fn joserfc_accepts_sub_alone_and_sid_alone() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_accepts_generated_keys_and_a_token_from_before_the_rotation() {
     for algorithm in SigningAlgorithm::ALL {
         let pem = SigningKey::generate(algorithm).unwrap().to_pkcs8_pem().unwrap();
@@ -116,6 +124,7 @@ fn joserfc_accepts_generated_keys_and_a_token_from_before_the_rotation() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_refuses_an_expired_token_and_accepts_the_next_attempts() {
     let [first, second] = [0, 3600].map(|seconds| {
         let issued_at = issued_at() + TimeDelta::seconds(seconds);
@@ -131,6 +140,7 @@ fn joserfc_refuses_an_expired_token_and_accepts_the_next_attempts() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn joserfc_refuses_another_issuer_another_client_and_another_set_of_keys() {
     let signed = token().sign(&keys(), SigningAlgorithm::Es256).unwrap();
     let good = request(&signed, keys().jwks());
@@ -146,6 +156,7 @@ fn joserfc_refuses_another_issuer_another_client_and_another_set_of_keys() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn kid_is_the_thumbprint_that_joserfc_computes() {
     let signed = token().sign(&keys(), SigningAlgorithm::Es256).unwrap();
     let kids: Vec<&str> = vec!["p256_pkcs8.pem", "rsa2048_pkcs8.pem", "ed25519_pkcs8.pem"];

@@ -9,8 +9,11 @@ use crate::mail::message::sample::{DELIVERY, Sample};
 use crate::mail::message::wire::{lines, wire};
 
 checks! { BODY:
+    #[ignore = "needs third-party programs: make test-peers"]
     14 smtp_message_14_mime_version_once_and_utf_8_everywhere,
+    #[ignore = "needs third-party programs: make test-peers"]
     15 smtp_message_15_bodies_in_7_bits_and_lines_of_76,
+    #[ignore = "needs third-party programs: make test-peers"]
     16 smtp_message_16_the_boundary_is_in_no_part_and_text_comes_first,
 }
 

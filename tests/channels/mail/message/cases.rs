@@ -29,6 +29,7 @@ fn c13_no_value_adds_a_header_or_a_command() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn c20_an_address_stands_in_the_message_as_in_the_envelope() {
     let cases = [
         ("josé@example.com", "josé@example.com", true),
@@ -46,6 +47,7 @@ fn c20_an_address_stands_in_the_message_as_in_the_envelope() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn c21_long_lines_are_encoded_and_folded_or_refused() {
     let html = format!("<p>{}</p>", "https://e.x/".repeat(416));
     assert!(html.len() > 4_990 && !html.contains('\n'));
@@ -139,6 +141,7 @@ fn c26_identity_is_that_of_the_delivery() {
 
 /// Every kind of line end becomes CRLF in the message.
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn line_ends_of_every_kind_read_back_as_one() {
     let mut reader = Reader::start();
     for text in ["a\nb", "a\r\nb", "a\rb"] {

@@ -112,6 +112,7 @@ fn runner(cases: u32) -> TestRunner {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn c13_any_text_in_any_field_is_refused_or_reads_back_in_place() {
     let reader = RefCell::new(Reader::start());
     let link = hostile().prop_map(|tail| format!("{LINK}{tail}"));
@@ -119,6 +120,7 @@ fn c13_any_text_in_any_field_is_refused_or_reads_back_in_place() {
 }
 
 #[test]
+#[ignore = "needs third-party programs: make test-peers"]
 fn any_text_without_line_breaks_reads_back_as_it_is() {
     let reader = RefCell::new(Reader::start());
     let link = "[A-Za-z0-9._~%&=;-]{0,300}".prop_map(|tail| format!("{LINK}{tail}"));

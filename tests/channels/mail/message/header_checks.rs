@@ -14,6 +14,7 @@ use crate::mail::message::wire::{lines, wire};
 
 checks! { HEADER:
     1 smtp_message_01_each_header_once,
+    #[ignore = "needs third-party programs: make test-peers"]
     2 smtp_message_02_date_in_english_with_a_numeric_zone,
     3 smtp_message_03_message_id_of_the_delivery_at_the_senders_domain,
     4 smtp_message_04_lines_of_78_octets_where_they_can_be_folded,

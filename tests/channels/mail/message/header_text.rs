@@ -10,10 +10,14 @@ use crate::mail::message::sample::{Sample, address, mailbox};
 use crate::mail::message::wire::wire;
 
 checks! { TEXT:
+    #[ignore = "needs third-party programs: make test-peers"]
     9 smtp_message_09_text_beyond_ascii_is_in_encoded_words,
+    #[ignore = "needs third-party programs: make test-peers"]
     10 smtp_message_10_encoded_words_split_no_character_and_no_quotes,
     11 smtp_message_11_spaces_between_encoded_words_are_inside_them,
+    #[ignore = "needs third-party programs: make test-peers"]
     12 smtp_message_12_text_that_looks_encoded_shows_as_it_is,
+    #[ignore = "needs third-party programs: make test-peers"]
     13 smtp_message_13_names_with_specials_are_quoted,
 }
 

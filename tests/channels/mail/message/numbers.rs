@@ -2,10 +2,10 @@
 
 /// Turns each check into a test, and lists their numbers.
 macro_rules! checks {
-    ($list:ident: $($number:literal $check:ident,)*) => {
+    ($list:ident: $($(#[$attribute:meta])* $number:literal $check:ident,)*) => {
         pub const $list: &[u8] = &[$($number),*];
         mod numbered {
-            $(#[test] fn $check() { super::$check(); })*
+            $(#[test] $(#[$attribute])* fn $check() { super::$check(); })*
         }
     };
 }

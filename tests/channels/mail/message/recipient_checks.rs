@@ -8,10 +8,12 @@ use crate::mail::message::sample::{Sample, address, mailbox};
 use crate::mail::message::wire::wire;
 
 checks! { RECIPIENT:
+    #[ignore = "needs third-party programs: make test-peers"]
     19 smtp_message_19_one_recipient_and_no_bcc,
     20 smtp_message_20_addresses_are_checked_before,
     21 smtp_message_21_lengths_of_addresses,
     22 smtp_message_22_domains_go_out_in_a_labels,
+    #[ignore = "needs third-party programs: make test-peers"]
     23 smtp_message_23_local_parts_beyond_ascii_are_never_encoded,
     24 smtp_message_24_an_ascii_message_does_without_smtputf8,
     32 smtp_message_32_no_address_can_end_a_command,

@@ -8,6 +8,7 @@ use crate::mail::message::sample::{LINK, Sample};
 use crate::mail::message::wire::wire;
 
 checks! { UNSUBSCRIBE:
+    #[ignore = "needs third-party programs: make test-peers"]
     1 unsubscribe_01_both_fields_once,
     2 unsubscribe_02_one_https_uri,
     3 unsubscribe_03_the_post_field_to_the_letter,

@@ -171,6 +171,7 @@ async fn a_failed_short_or_repeating_page_is_an_error() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn what_a_destination_does_not_show_is_named_and_its_groups_are_sent_whole() {
     fn hide_emails(_: &Request, answer: &mut Answer) {
         let resources = answer.1.get_mut("Resources").and_then(Value::as_array_mut).into_iter().flatten();
@@ -243,6 +244,7 @@ async fn a_comparison_holds_no_lock_and_no_snapshot_while_it_waits_for_an_answer
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_hosts_later_changes_win_over_a_comparison_also_if_two_are_repaired_at_once() {
     let site = Imitated::new(PLAIN).await;
     let (([ada, ben, eve], staff), world) = (site.staff().await, &site.world);

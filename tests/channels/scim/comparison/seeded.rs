@@ -288,6 +288,7 @@ async fn after_one_sync_each_common_receiver_equals_the_host() {
 
 /// The small size takes every sixth habit.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn after_one_sync_a_server_with_any_habit_equals_the_host() {
     for seed in seeds(sized(1, 5)) {
         let habits = HABITS.iter().step_by(sized(6, 1));
@@ -297,6 +298,7 @@ async fn after_one_sync_a_server_with_any_habit_equals_the_host() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn after_one_sync_scim2_server_equals_the_host() {
     for seed in seeds(sized(1, 10)) {
         let servers = [("with PATCH", ScimServer::start(None)), ("without PATCH", ScimServer::without_patch())];

@@ -27,6 +27,7 @@ async fn replica(postgres: &Postgres, script: &Script) -> Subsystem {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_replica_that_stops_wakes_another_for_its_dead_senders_delivery() {
     let postgres = postgres().await;
     let id = postgres.record(wishes(1, None)).await[0];

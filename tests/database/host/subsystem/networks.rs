@@ -115,6 +115,7 @@ impl World {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: make test-long"]
 async fn c42_a_listening_connection_that_is_silently_dead_is_noticed_and_polling_delivers_meanwhile() {
     let world = world(config()).await;
     world.relay.set_listening(Line::Swallows);
@@ -155,6 +156,7 @@ async fn c42_a_listener_that_was_ended_listens_again_and_looks_at_once_for_what_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: make test-long"]
 async fn c42_a_database_that_was_away_is_found_again_by_itself_without_a_busy_loop() {
     let world = world(impatient()).await;
     for away in [Line::Resets, Line::Closes, Line::Swallows] {
@@ -176,6 +178,7 @@ async fn c42_a_database_that_was_away_is_found_again_by_itself_without_a_busy_lo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: make test-long"]
 async fn c42_a_shutdown_ends_within_its_deadline_though_every_connection_is_silently_dead() {
     let world = world(impatient()).await;
     world.relay.set(Line::Swallows);

@@ -81,6 +81,7 @@ async fn c39_ten_of_other_keys_go_at_once_beside_a_backlog_behind_a_failure_and_
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn c39_under_a_snapshot_that_somebody_holds_the_last_claims_cost_what_the_first_did() {
     let explained = explained(postgres().await);
     let mut holder = explained.postgres.database.pool().begin().await.unwrap();

@@ -35,6 +35,7 @@ async fn a_setting_that_a_server_refuses_is_left_out_and_the_others_are_made() {
 
 /// Otherwise the listening session would end again and again, and notifications in between would be lost.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_limit_on_idle_sessions_does_not_end_the_listening_one() {
     let database = support::database().await;
     set(&database, &["idle_session_timeout = '3s'"]).await;

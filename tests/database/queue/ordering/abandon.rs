@@ -155,6 +155,7 @@ async fn drain(queue: &PgQueue, keys: &[Blocked]) {
 /// kept; an operator who comes later finds the failure gone. Cleanup skips a key while a host inserts its next
 /// delivery.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: make test-long"]
 async fn abandoning_keys_neither_deadlocks_with_operators_and_hosts_nor_breaks_an_order() {
     let postgres = postgres().await;
     let name = postgres.database.name();

@@ -128,6 +128,7 @@ async fn many_calls(host: &mut PgConnection) -> Vec<DeliveryId> {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn many_calls_in_one_transaction_keep_their_order_beside_cancels_and_savepoints() {
     for setting in ["select", "set constraints all immediate", "set local session_replication_role = replica"] {
         let postgres = declared().await;

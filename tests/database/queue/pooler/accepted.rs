@@ -61,18 +61,21 @@ async fn delivers_and_wakes_up(settings: Settings) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_delivery_goes_through_a_session_pool_and_its_settings_and_wake_ups_with_it() {
     delivers_and_wakes_up(Settings::new(Mode::Session, 5)).await;
 }
 
 /// Such a pool silently ignores the settings in start-up options.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_session_pool_that_ignores_start_up_options_is_as_good() {
     let more = "ignore_startup_parameters = extra_float_digits,options\nserver_round_robin = 1";
     delivers_and_wakes_up(Settings { more, ..Settings::new(Mode::Session, 20) }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_session_pool_is_never_refused() {
     let database = support::database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Session, 20)).await;
@@ -86,6 +89,7 @@ async fn a_session_pool_is_never_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_database_is_migrated_through_a_session_pool() {
     let database = support::empty_database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Session, 5)).await;
@@ -96,6 +100,7 @@ async fn a_database_is_migrated_through_a_session_pool() {
 
 /// Several poolers may share an address, and each further connection is a chance to meet the same one again.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_pooler_is_checked_over_more_connections_than_the_server_itself() {
     let database = support::empty_database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Session, 2)).await;

@@ -37,6 +37,7 @@ async fn record_at_once(pool: &PgPool) -> (usize, usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn hosts_record_through_a_session_pool() {
     let database = support::database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Session, 10)).await;
@@ -52,6 +53,7 @@ async fn hosts_record_through_a_session_pool() {
 /// inside a transaction or not. A connection without a statement cache still names them. If this test ever fails, hosts
 /// may no longer need `record_through_transaction_pool`, which tests/database/queue/pooler/statement.rs tests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn named_statements_collide_in_a_transaction_pool_with_sqlx_statement_cache_or_not() {
     for capacity in [100, 0] {
         let database = support::database().await;

@@ -18,6 +18,7 @@ async fn run(arguments: &[&str], url: &str) -> (Option<i32>, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn c41_every_command_refuses_a_transaction_pool_and_says_what_to_set() {
     let database = support::empty_database().await;
     let key = std::env::temp_dir().join(format!("postrider-pooler-{}.pem", uuid::Uuid::new_v4().simple()));
@@ -49,6 +50,7 @@ async fn c41_every_command_refuses_a_transaction_pool_and_says_what_to_set() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_refused_start_up_parameter_is_told_and_nothing_else_of_the_url() {
     let database = support::database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Session, 5)).await;
@@ -63,6 +65,7 @@ async fn a_refused_start_up_parameter_is_told_and_nothing_else_of_the_url() {
 
 /// The check waits 5 s for its second connection, which is longer than the login may take here.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_server_that_has_answered_is_not_called_silent_when_the_check_outlasts_the_timeout() {
     let database = support::empty_database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Session, 1)).await;

@@ -39,16 +39,19 @@ async fn is_refused(settings: Settings) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_transaction_pool_of_one_backend_is_refused_every_time() {
     is_refused(Settings::new(Mode::Transaction, 1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_transaction_pool_of_five_backends_is_refused_every_time() {
     is_refused(Settings::new(Mode::Transaction, 5)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_transaction_pool_that_lends_in_turn_is_refused_every_time() {
     for size in [2, 5] {
         let more = "server_round_robin = 1\nignore_startup_parameters = extra_float_digits,options";
@@ -58,6 +61,7 @@ async fn a_transaction_pool_that_lends_in_turn_is_refused_every_time() {
 
 /// Its backends look like those of direct connections, so it gets only the short check.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_transaction_pool_with_the_parameters_of_its_clients_is_refused() {
     let database = support::database().await;
     let parameters = "application_name=postrider datestyle=ISO timezone=UTC";
@@ -70,6 +74,7 @@ async fn a_transaction_pool_with_the_parameters_of_its_clients_is_refused() {
 
 /// The reset hides from each session what the one before it left behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_transaction_pool_that_resets_every_backend_is_refused_every_time() {
     for size in [1, 5] {
         let more = "server_reset_query_always = 1";
@@ -78,6 +83,7 @@ async fn a_transaction_pool_that_resets_every_backend_is_refused_every_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_statement_pool_is_refused_every_time() {
     for size in [1, 5] {
         is_refused(Settings::new(Mode::Statement, size)).await;
@@ -85,6 +91,7 @@ async fn a_statement_pool_is_refused_every_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_builder_refuses_a_transaction_pool_before_it_migrates() {
     let database = support::empty_database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Transaction, 5)).await;
@@ -96,6 +103,7 @@ async fn the_builder_refuses_a_transaction_pool_before_it_migrates() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_start_up_parameter_that_a_pooler_refuses_is_named() {
     let database = support::database().await;
     for mode in [Mode::Session, Mode::Transaction] {
@@ -108,6 +116,7 @@ async fn a_start_up_parameter_that_a_pooler_refuses_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_session_pool_without_a_second_backend_is_refused_in_bounded_time() {
     let database = support::database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Session, 1)).await;

@@ -33,6 +33,7 @@ async fn life_of_an_account(connection: &mut PgConnection, recorder: &Recorder, 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn hosts_record_through_a_transaction_pool_and_leave_no_statement_on_its_backend() {
     postrider::queue::pooler::record_through_transaction_pool();
     let database = support::database().await;

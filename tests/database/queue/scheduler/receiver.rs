@@ -97,6 +97,7 @@ async fn a_receiver_that_fails_every_attempt_gets_one_a_second_from_all_replicas
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_new_message_passes_a_backlog_that_its_receiver_refuses_and_ends_the_pause() {
     let site = Site::paused().await;
     let good = site.postgres.ask("laws", vec![delivery("dead", "good")]).await[0];
@@ -106,6 +107,7 @@ async fn a_new_message_passes_a_backlog_that_its_receiver_refuses_and_ends_the_p
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn deliveries_of_a_paused_owner_fail_at_their_maximum_age_without_ending_the_pause() {
     let site = Site::paused().await;
     site.postgres.let_pass(channel().max_age + SOON).await;
@@ -136,6 +138,7 @@ async fn a_recovery_is_noticed_while_the_front_of_the_backlog_expires() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn probes_go_on_while_a_host_locks_the_newest_delivery() {
     let site = Site::paused().await;
     let (connection, operator) = (&mut site.postgres.connect().await, operator());

@@ -133,6 +133,7 @@ async fn run(database: &TestDatabase, collation: &str, settings: &str) -> Run {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn every_function_does_the_same_by_its_indexes_whatever_the_callers_collation_and_settings() {
     support::peer::needed(); // the German locale
     let database = support::database().await;

@@ -167,6 +167,7 @@ async fn a_login_reaches_only_the_server_that_it_was_registered_with_and_a_new_u
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn each_rotated_secret_lasts_its_own_day_and_the_eleventh_rotation_of_a_day_is_refused() {
     let site = Site::new(accepted()).await;
     let id = site.add("acme", &[]).await;

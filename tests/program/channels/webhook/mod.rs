@@ -107,6 +107,7 @@ pub fn accepted() -> Vec<Step> {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn an_event_reaches_each_endpoint_that_wants_it_and_the_libraries_of_receivers_verify_it() {
     let site = Site::new(accepted()).await;
     let paid = site.add("acme", &["--event", "invoice.*", "--description", "billing"]).await;
@@ -299,6 +300,7 @@ async fn all_sent(site: &Site) -> Vec<i64> {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_replay_makes_no_copies_of_copies_and_sends_cancelled_messages_only_on_request() {
     let site = Site::new(accepted()).await;
     let id = with_history(&site, &[]).await;
@@ -316,6 +318,7 @@ async fn a_replay_makes_no_copies_of_copies_and_sends_cancelled_messages_only_on
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn after_a_replay_an_ordered_endpoint_gets_its_newest_message_last() {
     let site = Site::new(accepted()).await;
     let id = with_history(&site, &["--ordered"]).await;
@@ -384,6 +387,7 @@ async fn an_endpoint_that_can_never_be_reached_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_limit_of_open_files() {
     for (limit, flags, under_way) in
         [("-S -n 128", &[][..], 40), ("-n 128", &[], 30), ("-S -n 128", &["--slots-per-sender", "1"], 2)]

@@ -20,6 +20,7 @@ async fn from_sql(database: &TestDatabase, call: &'static str) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_it() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let url = database.url();

@@ -250,6 +250,7 @@ async fn no_world_is_green_while_most_is_missing_or_critical_while_it_arrives() 
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_critical_alert_fires_exactly_in_the_worlds_with_a_critical_headline() {
     let mut tests = Vec::new();
     let mut stage = Stage::new().await;

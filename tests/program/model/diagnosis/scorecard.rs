@@ -218,6 +218,7 @@ async fn verdict(stage: &Stage) -> Level {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_scorecard_is_up_to_date() {
     let stage = Stage::new().await;
     let mut rows = Vec::new();
@@ -241,6 +242,7 @@ async fn the_scorecard_is_up_to_date() {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn no_healthy_world_raises_an_alert() {
     let stage = Stage::new().await;
     let mut tests = Vec::new();

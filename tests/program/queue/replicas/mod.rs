@@ -109,6 +109,7 @@ async fn a_replica_without_a_relay_leaves_all_mail_to_one_with_a_relay() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn mail_that_was_dropped_is_shown_and_arrives_after_a_retry() {
     let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());
     let without = site.serve(&[]).await;
@@ -122,6 +123,7 @@ async fn mail_that_was_dropped_is_shown_and_arrives_after_a_retry() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_replica_with_another_issuer_is_named_and_waits_until_the_older_one_ends() {
     const NEW: &str = "https://new.example.com";
     let site = Site::new().await;
@@ -153,6 +155,7 @@ async fn a_replica_with_another_issuer_is_named_and_waits_until_the_older_one_en
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn keys_disagree_only_if_two_replicas_have_none_in_common() {
     let site = Site::new().await;
     let (new, one, other) = (site.scratch.arg("new.pem"), site.scratch.arg("one.key"), site.scratch.arg("other.key"));

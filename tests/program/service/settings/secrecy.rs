@@ -116,6 +116,7 @@ impl Stage {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_secret_in_place_of_any_file_is_not_repeated_and_the_setting_is_named() {
     let (stage, mut seen) = (Stage::new().await, BTreeSet::new());
     let mut files = flags(&[]).await;
@@ -148,6 +149,7 @@ async fn a_secret_in_place_of_any_file_is_not_repeated_and_the_setting_is_named(
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn no_setting_of_serve_repeats_a_key_or_the_password_of_a_url() {
     let stage = Stage::new().await;
     let settings = flags(&["serve"]).await;

@@ -175,6 +175,7 @@ async fn a_new_url_does_not_get_the_messages_of_an_earlier_customer_by_default()
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn clients_streams_and_destinations_are_added_edited_and_removed() {
     let page = Page::start().await;
     let url = page.receiving.uri();
@@ -260,6 +261,7 @@ async fn viewers_and_forged_forms_change_no_receiver_and_a_page_without_the_key_
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_form_that_meets_a_lock_gives_way_and_keeps_what_was_typed() {
     let page = Page::start().await;
     let (id, _) = page.add_endpoint(&[("url", "https://old.example.com/")]).await;

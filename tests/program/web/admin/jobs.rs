@@ -40,6 +40,7 @@ const WORLD: &str = r#"
     select postrider.send_mail(array['ada@other.example'], 'Reset', 'Your link', reference => 'password reset', delay => '1 h')"#;
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn each_job_of_support_takes_at_most_four_clicks_and_axe_finds_nothing() {
     let page = Page::start().await;
     let url = page.receiving.uri();

@@ -194,6 +194,7 @@ async fn beyond_this_machine_nobody_is_let_in_without_a_password() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after_a_restart() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let mut hashing = command(&["keys", "hash-password", "--name", "ann", "--role", "operator"]);
@@ -250,6 +251,7 @@ async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after
 const HOSTILE: &str = r#""'><script>window.hit=1</script><img src=x onerror=window.hit=1>{{7}}"#;
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn in_a_browser_by_keyboard_alone_a_failure_is_found_understood_retried_and_seen_to_succeed() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let answer = |status| vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))];
@@ -306,6 +308,7 @@ async fn without_its_database_the_page_says_so_and_what_to_do() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
     let (scratch, database) = (Scratch::new(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;

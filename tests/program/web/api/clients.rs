@@ -25,6 +25,7 @@ async fn run(site: &Site, program: impl AsRef<Path>, arguments: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn a_portal_works_with_generated_clients_and_needs_no_cast() {
     let (tools, site) = (tools(), Site::new().await);
     let answer = |request: &str| {

@@ -68,6 +68,7 @@ fn fits(printed: &Value, answer: &Value) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn the_guide_runs_with_curl_and_gets_the_answers_that_it_prints() {
     support::peer::needed(); // curl
     let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());

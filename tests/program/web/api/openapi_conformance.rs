@@ -12,6 +12,7 @@ const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_co
 
 /// `POSTRIDER_TEST_EXAMPLES=50` makes a long run, which also tries the bounds of each parameter and sequences of requests.
 #[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
 async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
     let site = Site::new().await;
     let serve = site.serve_idle(&[]).await;

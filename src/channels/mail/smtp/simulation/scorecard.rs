@@ -216,6 +216,7 @@ fn refused_recipients() -> Vec<Row> {
 }
 
 #[test]
+#[ignore = "slow: make test-long"]
 fn the_scorecard_is_up_to_date() {
     let healthy = |seed| World::empty(seed).with_spares(1).with_newsletter(60).with_resets(12, 0..60);
     let mut rows = vec![row("a healthy day", 0..3, healthy)];

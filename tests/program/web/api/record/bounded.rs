@@ -26,6 +26,7 @@ fn peak_bytes(serve: &Serve) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_long_list_in_a_mail_takes_little_memory_and_cannot_render_without_end() {
     let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());
     let folder = site.scratch.path("templates");

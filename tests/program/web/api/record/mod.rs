@@ -54,6 +54,7 @@ async fn an_event_is_recorded_once_however_its_request_is_repeated() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_event_gives_way_to_a_host_that_locks_its_keys_in_another_order() {
     let site = Site::new().await;
     let serve = site.serve_idle(&[]).await;
