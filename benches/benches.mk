@@ -1,0 +1,54 @@
+# The benchmarks. benches/README.md describes them.
+
+.PHONY: bench measured-program capacity history large-mail limited-relay distant-database scim-sync search build-benches
+
+# bench prints the figures of docs/performance.md. It needs two cores that do nothing else.
+BENCH = $(CARGO) bench $(CARGO_FLAGS) --workspace --bench figures
+## Measure: Compare with graphile-worker and bare SQL, for over half an hour. ONLY=live,one_key chooses cases, and ROUNDS=1
+## SCALE=0.1 is a quick look.
+bench: prerequisites
+	@scripts/install-bench-peers.sh "$(ONLY)"
+	$(BENCH) --no-run
+	PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes POSTRIDER_BENCH_ONLY="$(ONLY)" \
+		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" \
+		scripts/with-postgres.sh $(BENCH) --quiet
+
+# The other benchmarks of benches/README.md measure the release program. PROGRAM=FILE measures one that is already built.
+MEASURED = $(or $(PROGRAM),target/release/postrider)
+WITH_POSTGRES = GLIBC_TUNABLES="$${GLIBC_TUNABLES:-}" PATH="$$(scripts/find-postgres.sh):$$PATH" scripts/with-postgres.sh
+## Part of capacity.
+measured-program: prerequisites
+	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
+
+## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next six take PROGRAM=FILE.
+capacity: measured-program
+	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/capacity/run.py $(MEASURED)
+
+## Measure: WAL and buffers of messages, `erase` and cleanup beside a week of history. ROWS=N replaces its million rows.
+history: measured-program
+	@PYTHONPATH=benches:benches/capacity POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) \
+		python3 -B benches/history/run.py $(MEASURED) $(if $(ROWS),--rows $(ROWS))
+
+## Measure: Memory, and the delay of small mail, while 200 mails of 10 MB go out.
+large-mail: measured-program
+	@$(WITH_POSTGRES) python3 -B benches/large_mail.py $(MEASURED)
+
+## Measure: The delay of password resets beside a newsletter, at four relays with limits.
+limited-relay: measured-program
+	@$(WITH_POSTGRES) python3 -B benches/limited_relay.py $(MEASURED)
+
+## Measure: Recovery after an outage, round trips and connections, at a database that is 25 ms away.
+distant-database: measured-program
+	@$(WITH_POSTGRES) python3 -B benches/distant_database.py $(MEASURED)
+
+## Measure: Requests and memory of `scim sync`. USERS="N ..." replaces the sizes of 10,000 and 100,000 users.
+scim-sync: measured-program
+	@$(WITH_POSTGRES) python3 -B benches/scim_sync.py $(MEASURED) $(USERS)
+
+## Measure: The time of each kind of search, and the cost of its indexes. ROWS=N replaces the 5 million deliveries.
+search: measured-program
+	@POSTRIDER_PG_STATEMENTS=yes $(WITH_POSTGRES) benches/search/run.sh $(MEASURED) $(ROWS)
+
+## Check: Compile the benchmarks, which no test does.
+build-benches: prerequisites
+	$(CARGO) build $(CARGO_FLAGS) --workspace --bench figures

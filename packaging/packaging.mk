@@ -1,0 +1,47 @@
+# The files of a release, and the tests that install them.
+
+.PHONY: dist deb image packages test-install test-dist test-libraries test-released-packages test-chart
+
+# docs/install.md describes the files.
+BUILT_PROGRAM = $(if $(PROGRAM),echo "$(PROGRAM)",scripts/build-program.sh)
+## Pack: Build the files of a release in target/dist, with an optimised program. This takes long. PROGRAM=FILE packs a built
+## program.
+dist:
+	@program=$$($(BUILT_PROGRAM)) && rm -rf target/dist && scripts/dist.sh "$$program" target/dist
+
+## Pack: Build only the Debian package, the OCI image, or the wheels and npm tarballs, in target/package. PROGRAM=FILE packs a built program.
+deb image packages:
+	@program=$$($(BUILT_PROGRAM)) && scripts/dist.sh "$$program" target/package $(subst packages,python node,$@)
+
+# test-install packages the crates of the last commit. From the packages and from a git URL alike, outside the checkout, it
+# installs the program and builds the README's example, and each must deliver. Conda provides glibc 2.28 for test-dist.
+## Test an installation: Install from the crates and from git, and deliver. Includes the next three. Needs micromamba, mamba
+## or conda.
+test-install: prerequisites test-dist test-libraries test-released-packages
+	scripts/with-postgres.sh python3 tests/install/run.py
+## Test an installation: Deliver with each file of `make dist`, and follow the quick starts. It needs micromamba or conda.
+test-dist: prerequisites peers dist
+	@scripts/install-old-glibc.sh
+	scripts/with-postgres.sh python3 -B tests/install/files.py target/dist
+	target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py target/dist
+
+## Test an installation: Install the last commit's libraries without Rust, and use them with Jest, Next.js, pytest and
+## migration tools. PROGRAM=FILE takes a built program.
+test-libraries: prerequisites peers
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
+	scripts/with-postgres.sh python3 -B tests/install/libraries.py $(or $(PROGRAM),target/debug/postrider)
+	TEST_PROGRAM="$(or $(PROGRAM),target/debug/postrider)" \
+		target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py --from-git
+
+## Test an installation: Run the tests of earlier releases' packages on today's schema. Takes PROGRAM=FILE.
+test-released-packages: prerequisites peers
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
+	scripts/with-postgres.sh python3 -B tests/install/released_packages.py $(or $(PROGRAM),target/debug/postrider)
+
+# test-chart also needs promtool. It builds the program as `make test` does, so that nothing is compiled twice.
+## Test an installation: Install and upgrade the Helm chart, and deliver. Needs micromamba, mamba or conda. Takes
+## PROGRAM=FILE.
+test-chart: prerequisites peers
+	@scripts/install-kubernetes.sh
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
+	scripts/with-postgres.sh python3 -B tests/chart/run.py $(or $(PROGRAM),target/debug/postrider)
