@@ -2,7 +2,7 @@
 
 include scripts/settings.mk
 
-.PHONY: demo help help-all clean test test-long test-peers chaos lint api openapi schema scorecard
+.PHONY: demo help help-all clean test test-long test-peers chaos lint api release-check openapi schema scorecard
 
 ## Start: Show deliveries being made, on a PostgreSQL of its own. The first build takes a few minutes. A bare `make` does
 ## this.
@@ -27,7 +27,7 @@ test: build-tests
 # The examples in the documentation compile while these tests wait for their timers.
 ## Test: Run the slow tests and the examples in the documentation.
 test-long: build-tests
-	@scripts/with-postgres.sh scripts/meanwhile.sh 0 test-docs $(RUN_TESTS) long
+	@scripts/with-postgres.sh scripts/meanwhile.sh test-docs $(RUN_TESTS) long
 
 ## Test: Run the tests that need third-party servers, frameworks or a browser, and install those.
 test-peers: build-tests peers patroni
@@ -48,6 +48,12 @@ lint: lint-source lint-workspace lint-features lint-packages
 ## Check: Compare the crates, the HTTP API and the packages with earlier releases. RENEW=yes promises new public items, and
 ## KEEP=VERSION adds a new release to the lists.
 api: compare-interfaces
+
+## Check: Run everything that .ci/run leaves out, and name the steps that failed. This takes hours. .ci/release-steps lists
+## the steps, and each can run alone.
+release-check:
+	@set --; while read -r step; do case $$step in [a-z]*) set -- "$$@" "$$step";; esac; done <.ci/release-steps; \
+		exec scripts/run-steps.sh --keep-going "$$@"
 
 ## Renew generated files: docs/openapi.json, after a change of the HTTP API.
 openapi: prerequisites

@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
-# meanwhile.sh NICENESS TARGET CMD...: runs CMD, and `make TARGET` beside it. With a niceness of 19 the target gets only
-# the time that CMD leaves idle. The target's output is printed last. The script fails if either fails, and
-# ends the target if CMD fails.
+# meanwhile.sh TARGET CMD...: runs CMD, and `make TARGET` beside it. The target's output is printed last. The script fails
+# if either fails, and ends the target if CMD fails.
 set -euo pipefail
-niceness=$1 target=$2
-shift 2
+target=$1
+shift
 output=$(mktemp)
 beside=
 command=
@@ -21,11 +20,10 @@ trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 
-# Linux may share the processor between sessions first and between their processes second. So the target gets a session
-# of its own, which has the niceness too. It starts a little later, so that CMD gets Cargo's lock first.
+# The target gets a session of its own, so that one signal ends all its processes. It starts a little later, so that CMD
+# gets Cargo's lock first.
 # shellcheck disable=SC2016
-setsid bash -c '{ echo "$1" >/proc/self/autogroup; } 2>/dev/null; sleep 3; exec nice -n "$1" make --no-print-directory "$2"' \
-    - "$niceness" "$target" </dev/null >"$output" 2>&1 &
+setsid bash -c 'sleep 3; exec make --no-print-directory "$1"' - "$target" </dev/null >"$output" 2>&1 &
 beside=$!
 # A shell handles no signal while it waits for a foreground command. See with-postgres.sh.
 env --default-signal=INT,QUIT "$@" <&0 &

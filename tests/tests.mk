@@ -1,6 +1,6 @@
 # The parts of `make test`, and the tests that are not daily work.
 
-.PHONY: prerequisites peers build-tests test-docs test-on-server test-drivers test-postgres test-postgres-18 interop
+.PHONY: prerequisites peers build-tests build-and-install test-docs test-on-server test-drivers test-postgres test-postgres-18 interop
 .PHONY: mail-servers fuzz mutants simulate failovers patroni progress upgrades rolling-upgrade
 
 ## Part of test.
@@ -14,6 +14,10 @@ peers:
 ## Part of test.
 build-tests: prerequisites
 	$(CARGO) test $(CARGO_FLAGS) --workspace --no-run
+
+## Test: Build the tests, and meanwhile install the programs of test-peers.
+build-and-install: prerequisites
+	@scripts/meanwhile.sh patroni $(MAKE) --no-print-directory build-tests
 
 ## Part of test-long.
 test-docs:

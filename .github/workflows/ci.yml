@@ -1,20 +1,20 @@
-# Each check is a make target, so that you can repeat it on your machine. The targets install what they need, with the
-# runner's sudo and conda. .ci/run has more checks than this file: see CONTRIBUTING.md.
+# Each change gets .ci/run, and the steps of `make release-check` run once a week. They install what they need, with the
+# runner's sudo and conda.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
-  # An advisory can appear without a commit.
   schedule:
     - cron: "23 5 * * 1"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
@@ -23,28 +23,42 @@ env:
   RUSTUP_TOOLCHAIN: "1.95.0"
 
 jobs:
-  make:
-    name: make ${{ matrix.targets }}
+  plan:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    strategy:
-      fail-fast: false
-      matrix:
-        # Each line gets its own runner, whose disk has to hold only that line's builds.
-        targets:
-          - lint check-workflows
-          - test POSTGRES=14
-          - test POSTGRES=18
-          - check-oldest-rust check-macos
-          - check-advisories
+    timeout-minutes: 5
+    outputs:
+      commands: ${{ steps.list.outputs.commands }}
     steps:
-      # None of these targets reads an earlier commit, so a shallow clone is enough.
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - id: list
+        run: |
+          printf '%s\n' .ci/run "make check-advisories" >commands
+          if [[ $GITHUB_EVENT_NAME == schedule || $GITHUB_EVENT_NAME == workflow_dispatch ]]; then
+            sed -n 's/^[a-z]/make &/p' .ci/release-steps >>commands
+          fi
+          echo "commands=$(jq --raw-input --null-input --compact-output '[inputs]' commands)" >>"$GITHUB_OUTPUT"
+
+  check:
+    name: ${{ matrix.command }}
+    needs: plan
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        # Each command gets its own runner, whose disk has to hold only that command's builds.
+        command: ${{ fromJSON(needs.plan.outputs.commands) }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          # The tests of installs and upgrades read the commits of earlier releases.
+          fetch-depth: 0
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --no-self-update --profile minimal --component clippy,rustfmt
       - name: Install cargo-nextest
-        if: startsWith(matrix.targets, 'test')
+        if: matrix.command == '.ci/run' || startsWith(matrix.command, 'make test')
         run: cargo install --locked --debug cargo-nextest@0.9.143
-      - run: make --keep-going ${{ matrix.targets }}
+      - run: ${{ matrix.command }}
