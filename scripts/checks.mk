@@ -1,6 +1,6 @@
 # The parts of `make lint` and `make api`, and the checks of other compilers and systems.
 
-.PHONY: lint-source lint-packages lint-workspace lint-features lint-embed compare-interfaces check-oldest-rust
+.PHONY: lint-source lint-packages lint-workspace lint-features lint-embed host-cost compare-interfaces check-oldest-rust
 .PHONY: check-macos check-advisories check-workflows
 
 # The lints with other features than the tests' have a folder of their own, so that they need not wait for Cargo's lock.
@@ -56,6 +56,10 @@ lint-features: prerequisites
 ## Check: Compile the library with the feature embed alone, as most hosts do.
 lint-embed: prerequisites
 	$(CARGO) clippy $(CARGO_FLAGS) $(UNOPTIMIZED) -p postrider --no-default-features --features embed -- -D warnings
+
+## Check: Count the functions of Postrider that a host compiles in its own crate.
+host-cost: prerequisites
+	@scripts/host-cost.sh
 
 # api also fails on a public item that no list names, and on a new exhaustive type. It runs rustdoc once, on the crates that
 # `make test` built. KEEP replaces the lists only after the comparisons have passed, so it loses no promise.

@@ -14,6 +14,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
@@ -45,8 +46,12 @@ impl Server {
     pub async fn start(identity: Identity, router: impl FnOnce(SocketAddr) -> Router) -> io::Result<Self> {
         let listener = bind().await?;
         let address = listener.local_addr()?;
+        Ok(Self::spawn(listener, address, identity, router(address)))
+    }
+
+    fn spawn(listener: TcpListener, address: SocketAddr, identity: Identity, router: Router) -> Self {
         let tls = TlsAcceptor::from(Arc::new(identity.server_config()));
-        let router = TowerToHyperService::new(router(address));
+        let router = TowerToHyperService::new(router);
         let accepting = accept_all(listener, move |stream| {
             let (handshake, router) = (tls.accept(stream), router.clone());
             let service = service_fn(move |request| {
@@ -62,7 +67,7 @@ impl Server {
                 http1::Builder::new().serve_connection(stream, service).await.map_err(io::Error::other)
             }
         });
-        Ok(Self { address, _accepting: accepting })
+        Self { address, _accepting: accepting }
     }
 
     /// The server's address and port.
@@ -134,12 +139,16 @@ impl Receiver {
     ) -> io::Result<Self> {
         let requests = Arc::<Mutex<Vec<Request>>>::default();
         let kept = Arc::clone(&requests);
-        let receive = Arc::new(move |request| {
+        let receive = Arc::new(move |request: Request| {
             let mut kept = kept.locked();
             let answer = script(&request, kept.len());
             kept.push(request);
             answer
         });
+        Ok(Self { server: Server::start(identity, |_| Self::router(receive)).await?, requests })
+    }
+
+    fn router(receive: Arc<dyn Fn(Request) -> Answer + Send + Sync>) -> Router {
         let handler = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| async move {
             match receive(Request { method, uri, headers, body }) {
                 Answer::Send(response) => response,
@@ -147,7 +156,7 @@ impl Receiver {
                 Answer::HangUp => axum::Extension(Withheld).into_response(),
             }
         };
-        Ok(Self { server: Server::start(identity, |_| Router::new().fallback(handler)).await?, requests })
+        Router::new().fallback(handler)
     }
 
     /// The receiver's address and port.

@@ -221,7 +221,7 @@ impl HttpsClient {
         let start = Instant::now();
         let deadline = start + self.total_timeout;
         let request = request(method.clone(), destination, headers, body)?;
-        let attempt: Boxed<'_, _> = Box::pin(self.attempt(start, deadline, destination, request));
+        let attempt = self.attempt(start, deadline, destination, request);
         let mut answer = timeout_at(deadline, attempt).await.unwrap_or(Err(Reason::Timeout));
         super::note_code(answer.as_ref().ok().map(|reply| reply.status));
         if let Ok(reply) = &mut answer
@@ -234,27 +234,29 @@ impl HttpsClient {
         answer
     }
 
-    async fn attempt(
-        &self,
+    fn attempt<'a>(
+        &'a self,
         start: Instant,
         deadline: Instant,
-        destination: &Destination,
+        destination: &'a Destination,
         request: Request<Full<Bytes>>,
-    ) -> Result<Reply, Reason> {
-        let connect_deadline = deadline.min(start + self.connect_timeout);
-        let resolved = timeout_at(connect_deadline, resolve(&self.names, destination, &self.policy)).await;
-        let addresses = resolved.unwrap_or(Err(Reason::Dns))?;
-        let mut request = request;
-        let receiver = destination.receiver();
-        while let Some(link) = self.kept.take(receiver, &addresses) {
-            match link.exchange(request).await {
-                Err(NoAnswer::Unsent(unsent)) => request = *unsent,
-                answered => return self.reply(answered, deadline, receiver),
+    ) -> Boxed<'a, Result<Reply, Reason>> {
+        Box::pin(async move {
+            let connect_deadline = deadline.min(start + self.connect_timeout);
+            let resolved = timeout_at(connect_deadline, resolve(&self.names, destination, &self.policy)).await;
+            let addresses = resolved.unwrap_or(Err(Reason::Dns))?;
+            let mut request = request;
+            let receiver = destination.receiver();
+            while let Some(link) = self.kept.take(receiver, &addresses) {
+                match link.exchange(request).await {
+                    Err(NoAnswer::Unsent(unsent)) => request = *unsent,
+                    answered => return self.reply(answered, deadline, receiver),
+                }
             }
-        }
-        // Boxed, because its state is large, and every attempt would otherwise copy it several times.
-        let link = Box::pin(self.open(destination, &addresses, connect_deadline)).await?;
-        self.reply(link.exchange(request).await, deadline, receiver)
+            // Boxed, because its state is large, and every attempt would otherwise copy it several times.
+            let link = Box::pin(self.open(destination, &addresses, connect_deadline)).await?;
+            self.reply(link.exchange(request).await, deadline, receiver)
+        })
     }
 
     async fn open(

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::database_url::{DatabaseUrl, address};
 use super::provider::with_provider;
+use crate::model::boxed::Boxed;
 
 /// The time limit for connecting to a host and asking it.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -113,11 +114,13 @@ pub(super) async fn search(url: &DatabaseUrl, current: Option<usize>, mut tell: 
     }
 }
 
-async fn probe(options: PgConnectOptions, needs_writable: bool) -> Result<(), Unfit> {
-    let mut connection = connect(options).await?;
-    let judged = judge(&mut connection, needs_writable).await;
-    let _ = connection.close().await; // the server notices
-    judged
+fn probe(options: PgConnectOptions, needs_writable: bool) -> Boxed<'static, Result<(), Unfit>> {
+    Box::pin(async move {
+        let mut connection = connect(options).await?;
+        let judged = judge(&mut connection, needs_writable).await;
+        let _ = connection.close().await; // the server notices
+        judged
+    })
 }
 
 /// Leaves out `extra_float_digits`, which poolers refuse.

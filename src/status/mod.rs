@@ -20,6 +20,7 @@ use self::nouns::Nouns;
 pub(crate) use self::nouns::role_in;
 use crate::channels::holds::is_mail;
 use crate::channels::name_receivers;
+use crate::model::boxed::Boxed;
 use crate::model::diagnosis::{Diagnosis, Party, Severity};
 use crate::queue::{Counted, Look, Problem, ProblemState, ReplicaTrouble};
 
@@ -82,22 +83,24 @@ pub struct Reason {
 ///
 /// # Errors
 /// The database failed.
-pub async fn status(
-    connection: &mut PgConnection,
-    channel: Option<&str>,
-    owner: Option<&str>,
-) -> Result<Status, sqlx::Error> {
-    let look = Look::take(connection, channel, owner).await?;
-    let (now, recent, mut problems) = (look.scene.now, look.scene.recent, look.merged(NAMED_OWNERS, true));
-    // A role that may only use the queue sees ids instead.
-    if let Err(error) = name_receivers(connection, &mut problems).await {
-        tracing::debug!(%error, "cannot read the names of receivers");
-    }
-    let (old, current) = problems.into_iter().partition(Problem::is_past);
-    let replicas =
-        look.scene.reports.iter().filter_map(|report| Some((report.in_short(), report.trouble()?))).collect();
-    let [incidents, old] = [current, old].map(|problems| incidents(problems, owner.is_some(), now));
-    Ok(Status { now, recent, headline: Headline::of(&look), incidents, old, replicas, look })
+pub fn status<'a>(
+    connection: &'a mut PgConnection,
+    channel: Option<&'a str>,
+    owner: Option<&'a str>,
+) -> Boxed<'a, Result<Status, sqlx::Error>> {
+    Box::pin(async move {
+        let look = Look::take(connection, channel, owner).await?;
+        let (now, recent, mut problems) = (look.scene.now, look.scene.recent, look.merged(NAMED_OWNERS, true));
+        // A role that may only use the queue sees ids instead.
+        if let Err(error) = name_receivers(connection, &mut problems).await {
+            tracing::debug!(%error, "cannot read the names of receivers");
+        }
+        let (old, current) = problems.into_iter().partition(Problem::is_past);
+        let replicas =
+            look.scene.reports.iter().filter_map(|report| Some((report.in_short(), report.trouble()?))).collect();
+        let [incidents, old] = [current, old].map(|problems| incidents(problems, owner.is_some(), now));
+        Ok(Status { now, recent, headline: Headline::of(&look), incidents, old, replicas, look })
+    })
 }
 
 /// Whether the trouble goes on, or ended only just now.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -88,7 +88,10 @@ impl Mailbox {
     /// # Errors
     /// If no port is free.
     pub async fn start(tls: Option<TlsAcceptor>) -> io::Result<Self> {
-        let listener = bind().await?;
+        Self::spawn(bind().await?, tls)
+    }
+
+    fn spawn(listener: TcpListener, tls: Option<TlsAcceptor>) -> io::Result<Self> {
         let (address, state) = (listener.local_addr()?, Arc::<State>::default());
         let shared = Arc::clone(&state);
         let listening = accept_all(listener, move |stream| greet(stream, tls.clone(), Arc::clone(&shared)));

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use super::trouble::single::findings;
 use super::why::{LOOKED_AT, RECEIVER_FAILING, Why};
+use crate::model::boxed::Boxed;
 use crate::model::diagnosis::{Diagnosis, Fault, Finding, Obstacle, Situation};
 use crate::model::hold::HoldKind;
 use crate::model::policy::BUILT_IN_FOR_PEOPLE;
@@ -108,29 +109,31 @@ struct Details {
 }
 
 impl Explained {
-    async fn read(
-        connection: &mut PgConnection,
+    fn read<'a>(
+        connection: &'a mut PgConnection,
         id: DeliveryId,
-        policies: &[ChannelPolicy],
-    ) -> Result<Option<Self>, sqlx::Error> {
-        let finding = findings(connection, &[id.as_uuid()]).await?.pop();
-        let Some((finding, details)) = finding.zip(details(connection, id).await?) else { return Ok(None) };
-        let known = || policies.iter().find(|policy| policy.name.as_str() == finding.facts.channel);
-        let max_age = match details.max_age_millis {
-            Some(millis) => TimeDelta::try_milliseconds(millis),
-            None => known().and_then(|policy| TimeDelta::from_std(policy.max_age).ok()),
-        };
-        let ages = finding.restraint.held_since.is_none() || finding.restraint.is_probed;
-        let by_channel = max_age.filter(|_| ages).map(|max_age| details.ages_from + max_age);
-        let expires_at =
-            by_channel.into_iter().chain(details.expires_at).min().filter(|_| finding.facts.status == "pending");
-        let reasons = reasons(&finding, &details, expires_at.is_some_and(|at| at <= details.now));
-        Ok(Some(Self {
-            diagnosis: finding.diagnosis,
-            reasons,
-            expires: expires_at.map(Why::Expires),
-            now: details.now,
-        }))
+        policies: &'a [ChannelPolicy],
+    ) -> Boxed<'a, Result<Option<Self>, sqlx::Error>> {
+        Box::pin(async move {
+            let finding = findings(connection, &[id.as_uuid()]).await?.pop();
+            let Some((finding, details)) = finding.zip(details(connection, id).await?) else { return Ok(None) };
+            let known = || policies.iter().find(|policy| policy.name.as_str() == finding.facts.channel);
+            let max_age = match details.max_age_millis {
+                Some(millis) => TimeDelta::try_milliseconds(millis),
+                None => known().and_then(|policy| TimeDelta::from_std(policy.max_age).ok()),
+            };
+            let ages = finding.restraint.held_since.is_none() || finding.restraint.is_probed;
+            let by_channel = max_age.filter(|_| ages).map(|max_age| details.ages_from + max_age);
+            let expires_at =
+                by_channel.into_iter().chain(details.expires_at).min().filter(|_| finding.facts.status == "pending");
+            let reasons = reasons(&finding, &details, expires_at.is_some_and(|at| at <= details.now));
+            Ok(Some(Self {
+                diagnosis: finding.diagnosis,
+                reasons,
+                expires: expires_at.map(Why::Expires),
+                now: details.now,
+            }))
+        })
     }
 }
 

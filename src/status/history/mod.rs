@@ -18,6 +18,7 @@ use crate::channels::scim::Destinations;
 use crate::channels::ssf::{StreamStatus, Streams};
 use crate::channels::webhook::Endpoints;
 use crate::channels::{receiver_names, receivers_named};
+use crate::model::boxed::Boxed;
 use crate::queue::{self, Operator, OperatorAct};
 use crate::receivers::{ReceiverKind, Receivers};
 
@@ -49,23 +50,25 @@ pub struct Entry {
 ///
 /// # Errors
 /// The database failed.
-pub async fn page(
-    connection: &mut PgConnection,
-    filter: &ActFilter,
+pub fn page<'a>(
+    connection: &'a mut PgConnection,
+    filter: &'a ActFilter,
     after: Option<ActCursor>,
     limit: u32,
-) -> Result<ActPage<Entry>, sqlx::Error> {
-    let mut named = Vec::new();
-    if let Some(name) = &filter.about {
-        named.extend(receivers_named(connection, None, name).await?.into_iter().map(|receiver| receiver.id));
-        named.extend(removed::named(connection, name).await?.into_iter().map(|receiver| receiver.id));
-    }
-    let ActPage { acts, next, is_cut } = act_page(connection, filter, &named, after, limit).await?;
-    let owners: Vec<_> = acts.iter().map(|(_, act)| (channel(act), act.text("owner"))).collect();
-    let names = receiver_names(connection, &owners).await;
-    let names = names.inspect_err(|error| tracing::debug!(%error, "cannot read the names of receivers"));
-    let names = names.unwrap_or_default();
-    Ok(ActPage { acts: acts.iter().map(|(id, act)| entry(*id, act, &names)).collect(), next, is_cut })
+) -> Boxed<'a, Result<ActPage<Entry>, sqlx::Error>> {
+    Box::pin(async move {
+        let mut named = Vec::new();
+        if let Some(name) = &filter.about {
+            named.extend(receivers_named(connection, None, name).await?.into_iter().map(|receiver| receiver.id));
+            named.extend(removed::named(connection, name).await?.into_iter().map(|receiver| receiver.id));
+        }
+        let ActPage { acts, next, is_cut } = act_page(connection, filter, &named, after, limit).await?;
+        let owners: Vec<_> = acts.iter().map(|(_, act)| (channel(act), act.text("owner"))).collect();
+        let names = receiver_names(connection, &owners).await;
+        let names = names.inspect_err(|error| tracing::debug!(%error, "cannot read the names of receivers"));
+        let names = names.unwrap_or_default();
+        Ok(ActPage { acts: acts.iter().map(|(id, act)| entry(*id, act, &names)).collect(), next, is_cut })
+    })
 }
 
 fn entry(id: Uuid, act: &OperatorAct, names: &HashMap<(String, String), String>) -> Entry {

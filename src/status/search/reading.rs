@@ -8,6 +8,7 @@ use sqlx::PgConnection;
 use super::Criterion;
 use super::meaning::{Meaning, Names, finds, guesses, known};
 use super::typed::{halves, plain};
+use crate::model::boxed::Boxed;
 
 /// One meaning of a text: the filters that it stands for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,34 +38,36 @@ impl fmt::Display for Reading {
 ///
 /// # Errors
 /// The database failed.
-pub async fn readings(connection: &mut PgConnection, text: &str) -> Result<Vec<Reading>, sqlx::Error> {
-    let text = text.trim();
-    let cuts = halves(text);
-    let names = Names::among(connection, &[&[text], cuts.as_flattened()].concat()).await?;
-    let mut reader = Reader { connection, names, known: HashMap::new(), found: Vec::new(), not_found: Vec::new() };
-    let whole = alone(reader.known(text).await?);
-    if whole.len() == 1 && cuts.is_empty() {
-        return Ok(whole);
-    }
-    reader.try_all(whole.clone()).await?;
-    reader.pairs_of_known(&cuts).await?;
-    if reader.found.is_empty() {
-        reader.guess(text, &cuts).await?;
-    }
-    let Reader { mut found, mut not_found, .. } = reader;
-    // A delivery's id says everything, and the page leads straight to it.
-    if found.first().is_some_and(|first| first.id().is_some()) {
-        found.retain(|reading| reading.id().is_some());
-        found.dedup_by(|one, other| one.id() == other.id());
-        return Ok(found);
-    }
-    // A search without an index has seen only the latest deliveries, so a reading that found nothing may still be right.
-    if found.is_empty() {
-        found.push(not_found.remove(0));
-        found.extend(alone(guesses(text)).into_iter().take(usize::from(found[0].0.len() > 1)));
-    }
-    let others: Vec<Reading> = whole.into_iter().filter(|reading| !found.contains(reading)).collect();
-    Ok([found, others].concat())
+pub fn readings<'a>(connection: &'a mut PgConnection, text: &'a str) -> Boxed<'a, Result<Vec<Reading>, sqlx::Error>> {
+    Box::pin(async move {
+        let text = text.trim();
+        let cuts = halves(text);
+        let names = Names::among(connection, &[&[text], cuts.as_flattened()].concat()).await?;
+        let mut reader = Reader { connection, names, known: HashMap::new(), found: Vec::new(), not_found: Vec::new() };
+        let whole = alone(reader.known(text).await?);
+        if whole.len() == 1 && cuts.is_empty() {
+            return Ok(whole);
+        }
+        reader.try_all(whole.clone()).await?;
+        reader.pairs_of_known(&cuts).await?;
+        if reader.found.is_empty() {
+            reader.guess(text, &cuts).await?;
+        }
+        let Reader { mut found, mut not_found, .. } = reader;
+        // A delivery's id says everything, and the page leads straight to it.
+        if found.first().is_some_and(|first| first.id().is_some()) {
+            found.retain(|reading| reading.id().is_some());
+            found.dedup_by(|one, other| one.id() == other.id());
+            return Ok(found);
+        }
+        // A search without an index has seen only the latest deliveries, so a reading that found nothing may still be right.
+        if found.is_empty() {
+            found.push(not_found.remove(0));
+            found.extend(alone(guesses(text)).into_iter().take(usize::from(found[0].0.len() > 1)));
+        }
+        let others: Vec<Reading> = whole.into_iter().filter(|reading| !found.contains(reading)).collect();
+        Ok([found, others].concat())
+    })
 }
 
 fn alone(meanings: Vec<Meaning>) -> Vec<Reading> {

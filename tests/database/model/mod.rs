@@ -1,3 +1,4 @@
 //! Tests of `src/model`.
 
+mod boxed;
 mod limits;
