@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use postrider::private_postgres::{Binaries, Error, Options, PrivatePostgres};
 use sqlx::{ConnectOptions, Connection, PgConnection};
+use support::program::signal;
 
 /// A folder that is deleted after the test.
 struct Scratch(PathBuf);
@@ -142,9 +143,6 @@ async fn psql_understands_the_url_and_the_command_whatever_the_path() {
 
 fn psql_understands(server: &PrivatePostgres) {
     let folder = Binaries::find(None).unwrap().folder().to_owned();
-    if !folder.join("psql").exists() {
-        return;
-    }
     let path = env::join_paths([folder, "/bin".into(), "/usr/bin".into()]).unwrap();
     for command in [server.psql_command("postgres"), format!("psql '{}'", server.url("postgres"))] {
         let line = format!("{command} -Atc 'select 42'");
@@ -333,9 +331,4 @@ fn missing_and_too_old_binaries_are_told_apart_and_say_what_to_do() {
     for error in [missing.to_string(), old.to_string()] {
         assert!(error.contains("apt-get install postgresql") && error.contains("scripts/get-postgres.sh"), "{error}");
     }
-}
-
-fn signal(pid: u32, name: &str) {
-    let status = Command::new("kill").args(["-s", name, &pid.to_string()]).status().unwrap();
-    assert!(status.success());
 }

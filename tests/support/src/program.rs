@@ -205,7 +205,8 @@ impl Serve {
 }
 
 pub fn signal(pid: u32, name: &str) {
-    let status = std::process::Command::new("kill").args(["-s", name, &pid.to_string()]).status().unwrap();
+    // The shell's own `kill`, because a small system has no such program.
+    let status = std::process::Command::new("sh").args(["-c", &format!("kill -s {name} {pid}")]).status().unwrap();
     assert!(status.success());
 }
 
