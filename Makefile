@@ -49,11 +49,12 @@ lint: lint-source lint-workspace lint-features lint-packages
 ## KEEP=VERSION adds a new release to the lists.
 api: compare-interfaces
 
-## Check: Run everything that .ci/run leaves out, and name the steps that failed. This takes hours. .ci/release-steps lists
+# Each step chooses the number of threads for its own size.
+## Check: Run the slow checks that .ci/run leaves out, and name the steps that failed. This takes hours. .ci/release-steps lists
 ## the steps, and each can run alone.
 release-check:
 	@set --; while read -r step; do case $$step in [a-z]*) set -- "$$@" "$$step";; esac; done <.ci/release-steps; \
-		exec scripts/run-steps.sh --keep-going "$$@"
+		exec env -u NEXTEST_TEST_THREADS -u RUST_TEST_THREADS scripts/run-steps.sh --keep-going "$$@"
 
 ## Renew generated files: docs/openapi.json, after a change of the HTTP API.
 openapi: prerequisites

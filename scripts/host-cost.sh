@@ -8,6 +8,8 @@ mkdir -p "$folder"
 
 check() { # example, limit
     local code=$folder/$1.ll count
+    # Cargo does not know this file, and would not write it again.
+    [ -e "$code" ] || touch -c "examples/$1.rs" "examples/$1/main.rs"
     # With this mangling, the name of a generic function has the types that it was compiled for.
     # shellcheck disable=SC2086 # The variables may have several words.
     ${CARGO:-cargo} rustc ${CARGO_FLAGS:-} --quiet --package postrider --example "$1" -- \

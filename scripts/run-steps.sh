@@ -15,9 +15,10 @@ finish() {
     trap - EXIT
     trap '' INT TERM HUP
     if [ -n "$running" ]; then
-        # make passes the signal on to with-postgres.sh, which ends its server.
-        kill -TERM "$running" 2>/dev/null || true
-        wait "$running" || true
+        kill -TERM -- "-$running" 2>/dev/null || true
+        # with-postgres.sh needs some seconds to end its server.
+        local deadline=$((SECONDS + 30))
+        while kill -0 -- "-$running" 2>/dev/null && [ "$SECONDS" -lt "$deadline" ]; do sleep 0.1; done
     fi
     rm -rf "$folder"
 }
@@ -29,9 +30,12 @@ run() { # make's arguments
     local status=0
     exec 3> >(exec tee "$folder/output")
     local tee=$!
-    # In the background, because a shell handles no signal while it waits for a foreground command.
+    # In the background, because a shell handles no signal while it waits for a foreground command. With -m the step
+    # gets a process group, so that one signal reaches all its processes.
+    set -m
     make --no-print-directory "$@" </dev/null >&3 2>&1 3>&- &
     running=$!
+    set +m
     exec 3>&-
     wait "$running" || status=$?
     running=

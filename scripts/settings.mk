@@ -20,8 +20,9 @@ chaos failovers progress simulate upgrades: SIZE = full
 # More than 24 would exhaust PostgreSQL's connections.
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 THREADS := $(shell threads=$$(($(CORES) + $(if $(filter full,$(SIZE)),4,6))); echo $$((threads < 24 ? threads : 24)))
-RUN_TESTS = env NEXTEST_TEST_THREADS=$(or $(NEXTEST_TEST_THREADS),$(THREADS)) RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) \
-	POSTRIDER_TEST_EXAMPLES_BUILT=yes scripts/run-tests.sh
+export NEXTEST_TEST_THREADS ?= $(THREADS)
+export RUST_TEST_THREADS ?= $(THREADS)
+RUN_TESTS = env POSTRIDER_TEST_EXAMPLES_BUILT=yes scripts/run-tests.sh
 # With --workspace, the dependencies get the features that the tests need, so the tests compile none of them again.
 BUILD_PROGRAM = $(CARGO) build $(CARGO_FLAGS) --workspace --bin postrider
 # Tests start Python hundreds of times. Without these, it may compile each package at each start.

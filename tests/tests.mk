@@ -41,13 +41,14 @@ test-drivers: prerequisites
 	$(RUN_DRIVERS) --locked --manifest-path target/oldest-drivers/Cargo.toml
 
 # Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
-# The statements behind those programs all run in other tests too, which STATEMENTS=yes checks.
+# The statements behind those programs all run in other tests too, which STATEMENTS=yes checks. Only nextest
+# can leave them out.
 SIMULATED = kind(lib) & test(/::simulation::/)
 OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(admin::jobs|api::clients))::/) \
 	| test(/^scim::(django|interruptions|provision|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
 test-postgres-18: VERSION = 18
 ## Test: Run the tests on another release of PostgreSQL, such as VERSION=14.
-test-postgres test-postgres-18: build-tests peers
+test-postgres test-postgres-18: build-tests peers patroni
 	binaries=$$(scripts/postgres-of-version.sh $(VERSION)) && \
 		POSTRIDER_PG_BIN="$$binaries" scripts/with-postgres.sh $(RUN_TESTS) all -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))'
 
