@@ -16,7 +16,7 @@ use super::unsent::NoMessage;
 use crate::channels::LEFT_FOR_NEWER;
 use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
-use crate::channels::mail::smtp::ERRORS;
+use crate::channels::mail::relays::ERRORS;
 use crate::channels::mail::{Letter, Mailer};
 use crate::channels::origin::{marked, tables_of};
 use crate::host::channel::{Channel, ChannelPolicy, Page};

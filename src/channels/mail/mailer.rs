@@ -10,7 +10,7 @@ use postrider_actors::{ChannelName, DeliveryId, ErrorKind, Outcome, Reason};
 use super::dkim::DkimSigner;
 use super::links::Links;
 use super::message::{ComposeError, Draft, Mailbox, Message, compose_with};
-use super::smtp::{AttemptContext, NO_RELAY, Smtp};
+use super::relays::{AttemptContext, NO_RELAY, Smtp};
 use super::unsent::{MISSING_MAIL_DOMAIN, NoMessage, TEMPLATE_FIELDS};
 use crate::channels::mail::content::{Content, Renderer};
 use crate::channels::offload::{SLOW_TO_ENCODE, SigningThreads, offload};

@@ -13,6 +13,7 @@ mod needed_keys;
 mod owners;
 mod post;
 mod receivers;
+pub(crate) mod relays;
 pub mod smtp;
 mod unsent;
 #[cfg(any(feature = "embed", feature = "http"))]

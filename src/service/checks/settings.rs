@@ -5,7 +5,7 @@ use postrider_actors::Reason;
 
 use super::check::Check;
 use super::published_keys;
-use crate::channels::mail::smtp::Smtp;
+use crate::channels::mail::relays::Smtp;
 use crate::keys::signing::SigningKeys;
 use crate::model::cause::Cause;
 use crate::service::plan::mail::{MailPlan, host_of};

@@ -8,7 +8,7 @@ use url::Url;
 use super::NEW_KEY;
 use crate::channels::mail::content::Letterhead;
 use crate::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
-use crate::channels::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
+use crate::channels::mail::relays::{Relay, Smtp, SmtpConfig, SmtpSetupError};
 use crate::channels::mail::{DkimSigner, EmailAddress, Mailbox, Mailer, SealKey};
 use crate::channels::{Announcement, Email};
 use crate::host::channel::Channel;

@@ -8,5 +8,5 @@ mod dkim;
 mod email;
 mod links;
 pub mod message;
-mod smtp;
+mod relays;
 mod unsubscribe;

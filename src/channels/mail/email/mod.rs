@@ -18,7 +18,7 @@ use super::post::{Linking, MailTransport, Prepared};
 use crate::channels::mail::Mailer;
 use crate::channels::mail::content::{RecoveryLink, VerificationLink};
 use crate::channels::mail::links::Links;
-use crate::channels::mail::smtp::ERRORS;
+use crate::channels::mail::relays::ERRORS;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;

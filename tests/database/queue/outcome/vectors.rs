@@ -157,7 +157,7 @@ async fn every_row_of_http_outcomes_is_settled_as_it_says() {
     assert_eq!(wrong, Vec::<String>::new());
 }
 
-/// The outcome for the relay's reply in the row. tests/channels/mail/smtp checks the same table against real connections. The
+/// The outcome for the relay's reply in the row. tests/channels/mail/relays checks the same table against real connections. The
 /// channel's MAX_AGE is 24 h.
 fn relays_outcome(row: &Row) -> Outcome {
     let stage = match row["stage"].as_str() {

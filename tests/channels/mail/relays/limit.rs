@@ -4,8 +4,8 @@ use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider_actors::Outcome;
 
 use crate::clock::patient_smtp;
-use crate::mail::smtp::mail::message;
-use crate::mail::smtp::script::{Point, Script, Server, config, say};
+use crate::mail::relays::mail::message;
+use crate::mail::relays::script::{Point, Script, Server, config, say};
 use support::is_full;
 use support::outbound::rows;
 

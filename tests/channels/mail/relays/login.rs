@@ -10,9 +10,9 @@ use base64::engine::general_purpose::STANDARD;
 use postrider::mail::smtp::{ConnectionLimits, Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::smtp::mail::{code, message};
-use crate::mail::smtp::script::{Point, Script, say};
-use crate::mail::smtp::tls::Trusted;
+use crate::mail::relays::mail::{code, message};
+use crate::mail::relays::script::{Point, Script, say};
+use crate::mail::relays::tls::Trusted;
 use support::outbound::Captured;
 
 /// A file that goes with the test.

@@ -4,7 +4,7 @@ use postrider::mail::Message;
 use postrider::mail::smtp::{Smtp, SmtpConfig};
 use postrider_actors::Outcome;
 
-use crate::mail::smtp::script::{Script, Server, config};
+use crate::mail::relays::script::{Script, Server, config};
 use support::outbound::Ca;
 
 /// A relay at 127.0.0.1, and the root of its certificate.

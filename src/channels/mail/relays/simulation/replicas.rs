@@ -9,9 +9,9 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::channels::mail::Message;
-use crate::channels::mail::smtp::attempt::AttemptContext;
-use crate::channels::mail::smtp::budget::LOOK_EVERY;
-use crate::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
+use crate::channels::mail::relays::attempt::AttemptContext;
+use crate::channels::mail::relays::budget::LOOK_EVERY;
+use crate::channels::mail::relays::{Relay, Smtp, SmtpConfig};
 
 /// A row of `postrider.relay_budgets`.
 #[derive(Clone)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::channels::mail::smtp::judge::Refused;
+use crate::channels::mail::relays::judge::Refused;
 
 /// The wait after the second refused login in a row. It doubles with each further one. The first may be an expired token.
 const FIRST_WAIT: Duration = Duration::from_secs(2);

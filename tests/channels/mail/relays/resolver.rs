@@ -5,8 +5,8 @@ use hickory_resolver::proto::rr::RecordType;
 use postrider::mail::smtp::{Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::smtp::mail::message;
-use crate::mail::smtp::script::{Script, Server, config};
+use crate::mail::relays::mail::message;
+use crate::mail::relays::script::{Script, Server, config};
 use support::outbound::{Dns, Files, Found};
 
 /// Settings that reach `server` by a name, without TLS.

@@ -17,8 +17,8 @@ use super::relays::{Relays, Seen, Transaction};
 use super::replicas::{self, Replica};
 use super::world::{Kind, Step, World};
 use crate::channels::mail::Message;
-use crate::channels::mail::smtp::attempt::{AttemptContext, Facts, Pace};
-use crate::channels::mail::smtp::model;
+use crate::channels::mail::relays::attempt::{AttemptContext, Facts, Pace};
+use crate::channels::mail::relays::model;
 use crate::model::dice::Dice;
 use crate::model::outage::EndedAttempt;
 

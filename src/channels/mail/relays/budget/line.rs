@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 
-use crate::channels::mail::smtp::attempt::{Candidate, Priority};
+use crate::channels::mail::relays::attempt::{Candidate, Priority};
 
 /// An attempt's place in line.
 #[derive(Debug, Clone, Copy)]

@@ -9,10 +9,10 @@ use super::LOOK_EVERY;
 use super::admission::{Admission, Advice, Decision};
 use super::line::Ticket;
 use super::requests::Requests;
-use crate::channels::mail::smtp::attempt::{Candidate, Priority};
-use crate::channels::mail::smtp::hint::Hint;
-use crate::channels::mail::smtp::judge::{Refused, Step, unexpected};
-use crate::channels::mail::smtp::limit::Limit;
+use crate::channels::mail::relays::attempt::{Candidate, Priority};
+use crate::channels::mail::relays::hint::Hint;
+use crate::channels::mail::relays::judge::{Refused, Step, unexpected};
+use crate::channels::mail::relays::limit::Limit;
 
 const TICK: Duration = Duration::from_millis(10);
 /// The time to open a connection, and that to send a message.

@@ -4,9 +4,9 @@
 use postrider::mail::smtp::{Relay, RelayError, Smtp, SmtpConfig, SmtpSetupError};
 use postrider_actors::Outcome;
 
-use crate::mail::smtp::mail::{message, message_to};
-use crate::mail::smtp::script::{Act, Point, Script, config, say};
-use crate::mail::smtp::tls::Trusted;
+use crate::mail::relays::mail::{message, message_to};
+use crate::mail::relays::script::{Act, Point, Script, config, say};
+use crate::mail::relays::tls::Trusted;
 use support::outbound::{Captured, without_refusals};
 
 const LOGIN: &str = "mailerSECRET:passSECRET";

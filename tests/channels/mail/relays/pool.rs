@@ -9,9 +9,9 @@ use postrider_actors::{Outcome, Reason};
 use tokio::task::JoinSet;
 
 use crate::clock::patient_smtp;
-use crate::mail::smtp::mail::{code, message, message_to};
-use crate::mail::smtp::script::{Act, Point, Script, Server, config, say};
-use crate::mail::smtp::tls::Trusted;
+use crate::mail::relays::mail::{code, message, message_to};
+use crate::mail::relays::script::{Act, Point, Script, Server, config, say};
+use crate::mail::relays::tls::Trusted;
 use support::outbound::{Ca, Dns, Found, vacant};
 
 const TRANSACTION: [&str; 3] = ["MAIL", "RCPT", "DATA"];

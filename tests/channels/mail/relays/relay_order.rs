@@ -5,9 +5,9 @@ use std::time::Duration;
 use postrider::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::smtp::mail::{code, message, message_to};
-use crate::mail::smtp::script::{Act, Point, Script, Server, config, say};
-use crate::mail::smtp::tls::Trusted;
+use crate::mail::relays::mail::{code, message, message_to};
+use crate::mail::relays::script::{Act, Point, Script, Server, config, say};
+use crate::mail::relays::tls::Trusted;
 use support::outbound::{Unanswering, vacant};
 
 async fn nobody() -> Relay {

@@ -58,7 +58,7 @@ pub(super) struct Relays {
 }
 
 /// A connection to the relay with this port in the world that runs on this thread, if one does.
-pub(in crate::channels::mail::smtp) fn connect(port: u16) -> Option<DuplexStream> {
+pub(in crate::channels::mail::relays) fn connect(port: u16) -> Option<DuplexStream> {
     let relays = RUNNING.with_borrow(Clone::clone)?;
     let (ours, theirs) = duplex(8192);
     tokio::task::spawn_local(async move { relays.talk(usize::from(port) - 1, BufReader::new(theirs)).await });

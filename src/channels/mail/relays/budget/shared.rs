@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::requests::Requests;
-use crate::channels::mail::smtp::attempt::Priority;
+use crate::channels::mail::relays::attempt::Priority;
 use crate::queue::Reads;
 
 /// The time for one statement. Urgent mail then goes on without its answer.

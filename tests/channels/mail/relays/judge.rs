@@ -10,8 +10,8 @@ use postrider::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, StageTime
 use postrider_actors::{Outcome, Reason};
 
 use crate::clock;
-use crate::mail::smtp::mail::{code, message, message_to};
-use crate::mail::smtp::script::{Act, Point, Script, Server, config, say};
+use crate::mail::relays::mail::{code, message, message_to};
+use crate::mail::relays::script::{Act, Point, Script, Server, config, say};
 use support::outbound::{Ca, Dns, Found, Row, Unanswering, rows, unescape, vacant};
 
 /// The limit for the step at which a row's relay says nothing.

@@ -6,9 +6,9 @@ use postrider::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, SmtpSetup
 use postrider::mail::{Draft, EmailAddress, Mailbox, compose};
 use postrider_actors::{DeliveryId, Outcome, Reason};
 
-use crate::mail::smtp::mail::{code, message, message_to, message_with};
-use crate::mail::smtp::script::{Act, Point, Script, Server, config, say};
-use crate::mail::smtp::tls::Trusted;
+use crate::mail::relays::mail::{code, message, message_to, message_with};
+use crate::mail::relays::script::{Act, Point, Script, Server, config, say};
+use crate::mail::relays::tls::Trusted;
 
 const BREAKS: [&str; 7] = ["\r", "\n", "\r\n", "\0", "\u{85}", "\u{2028}", ">\r\nRCPT TO:<w@e.x"];
 

@@ -71,8 +71,8 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::channels::mail::smtp::attempt::{AttemptContext, FixedTime};
-    use crate::channels::mail::smtp::connection::over;
+    use crate::channels::mail::relays::attempt::{AttemptContext, FixedTime};
+    use crate::channels::mail::relays::connection::over;
 
     const FIRST_LIMIT: Duration = Duration::from_secs(9);
     const MORE: Duration = Duration::from_secs(180);

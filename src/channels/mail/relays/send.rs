@@ -32,7 +32,7 @@ const SHORT_WAIT: Duration = Duration::from_secs(60);
 /// Hands messages to relays. Make one, and give each channel a clone: clones share their connections and each relay's
 /// limits. Create and use it within one tokio runtime.
 ///
-/// See [the module](super) for its guarantees.
+/// See [the module](crate::channels::mail::smtp) for its guarantees.
 #[derive(Clone)]
 pub struct Smtp {
     pub(super) relays: Vec<Relay>,

@@ -1,10 +1,10 @@
-//! Commands in groups (RFC 2920). The model in src/channels/mail/smtp/model.rs tries many more sequences of replies.
+//! Commands in groups (RFC 2920). The model in src/channels/mail/relays/model.rs tries many more sequences of replies.
 
 use postrider::mail::smtp::Smtp;
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::smtp::mail::{code, message};
-use crate::mail::smtp::script::{Act, Point, Script, Server, say};
+use crate::mail::relays::mail::{code, message};
+use crate::mail::relays::script::{Act, Point, Script, Server, say};
 
 /// Sends two messages. The second must succeed, whatever happens to the first.
 async fn first_of_two(script: Script) -> (Outcome, Server) {

@@ -6,9 +6,9 @@ use postrider::mail::Message;
 use postrider::mail::smtp::{Relay, Smtp, SmtpConfig, StageTimeouts};
 use postrider_actors::{Outcome, Reason};
 
-use crate::mail::smtp::mail::{code, message, message_to, message_with};
-use crate::mail::smtp::script::{Act, Point, Script, Seen, Server, config, say};
-use crate::mail::smtp::tls::Trusted;
+use crate::mail::relays::mail::{code, message, message_to, message_with};
+use crate::mail::relays::script::{Act, Point, Script, Seen, Server, config, say};
+use crate::mail::relays::tls::Trusted;
 use support::outbound::{Ca, Dns, Found};
 
 /// Sends a message to a relay that accepts it, and returns the connection.

@@ -11,10 +11,10 @@ use super::line::{Line, Ticket, Turn};
 use super::logins::Logins;
 use super::requests::{ASKED_FOR, OpenRequests, Requests};
 use super::throttle::Throttle;
-use crate::channels::mail::smtp::attempt::{Candidate, Priority};
-use crate::channels::mail::smtp::hint::Hint;
-use crate::channels::mail::smtp::judge::{Refused, Step};
-use crate::channels::mail::smtp::limit::{Limit, RELAY_BUSY};
+use crate::channels::mail::relays::attempt::{Candidate, Priority};
+use crate::channels::mail::relays::hint::Hint;
+use crate::channels::mail::relays::judge::{Refused, Step};
+use crate::channels::mail::relays::limit::{Limit, RELAY_BUSY};
 
 /// Urgent mail that has waited for this long is held up.
 const HELD_UP_AFTER: Duration = Duration::from_secs(1);

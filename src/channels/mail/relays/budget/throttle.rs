@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::channels::mail::smtp::attempt::Candidate;
-use crate::channels::mail::smtp::judge::Refused;
-use crate::channels::mail::smtp::limit::Limit;
+use crate::channels::mail::relays::attempt::Candidate;
+use crate::channels::mail::relays::judge::Refused;
+use crate::channels::mail::relays::limit::Limit;
 
 /// The stop after a refusal, and the shortest time between probes. Most rates are counted by the second.
 const REST: Duration = Duration::from_secs(1);

@@ -1,0 +1,48 @@
+//! Hands messages to relays by SMTP (RFC 5321) and judges their answers. The mailer calls it for each attempt.
+//!
+//! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the relays)
+//! -> for each relay a `visit`: `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up, connect,
+//! TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) ->
+//! `blame` and `judge`. `guard` sits between mail-send and the relay and lets only whole, bounded, well-formed replies through.
+//!
+//! [`smtp`](super::smtp) has the public items and the guarantees.
+
+mod attempt;
+mod blame;
+mod budget;
+mod config;
+mod connection;
+mod data;
+mod envelope;
+#[cfg(fuzzing)]
+pub mod fuzzing;
+mod guard;
+mod hint;
+mod judge;
+mod limit;
+mod login;
+#[cfg(any(test, fuzzing))]
+mod model;
+mod names;
+mod pool;
+mod relay;
+mod relay_order;
+mod reply;
+mod resolver;
+mod send;
+mod sharing;
+#[cfg(test)]
+mod simulation;
+mod stated_rate;
+mod term;
+mod transaction;
+mod visit;
+mod wire;
+
+pub(crate) use self::attempt::{AttemptContext, Facts, LARGE, Pace};
+pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
+pub(crate) use self::hint::{ERRORS, NO_RELAY};
+pub use self::judge::{Stage, judge};
+pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
+pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
+pub use self::send::Smtp;
