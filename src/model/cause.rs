@@ -21,10 +21,11 @@ pub(crate) enum Cause {
     RefusesAll,
     Unanswered,
     ContentRefused,
+    ConnectTimeout,
 }
 
 /// Each cause in the order of its declaration, with the word that is stored, and with the next step.
-const ALL: [(Cause, &str, &str); 17] = [
+const ALL: [(Cause, &str, &str); 18] = [
     (Cause::Expired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
         Cause::NotYetValid,
@@ -115,6 +116,13 @@ const ALL: [(Cause, &str, &str); 17] = [
         "smtp_content",
         "the relay has read the message and refuses it; the cause is not known, but the usual ones are a sender that is \
          not verified, an account that is in a sandbox or not activated, a spam verdict, or a blocked link or attachment",
+    ),
+    (
+        Cause::ConnectTimeout,
+        "smtp_connect",
+        "the relay did not take the connection in time; check its host and port. Your hosting platform may block SMTP: try \
+         port 587, 2525, 2465 or 2587 if your provider has it, or its HTTP API with resend://, postmark://, ses:// or \
+         mailgun:// in --smtp-url",
     ),
 ];
 

@@ -16,6 +16,7 @@
 
 mod address;
 pub(crate) mod connect;
+pub(crate) mod connection;
 mod destination;
 mod dns;
 mod exchange;

@@ -166,7 +166,7 @@ impl Reply {
 type Frame = hyper::Result<hyper::body::Frame<Bytes>>;
 
 /// Waits for a frame while moving the connection's bytes.
-async fn next_frame(body: &mut Incoming, link: &mut Option<Link>) -> Option<Frame> {
+pub(super) async fn next_frame(body: &mut Incoming, link: &mut Option<Link>) -> Option<Frame> {
     if let Some(moving) = link {
         tokio::select! {
             biased;

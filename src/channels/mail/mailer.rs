@@ -193,7 +193,7 @@ impl Mailer {
 
     /// Sets how long [`Email`](crate::channels::Email) and [`Announcement`](crate::channels::Announcement) wait for a
     /// relay that has the whole message. 10 min by default, as RFC 5321 4.5.3.2.6 recommends. A message whose answer
-    /// comes later is sent again.
+    /// comes later is sent again. A provider's API gets at most 30 s, plus time for the upload.
     pub fn with_answer_timeout(self, answer_timeout: Duration) -> Self {
         Self { answer_timeout, ..self }
     }

@@ -1,5 +1,5 @@
 //! E-mail: the channels [`Email`] and [`Announcement`]. They render, compose and sign messages, and hand them to relays
-//! by SMTP.
+//! by SMTP or through a provider's HTTP API.
 
 mod announcement;
 pub mod content;

@@ -1,4 +1,4 @@
-//! Hands messages to relays, and judges their answers.
+//! Hands messages to relays, and judges their answers. A [`Relay`] is an SMTP server or a provider's HTTP API.
 //!
 //! Guarantees:
 //!
@@ -8,7 +8,7 @@
 //! - An attempt offers its message once to each relay, and once more only if a used connection may have caused the refusal.
 //! - A relay that refuses all mail does not make the waiting mail fail. A refusal of one mail delays no urgent mail, and does not
 //!   send that mail to the next relay.
-//! - The e-mail channels give a relay up to ten minutes to answer the final dot (RFC 5321 4.5.3.2.6). Meanwhile, other messages try
+//! - The e-mail channels give an SMTP relay up to ten minutes to answer the final dot (RFC 5321 4.5.3.2.6). Meanwhile, other messages try
 //!   that relay last.
 //! - A relay that is set up with TLS is used only with TLS: no fallback, no login and no message in clear.
 //! - A connection carries one transaction at a time, in two round trips if the relay offers PIPELINING. It is

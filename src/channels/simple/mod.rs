@@ -1,4 +1,4 @@
-//! A channel of your own from a message type and one async function, for text messages or a mail provider's HTTP API.
+//! A channel of your own from a message type and one async function, for text messages or push notifications.
 //!
 //! ```no_run
 //! use postrider::channels::simple::{Attempt, Outcome, SimpleMessage, judge};

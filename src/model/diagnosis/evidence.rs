@@ -324,8 +324,10 @@ impl Finding {
         }
         let Fault { error, cause, .. } = self.facts.root_fault();
         match cause.as_deref().and_then(Cause::stored) {
+            // One timeout can come from a few lost packets.
+            Some(Cause::ConnectTimeout) => false,
             Some(cause) => !cause.may_be_of_one_message(),
-            None => ["dns", "connection", "tls", "530", "534", "535"].contains(&error.as_str()),
+            None => ["dns", "connection", "tls", "530", "534", "535", "api_key_refused"].contains(&error.as_str()),
         }
     }
 

@@ -23,6 +23,8 @@ pub(crate) const ORDINARY_DEFERRALS: &[&str] = &[
 #[rustfmt::skip]
 const NAMED_REFUSALS: &[&str] = &[
     "mailbox_full", "relay_busy", "relaying_denied", "sender_refused", "sending_limit", "too_many_logins",
+    "account_in_sandbox", "account_suspended", "account_without_credit", "api_key_refused", "api_message_refused",
+    "api_permission_missing", "api_recipient_refused", "api_request_refused", "api_stream_unknown", "api_unavailable", "sender_unverified",
     "probably_logged_out",
     "access_denied", "authentication_failed", "invalid_audience", "invalid_issuer", "invalid_key", "invalid_request", "invalid_state",
     "invalid_filter", "invalid_path", "invalid_syntax", "invalid_value", "invalid_version", "mutability", "no_target", "sensitive",
@@ -160,7 +162,9 @@ impl Fault {
 /// The party of an error that does not come from the other end of its channel.
 fn party_of(error: &str) -> Option<Party> {
     Some(match error {
-        "invalid_address" | "smtputf8" | "mailbox_full" => Party::Person,
+        "invalid_address" | "smtputf8" | "mailbox_full" | "api_recipient_refused" | "api_unsupported_address" => {
+            Party::Person
+        }
         "bulk_limit" => Party::Operator,
         "signing_key"
         | "link_key"
@@ -193,6 +197,7 @@ fn party_of(error: &str) -> Option<Party> {
         | "broken_seal"
         | "erased"
         | "too_large"
+        | "api_unsupported_message"
         | "no_8bitmime" => Party::Service,
         _ => return None,
     })
@@ -220,7 +225,7 @@ fn words(reason: Reason) -> &'static str {
         Reason::Connection => "the receiver could not be reached, or closed the connection without an answer",
         Reason::Timeout => "the receiver did not answer in time",
         Reason::Tls => "no secure connection: the receiver's certificate is not valid, or the TLS handshake failed",
-        Reason::Protocol => "the answer was not valid HTTP, SMTP or SCIM; a proxy may have answered instead",
+        Reason::Protocol => "the answer was not in the expected protocol; a proxy may have answered instead",
         Reason::RefusedDestination => {
             "the receiver's URL is not HTTPS, or leads to an address that is not public; `serve` allows a network of your own \
              with --private-network, and this machine with --allow-network-for-tests-and-demos 127.0.0.0/8"

@@ -5,7 +5,7 @@ use postrider_actors::Reason;
 
 use super::check::Check;
 use super::published_keys;
-use crate::channels::mail::relays::Smtp;
+use crate::channels::mail::relays::{KeyStatus, Smtp};
 use crate::keys::signing::SigningKeys;
 use crate::model::cause::Cause;
 use crate::service::plan::mail::{MailPlan, host_of};
@@ -180,8 +180,24 @@ async fn relays(settings: &Settings) -> Vec<Check> {
 
 async fn tried(smtp: &Smtp) -> Vec<Check> {
     const NAME: &str = "mail relay";
-    let judged = |(relay, tried): (String, Result<(), (Reason, Option<Cause>)>)| match tried {
-        Ok(()) => Check::pass(
+    let judged = |(relay, tried): (String, Result<KeyStatus, (Reason, Option<Cause>)>)| match tried {
+        Ok(KeyStatus::Restricted) => Check::pass(
+            NAME,
+            format!(
+                "{relay} accepts the key, which may not read the account; `postrider test email --to ADDRESS` shows whether it may send"
+            ),
+        ),
+        Ok(KeyStatus::InSandbox) => Check::warn(
+            NAME,
+            format!("{relay} accepts the key, but is in a sandbox, which refuses or discards real mail"),
+            "leave the provider's sandbox before you send to your users",
+        ),
+        Ok(KeyStatus::Unknown(status)) => Check::warn(
+            NAME,
+            format!("cannot tell whether {relay} accepts the key: it answered the check with HTTP status {status}"),
+            "send a mail with `postrider test email --to ADDRESS`",
+        ),
+        Ok(KeyStatus::Valid) => Check::pass(
             NAME,
             format!(
                 "{relay} is reachable and accepts the credentials; `postrider test email --to ADDRESS` shows whether it relays"
@@ -210,7 +226,7 @@ fn mend(reason: Reason) -> &'static str {
             "the relay has no TLS, or its certificate is not trusted: check scheme and port in --smtp-url, or trust the \
              certificate or its root with --extra-roots"
         }
-        Reason::Protocol => "the server does not speak SMTP: check scheme and port in --smtp-url",
+        Reason::Protocol => "the server speaks another protocol: check scheme and port in --smtp-url",
         _ => "no answer: check host and port in --smtp-url, and the firewall",
     }
 }

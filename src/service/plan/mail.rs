@@ -8,7 +8,7 @@ use url::Url;
 use super::NEW_KEY;
 use crate::channels::mail::content::Letterhead;
 use crate::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
-use crate::channels::mail::relays::{Relay, Smtp, SmtpConfig, SmtpSetupError};
+use crate::channels::mail::relays::{Relay, RelayError, Smtp, SmtpConfig, SmtpSetupError, example_url};
 use crate::channels::mail::{DkimSigner, EmailAddress, Mailbox, Mailer, SealKey};
 use crate::channels::{Announcement, Email};
 use crate::host::channel::Channel;
@@ -148,9 +148,11 @@ impl Settings {
     }
 
     fn relays(&self) -> Result<Vec<Relay>, Failure> {
-        let relays = self.smtp_urls.iter().enumerate().map(|(index, url)| {
-            Relay::parse(url).map_err(|error| refused(number(index), &error).advise(PASSWORD_ADVICE))
-        });
+        let relays = self
+            .smtp_urls
+            .iter()
+            .enumerate()
+            .map(|(index, url)| Relay::parse(url).map_err(|error| invalid_url(index, url, error)));
         relays.collect()
     }
 
@@ -239,6 +241,19 @@ fn unusable(error: &SmtpSetupError) -> Failure {
         SmtpSetupError::TlsName { index } | SmtpSetupError::LoginInClear { index } => refused(number(*index), error),
         _ => refused("cannot send e-mail with these settings", error),
     }
+}
+
+fn invalid_url(index: usize, url: &str, error: RelayError) -> Failure {
+    let Some(example) = example_url(url) else { return refused(number(index), &error).advise(PASSWORD_ADVICE) };
+    let why = match error {
+        RelayError::Syntax | RelayError::Scheme => "it does not have the form of this provider's URL",
+        RelayError::Host => "the host is missing, or is not that of the provider's API",
+        RelayError::Port => "the host is missing, or the port is not from 1 to 65535",
+        RelayError::Credentials => "the key or the name before it is missing, invalid or not percent-encoded",
+        RelayError::Trailing => "it has a path, or an option that is unknown or invalid",
+    };
+    Failure::new(Exit::Usage, format!("{}: {why}", number(index)))
+        .advise(format!("write {example}. In the key, write / as %2F; or leave it out, and add ?password-file=PATH"))
 }
 
 /// Names a relay by its position, because its URL may hold a password.

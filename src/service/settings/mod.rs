@@ -149,7 +149,9 @@ pub struct Settings {
     pub api_endpoints_per_customer: NonZeroU32,
 
     /// A mail relay: smtps://user:password@host:465, smtp://user:password@host:587 with STARTTLS, or
-    /// smtp+plain://127.0.0.1:25. Percent-encode user and password: / is %2F, ? is %3F, # is %23, @ is %40, a comma is
+    /// smtp+plain://127.0.0.1:25. Or a provider's HTTP API: resend://api:KEY@api.resend.com,
+    /// postmark://api:TOKEN@api.postmarkapp.com, ses://KEY_ID:SECRET@email.REGION.amazonaws.com or
+    /// mailgun://DOMAIN:KEY@api.mailgun.net. Percent-encode user and password: / is %2F, ? is %3F, # is %23, @ is %40, a comma is
     /// %2C. The password can also be in a file: smtps://user@host?password-file=PATH. An access token
     /// (XOAUTH2, for Microsoft 365 and Google) is always in a file, which another program renews:
     /// smtp://user@host?token-file=PATH. Repeat it for relays to try next; in the environment, separate them by commas.

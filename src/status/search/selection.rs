@@ -77,7 +77,7 @@ const BOUNCED: Rule = Rule {
     title: "Hard bounces",
     why: "The address or the mail was refused for good. Sending it again can harm your reputation as a sender.",
     condition:
-        "d.channel in ('email', 'announcement') and (d.last_error = 'invalid_address' or (d.last_error like '55_'
+        "d.channel in ('email', 'announcement') and (d.last_error in ('invalid_address', 'api_recipient_refused') or (d.last_error like '55_'
                 and coalesce(d.history[pg_catalog.cardinality(d.history)], '') not like '% smtp\\_%'))",
     check: None,
 };

@@ -1,5 +1,11 @@
 //! Splits a message, or a part of one, into its header fields and its body. Nothing is copied.
 
+use mail_parser::ContentType;
+use mail_parser::parsers::MessageStream;
+
+use super::Mailbox;
+use crate::identity::email_address::EmailAddress;
+
 /// One header field as it stands in the message, with its line ends.
 pub(in crate::channels::mail) struct Field<'a> {
     /// The bytes before the first colon, or all of them if there is none.
@@ -8,7 +14,7 @@ pub(in crate::channels::mail) struct Field<'a> {
     pub(in crate::channels::mail) whole: &'a [u8],
 }
 
-impl Field<'_> {
+impl<'a> Field<'a> {
     pub(in crate::channels::mail) fn is(&self, name: &str) -> bool {
         self.name.trim_ascii_end().eq_ignore_ascii_case(name.as_bytes())
     }
@@ -16,6 +22,23 @@ impl Field<'_> {
     /// The value in one line (RFC 5322 2.2.3).
     pub(in crate::channels::mail) fn unfolded(&self) -> Vec<u8> {
         self.value.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect()
+    }
+
+    /// The type, or the disposition, with its parameters.
+    pub(super) fn content_type(&self) -> Option<ContentType<'a>> {
+        MessageStream::new(self.value).parse_content_type().into_content_type()
+    }
+
+    /// The first word of the value.
+    pub(super) fn token(&self) -> String {
+        let start = self.value.trim_ascii_start().iter();
+        start.take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'-').map(|byte| char::from(*byte)).collect()
+    }
+
+    /// The one mailbox of a `From` or a `Sender`, read as it was when its domain was checked. The name is not decoded.
+    pub(super) fn mailbox(&self) -> Option<Mailbox> {
+        let line = String::from_utf8(self.unfolded()).ok()?.replace('\t', " ");
+        EmailAddress::parse_with_name(&line).ok().map(|(name, address)| Mailbox { name, address })
     }
 }
 

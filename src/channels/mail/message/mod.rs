@@ -4,6 +4,7 @@ mod attachment;
 mod body;
 mod charset;
 mod compose;
+pub(super) mod decomposed;
 pub(super) mod extra_headers;
 pub(super) mod fields;
 pub(super) mod finished;
@@ -112,6 +113,12 @@ impl Message {
     /// The envelope's sender.
     pub fn from(&self) -> &EmailAddress {
         &self.from
+    }
+
+    /// The address in `From`. The envelope's sender may be an address for bounces instead.
+    pub(super) fn author(&self) -> Option<EmailAddress> {
+        let (header, _) = fields::split(&self.bytes);
+        Some(header.iter().find(|field| field.is("From"))?.mailbox()?.address)
     }
 
     /// The envelope's recipient.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use postrider_actors::DeliveryId;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -175,6 +176,10 @@ pub(crate) trait AttemptContext: Send + Sync {
 
     fn facts(&self) -> Facts {
         Facts { answer_timeout: Duration::from_secs(86_400), ..Facts::default() }
+    }
+
+    fn delivery(&self) -> Option<DeliveryId> {
+        None
     }
 
     /// The database through which replicas share the relays.

@@ -66,18 +66,23 @@ pub(super) async fn within<T>(
     timeout_at(deadline.min(Instant::now() + stage), step).await.unwrap_or(Err(Reason::Timeout))
 }
 
+/// The relay's credentials as they are now, if it has any.
+pub(super) fn credentials(relay: &Relay) -> Result<Option<Credentials<String>>, Refused> {
+    let Some(login) = relay.login() else { return Ok(None) };
+    login.read().map(Some).map_err(|error| {
+        let file = login.file().map(|file| text_file::shown(file).display().to_string());
+        tracing::warn!(%relay, file, %error, "the password or token of a mail relay cannot be read from its file");
+        Refused::new(Step::Login, Reason::Secret, None)
+    })
+}
+
 impl Opener {
     /// Connects and sets up a session. If a step fails, the connection is dropped without QUIT. Until then no part of a
     /// message has gone out, and a login only over TLS or to this machine.
     pub(super) async fn open(&self, relay: &Relay, deadline: Instant) -> Result<Connection, Refused> {
         let (client, offers) = self.session(relay, deadline).await?;
         let mut connection = Connection { client, offers, state: State::Ready };
-        let Some(login) = relay.login() else { return Ok(connection) };
-        let credentials = login.read().map_err(|error| {
-            let file = login.file().map(|file| text_file::shown(file).display().to_string());
-            tracing::warn!(%relay, file, %error, "the password or token of a mail relay cannot be read from its file");
-            Refused::new(Step::Login, Reason::Secret, None)
-        })?;
+        let Some(credentials) = credentials(relay)? else { return Ok(connection) };
         let Err(reason) = self.log_in(&mut connection, &credentials, deadline).await else { return Ok(connection) };
         let (refused, offered) =
             (connection.client.stream.refused(Step::Login, reason), connection.offers.auth_mechanisms);
@@ -105,13 +110,18 @@ impl Opener {
         }
     }
 
-    async fn connect(&self, relay: &Relay, deadline: Instant) -> Result<TcpStream, Reason> {
+    pub(super) async fn connect(&self, relay: &Relay, deadline: Instant) -> Result<TcpStream, Reason> {
         let deadline = deadline.min(Instant::now() + self.stages.connect);
         let addresses = timeout_at(deadline, self.resolver.resolve(relay)).await.unwrap_or(Err(Reason::Dns))?;
         dial(&addresses, deadline).await
     }
 
-    async fn secure(&self, relay: &Relay, tcp: TcpStream, deadline: Instant) -> Result<Box<dyn Stream>, Refused> {
+    pub(super) async fn secure(
+        &self,
+        relay: &Relay,
+        tcp: TcpStream,
+        deadline: Instant,
+    ) -> Result<Box<dyn Stream>, Refused> {
         let secured = match (&self.connector, relay.server_name()) {
             (Some(connector), Some(name)) => within(deadline, self.stages.tls, handshake(connector, &name, tcp)).await,
             _ => Err(Reason::Tls),

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use postrider_actors::ErrorKind;
 
+use super::api::refusal;
 use super::judge::Step;
 use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY, SENDING_LIMIT, TOO_MANY_LOGINS};
 use crate::channels::mail::unsent;
@@ -65,6 +66,19 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
     TOO_LARGE,
     NO_8BITMIME,
     NO_RELAY,
+    refusal::API_KEY_REFUSED,
+    refusal::API_PERMISSION_MISSING,
+    refusal::SENDER_UNVERIFIED,
+    refusal::ACCOUNT_IN_SANDBOX,
+    refusal::ACCOUNT_SUSPENDED,
+    refusal::ACCOUNT_WITHOUT_CREDIT,
+    refusal::API_STREAM_UNKNOWN,
+    refusal::API_REQUEST_REFUSED,
+    refusal::API_UNAVAILABLE,
+    refusal::API_RECIPIENT_REFUSED,
+    refusal::API_MESSAGE_REFUSED,
+    refusal::API_UNSUPPORTED_MESSAGE,
+    refusal::API_UNSUPPORTED_ADDRESS,
     unsent::INVALID_CONTENT,
     unsent::INVALID_SUBJECT,
     unsent::INVALID_HEADER,

@@ -47,6 +47,8 @@ pub(super) struct Refused {
     pub(super) is_stale: bool,
     /// The relay has just refused other mail in this way too.
     pub(super) is_common: bool,
+    /// The refusal of an API, with its HTTP status. `reason` is then only its translation for the rules.
+    pub(super) api_reason: Option<Reason>,
 }
 
 /// The party that a refusal concerns, judged by the refusals of other mail.
@@ -90,11 +92,22 @@ impl Refused {
             (Step::Mail, Reason::Code(code)) if code.get() != 552 => Some(Cause::MailRefused),
             (_, Reason::Code(_)) => None,
             (Step::Dot, _) => Some(Cause::Unanswered),
+            (Step::Connect, Reason::Timeout) => Some(Cause::ConnectTimeout),
             (Step::Greeting, Reason::Timeout) => Some(Cause::SlowGreeting),
             (Step::Login | Step::Mail | Step::Rcpt | Step::Data, Reason::Timeout) => Some(Cause::SlowAnswer),
             _ => None,
         };
-        Self { step, reason, hint, cause, is_stale: false, is_common: false }
+        Self { step, reason, hint, cause, is_stale: false, is_common: false, api_reason: None }
+    }
+
+    /// The reason that is recorded.
+    pub(super) fn reported_reason(&self) -> Reason {
+        self.api_reason.unwrap_or(self.reason)
+    }
+
+    /// The cause that is recorded. The refusal of an API needs none, because its kind names the cause.
+    pub(super) fn reported_cause(&self) -> Option<Cause> {
+        self.cause.filter(|_| self.api_reason.is_none())
     }
 
     pub(super) fn limit(&self) -> Option<Limit> {
@@ -113,7 +126,7 @@ impl Refused {
 
     /// Whether a new connection may get another answer. Stalwart ends a session's messages with the code of a quota.
     pub(super) fn may_be_sessions_limit(&self) -> bool {
-        self.is_4xx() && matches!(self.hint, None | Some(Hint::Limit(Limit::Quota)))
+        self.api_reason.is_none() && self.is_4xx() && matches!(self.hint, None | Some(Hint::Limit(Limit::Quota)))
     }
 
     pub(super) fn names_mailbox(&self) -> bool {

@@ -1,12 +1,14 @@
-//! Hands messages to relays by SMTP (RFC 5321) and judges their answers. The mailer calls it for each attempt.
+//! Hands messages to relays by SMTP (RFC 5321) or through a provider's HTTP API, and judges their answers. The mailer calls it for each attempt.
 //!
 //! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the relays)
 //! -> for each relay a `visit`: `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up, connect,
 //! TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) ->
 //! `blame` and `judge`. `guard` sits between mail-send and the relay and lets only whole, bounded, well-formed replies through.
+//! For a provider, `api` takes the place of `connection` and `transaction`.
 //!
 //! [`smtp`](super::smtp) has the public items and the guarantees.
 
+mod api;
 mod attempt;
 mod blame;
 mod budget;
@@ -30,6 +32,7 @@ mod relay_order;
 mod reply;
 mod resolver;
 mod send;
+mod session;
 mod sharing;
 #[cfg(test)]
 mod simulation;
@@ -39,6 +42,8 @@ mod transaction;
 mod visit;
 mod wire;
 
+#[cfg(feature = "embed")]
+pub(crate) use self::api::{KeyStatus, example_url};
 pub(crate) use self::attempt::{AttemptContext, Facts, LARGE, Pace};
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
 pub(crate) use self::hint::{ERRORS, NO_RELAY};

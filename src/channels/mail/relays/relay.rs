@@ -7,6 +7,7 @@ use std::str::FromStr;
 use rustls::pki_types::ServerName;
 use url::{Host, Url};
 
+use super::api::Api;
 use super::login::Login;
 
 /// The most bytes of user name and password together. AUTH PLAIN then fits in one command line of 512 octets (RFC 5321
@@ -16,7 +17,7 @@ pub const MAX_CREDENTIAL_BYTES: usize = 360;
 /// The protection of the connection to a relay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Security {
-    /// TLS from the first byte (RFC 8314 3.3): `smtps`.
+    /// TLS from the first byte (RFC 8314 3.3): `smtps`, and the providers' APIs.
     Implicit,
     /// STARTTLS (RFC 3207), required before anything is sent: `smtp`.
     StartTls,
@@ -43,10 +44,12 @@ pub enum RelayError {
     /// The text is not a URL, or has white space or a control character in it.
     #[error("not a URL: expected smtps://user:password@relay.example")]
     Syntax,
-    /// The scheme is none of `smtps`, `smtp` and `smtp+plain`.
-    #[error("the URL must begin with smtps://, smtp:// or smtp+plain://")]
+    /// The scheme is neither one of SMTP nor that of a provider.
+    #[error(
+        "the URL must begin with smtps://, smtp:// or smtp+plain://, or with resend://, postmark://, ses:// or mailgun://"
+    )]
     Scheme,
-    /// There is no host, or it is neither an ASCII name nor an address.
+    /// There is no host, or it is neither an ASCII name nor an address. For `ses`, also if the region is unknown.
     #[error("the host must be a name in ASCII or an IP address")]
     Host,
     /// The port is 0 or not a valid number.
@@ -62,7 +65,7 @@ pub enum RelayError {
     Trailing,
 }
 
-/// A mail server that forwards messages to any recipient, with its port, protection and login.
+/// A mail server or a provider's HTTP API that forwards messages to any recipient, with its port, protection and login.
 ///
 /// Neither `Debug` nor `Display` shows a user name or a password.
 ///
@@ -80,6 +83,8 @@ pub struct Relay {
     host: Host<String>,
     port: u16,
     login: Option<Login>,
+    /// `None` for SMTP.
+    api: Option<Api>,
 }
 
 impl Relay {
@@ -91,6 +96,13 @@ impl Relay {
     /// `?token-file=PATH`, the file holds an OAuth 2.0 access token, and the login is by XOAUTH2. Both files are read for
     /// each login.
     ///
+    /// A provider's HTTP API has its key in the password's place, and port 443 by default:
+    ///
+    /// - `resend://api:KEY@api.resend.com`
+    /// - `postmark://api:TOKEN@api.postmarkapp.com`, perhaps with `?bulk-stream=NAME`
+    /// - `ses://KEY_ID:SECRET@email.eu-west-1.amazonaws.com`, or another host with `?region=NAME`
+    /// - `mailgun://DOMAIN:KEY@api.mailgun.net`
+    ///
     /// # Errors
     /// The first fault found, as a closed kind.
     pub fn parse(text: &str) -> Result<Self, RelayError> {
@@ -101,13 +113,18 @@ impl Relay {
     }
 
     fn parse_url(text: &str) -> Result<Self, RelayError> {
-        let url = Url::parse(text).map_err(|error| match error {
+        let mut url = Url::parse(text).map_err(|error| match error {
             url::ParseError::InvalidPort => RelayError::Port,
             url::ParseError::EmptyHost | url::ParseError::InvalidDomainCharacter => RelayError::Host,
             _ => RelayError::Syntax,
         })?;
-        let (security, _, default_port) =
-            Security::ALL.into_iter().find(|(_, scheme, _)| *scheme == url.scheme()).ok_or(RelayError::Scheme)?;
+        let api = Api::take_from(&mut url)?;
+        let (security, _, default_port) = match &api {
+            Some(api) => (Security::Implicit, api.scheme(), 443),
+            None => {
+                Security::ALL.into_iter().find(|(_, scheme, _)| *scheme == url.scheme()).ok_or(RelayError::Scheme)?
+            }
+        };
         if !matches!(url.path(), "" | "/") || url.fragment().is_some() {
             return Err(RelayError::Trailing);
         }
@@ -115,7 +132,12 @@ impl Relay {
         if port == 0 {
             return Err(RelayError::Port);
         }
-        Ok(Self { security, host: host(&url)?, port, login: Login::of(&url)? })
+        let host = host(&url)?;
+        let login = Login::of(&url)?;
+        if api.is_some() && matches!(login, None | Some(Login::TokenFile(..))) {
+            return Err(RelayError::Credentials);
+        }
+        Ok(Self { security, host, port, login, api })
     }
 
     /// The protection of connections to this relay.
@@ -130,6 +152,10 @@ impl Relay {
 
     pub(super) const fn host(&self) -> &Host<String> {
         &self.host
+    }
+
+    pub(super) const fn api(&self) -> Option<&Api> {
+        self.api.as_ref()
     }
 
     pub(super) const fn login(&self) -> Option<&Login> {
@@ -191,7 +217,8 @@ impl FromStr for Relay {
 
 impl fmt::Display for Relay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}:{}", self.security.scheme(), self.host, self.port)
+        let scheme = self.api.as_ref().map_or(self.security.scheme(), Api::scheme);
+        write!(f, "{scheme}://{}:{}", self.host, self.port)
     }
 }
 
@@ -228,6 +255,10 @@ mod tests {
             ("smtp+plain://127.0.0.1", "smtp+plain://127.0.0.1:25"),
             ("smtp+plain://[::1]:2525", "smtp+plain://[::1]:2525"),
             ("smtps://user:secret@relay.example:1465", "smtps://relay.example:1465"),
+            ("resend://api:secret@api.example", "resend://api.example:443"),
+            ("postmark://api:secret@api.example:8443/?bulk-stream=news", "postmark://api.example:8443"),
+            ("ses://id:se%2Fcret@email.eu-west-1.amazonaws.com", "ses://email.eu-west-1.amazonaws.com:443"),
+            ("mailgun://mg.example:secret@api.example", "mailgun://api.example:443"),
         ] {
             let relay = Relay::parse(text).unwrap();
             assert_eq!(relay.to_string(), shown);
@@ -247,6 +278,8 @@ mod tests {
         for (text, login_in) in [
             ("smtps://me@relay.example?password-file=/run/a%20b+c", "password in /run/a b+c"),
             ("smtp://me@relay.example:25/?token-file=token", "token in token"),
+            ("ses://me@api.example?region=eu-west-1&password-file=/run/a%20b+c", "password in /run/a b+c"),
+            ("postmark://me@api.example?password-file=key&bulk-stream=news", "password in key"),
         ] {
             assert_eq!(login(text), Some(("me".into(), login_in.into())));
             assert!(!format!("{:?}", Relay::parse(text).unwrap()).contains("me@"));
@@ -294,6 +327,17 @@ mod tests {
             ("smtps://relay.example?token-file=a", Credentials),
             ("smtps://me:secret@relay.example?token-file=a", Credentials),
             ("smtps://relay.example#a", Trailing),
+            ("resend://secret", Credentials),
+            ("resend://secret@api.example", Credentials),
+            ("resend://api@api.example?token-file=a", Credentials),
+            ("resend://api:secret@api.example/emails", Trailing),
+            ("resend://api:secret@api.example?region=a", Trailing),
+            ("postmark://api:secret@api.example?bulk-stream=", Trailing),
+            ("postmark://api:secret@api.example?bulk-stream=a&bulk-stream=b", Trailing),
+            ("ses://id:secret@email-smtp.eu-west-1.amazonaws.com", Host),
+            ("ses://id:se/cret@email.eu-west-1.amazonaws.com", Credentials),
+            ("mailgun://api:secret@api.example", Credentials),
+            ("mailgun://postmaster%40mg.example:secret@api.example", Credentials),
         ] {
             assert_eq!(Relay::parse(text), Err(kind), "{text:?}");
         }

@@ -9,6 +9,7 @@ use postrider_actors::{Outcome, Reason};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
+use super::api::KeyStatus;
 use super::attempt::{AttemptContext, FixedTime, Pace};
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::connection::Opener;
@@ -17,6 +18,7 @@ use super::judge::Ruling;
 use super::relay::{Relay, Security};
 use super::relay_order::RelayOrder;
 use super::resolver::Resolver;
+use super::session::Session;
 use super::sharing::Sharing;
 use super::stated_rate::StatedRate;
 use super::term::Term;
@@ -129,11 +131,13 @@ impl Smtp {
             Tried::Accepted => (Outcome::Succeeded, None),
             Tried::Waits(reason, cause, wait) => (Outcome::Deferred { reason, wait }, cause),
             Tried::ComesBack(reason, wait) => (Outcome::Deferred { reason, wait }, None),
-            Tried::Refused(why, Ruling::Bounce | Ruling::Unfit) => (Outcome::failed(why.reason), why.cause),
+            Tried::Refused(why, Ruling::Bounce | Ruling::Unfit) => {
+                (Outcome::failed(why.reported_reason()), why.reported_cause())
+            }
             Tried::Refused(why, _) => {
                 let pace = if why.is_late(context.facts().is_bulk) { Pace::Late } else { Pace::Usual };
                 context.set_pace(if why.cause == Some(Cause::Unanswered) { Pace::Unanswered } else { pace });
-                (Outcome::retry(why.reason), why.cause)
+                (Outcome::retry(why.reported_reason()), why.reported_cause())
             }
         };
         note_cause(cause);
@@ -198,25 +202,24 @@ impl Smtp {
     }
 
     /// Opens a session with each relay, login included, and ends it. Returns each relay without its login, with the
-    /// reason if it cannot be used. A relay that lacks STARTTLS has the kind `no_starttls`.
+    /// reason if it cannot be used. A relay that lacks STARTTLS has the kind `no_starttls`. An API gets a request that
+    /// checks the key and sends no mail. It counts as usable if its answer says nothing about the key.
     pub async fn try_out(&self) -> Vec<(String, Result<(), Reason>)> {
         let tried = self.examine().await.into_iter();
-        tried.map(|(relay, usable)| (relay, usable.map_err(|(reason, _)| reason))).collect()
+        tried.map(|(relay, usable)| (relay, usable.map(|_| ()).map_err(|(reason, _)| reason))).collect()
     }
 
     /// Like [`try_out`](Self::try_out), with the cause beside each reason.
-    pub(crate) async fn examine(&self) -> Vec<(String, Result<(), (Reason, Option<Cause>)>)> {
+    pub(crate) async fn examine(&self) -> Vec<(String, Result<KeyStatus, (Reason, Option<Cause>)>)> {
         let mut tried = Vec::with_capacity(self.relays.len());
         for relay in &self.relays {
-            let usable = match with_last_code(self.opener.open(relay, Instant::now() + self.total_timeout)).await.0 {
-                Ok(connection) => {
-                    connection.quit().await;
-                    Ok(())
-                }
+            let checking = Session::check(&self.opener, relay, Instant::now() + self.total_timeout);
+            let usable = match with_last_code(checking).await.0 {
+                Ok(status) => Ok(status),
                 Err(refused) if refused.cause == Some(Cause::NoStartTls) => {
                     Err((Reason::declared(&NO_STARTTLS), refused.cause))
                 }
-                Err(refused) => Err((refused.reason, refused.cause)),
+                Err(refused) => Err((refused.reported_reason(), refused.reported_cause())),
             };
             tried.push((relay.to_string(), usable));
         }

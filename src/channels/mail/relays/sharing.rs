@@ -11,16 +11,16 @@ use tokio::time::{Instant, sleep};
 
 use super::budget::{Budget, LOOK_EVERY};
 use super::config::ConnectionLimits;
-use super::connection::Connection;
 use super::pool::Pool;
 use super::relay::Relay;
+use super::session::Session;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::Reads;
 
 /// The budgets and the kept connections, by the relay's position.
 pub(super) struct Sharing {
     pub(super) budgets: Vec<Budget>,
-    pub(super) pool: Pool<Connection>,
+    pub(super) pool: Pool<Session>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 

@@ -7,7 +7,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::attempt::Candidate;
 use super::budget::{Advice, Budget, Decision, Place};
-use super::connection::Connection;
 use super::envelope::Limits;
 use super::hint::Hint;
 use super::judge::{Blame, Refused, Ruling, Step, is_of_the_session};
@@ -15,6 +14,7 @@ use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY};
 use super::pool::PooledConnection;
 use super::relay_order::TRIED_LAST;
 use super::send::Smtp;
+use super::session::Session;
 use super::term::Term;
 use crate::channels::mail::Message;
 use crate::model::cause::Cause;
@@ -193,11 +193,17 @@ impl Visit<'_> {
         offered
     }
 
-    async fn keep_or_close(&self, lent: PooledConnection<Connection>, is_replaced: bool) {
+    async fn keep_or_close(&self, lent: PooledConnection<Session>, is_replaced: bool) {
         let (sharing, relay) = (&self.smtp.sharing, self.relay);
+        let is_worn_out = match &lent.connection {
+            Session::Smtp(connection) => {
+                lent.refusals >= MOST_REFUSALS
+                    || (connection.client.stream.is_exim && lent.messages + 1 >= MESSAGES_AT_EXIM)
+            }
+            Session::Api(_) => false,
+        };
         let is_done = is_replaced
-            || lent.refusals >= MOST_REFUSALS
-            || (lent.connection.client.stream.is_exim && lent.messages + 1 >= MESSAGES_AT_EXIM)
+            || is_worn_out
             || self.budget.admission().connections.surplus(sharing.pool.idle(relay), Instant::now()) > 0;
         let unwanted = if is_done { Some(lent.connection) } else { sharing.pool.give_back(relay, lent) };
         if let Some(connection) = unwanted {
@@ -205,7 +211,7 @@ impl Visit<'_> {
         }
     }
 
-    async fn connection(&self, takes_kept: bool) -> Result<PooledConnection<Connection>, Refused> {
+    async fn connection(&self, takes_kept: bool) -> Result<PooledConnection<Session>, Refused> {
         let (Smtp { sharing, opener, relays, .. }, relay) = (self.smtp, self.relay);
         for expired in sharing.pool.shed(relay, 0) {
             expired.quit().await;
@@ -213,7 +219,7 @@ impl Visit<'_> {
         if takes_kept && let Some(kept) = sharing.pool.take(relay) {
             return Ok(kept);
         }
-        let connection = opener.open(&relays[relay], self.term.limit(self.share)).await?;
+        let connection = Session::open(opener, &relays[relay], self.term.limit(self.share)).await?;
         metrics::count_relay_connection(relay);
         Ok(PooledConnection::fresh(connection))
     }
@@ -238,16 +244,16 @@ impl Visit<'_> {
         let refuses_all = blame != Blame::Mail && (ruling == Ruling::Elsewhere || self.relay > 0);
         let passes_soon = refused.limit().is_some_and(|limit| limit != Limit::Quota);
         if (is_broken || refuses_all) && !passes_soon && self.smtp.relay_order.failed(self.relay) {
-            let (reason, cause) = (refused.reason, refused.cause.map(Cause::words));
+            let (reason, cause) = (refused.reported_reason(), refused.reported_cause().map(Cause::words));
             tracing::warn!(relay = self.relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
         }
         let wait = self.term.context.facts().wait_at_limit();
         Offered::Done(match (advice, ruling) {
             (Advice::Defer, Ruling::Elsewhere) => {
                 let wait = place.budget.admission().defer(&place.ticket, wait, Instant::now());
-                Tried::Waits(refused.reason, None, wait)
+                Tried::Waits(refused.reported_reason(), None, wait)
             }
-            (Advice::Defer, _) => Tried::ComesBack(refused.reason, wait),
+            (Advice::Defer, _) => Tried::ComesBack(refused.reported_reason(), wait),
             _ => Tried::Refused(refused, ruling),
         })
     }

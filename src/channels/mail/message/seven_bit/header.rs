@@ -28,17 +28,6 @@ pub(super) fn write(field: &Field<'_>, output: &mut Vec<u8>) {
     }
 }
 
-/// The type, or the disposition, with its parameters.
-pub(super) fn content_type<'a>(field: &Field<'a>) -> Option<ContentType<'a>> {
-    MessageStream::new(field.value).parse_content_type().into_content_type()
-}
-
-/// The first word of the value.
-pub(super) fn token(field: &Field<'_>) -> String {
-    let start = field.value.trim_ascii_start().iter();
-    start.take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'-').map(|byte| char::from(*byte)).collect()
-}
-
 fn encoded(field: &Field<'_>) -> Option<String> {
     if field.whole.is_ascii() {
         return None;
@@ -57,7 +46,7 @@ fn encoded(field: &Field<'_>) -> Option<String> {
             mailbox(shown.as_deref(), &address, name)?
         }
         known if ADDRESS_LISTS.contains(&known) => address_list(field, name)?,
-        known if WITH_PARAMETERS.contains(&known) => with_parameters(&content_type(field)?),
+        known if WITH_PARAMETERS.contains(&known) => with_parameters(&field.content_type()?),
         _ => return None,
     };
     value.is_ascii().then(|| format!("{name}: {value}\r\n"))

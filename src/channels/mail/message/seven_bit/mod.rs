@@ -61,8 +61,8 @@ fn write_entity(entity: &[u8], place: &Place, output: &mut Vec<u8>) {
         return output.extend_from_slice(entity);
     }
     let named = |name: &str| fields.iter().find(|field| field.is(name));
-    let content_type = named("Content-Type").and_then(header::content_type);
-    let encoding = named(ENCODING).map(|field| header::token(field).to_ascii_lowercase());
+    let content_type = named("Content-Type").and_then(Field::content_type);
+    let encoding = named(ENCODING).map(|field| field.token().to_ascii_lowercase());
 
     // The body comes first, because the header names the encoding that it got.
     let start = output.len();

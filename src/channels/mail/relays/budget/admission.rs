@@ -129,7 +129,7 @@ impl Admission {
     /// The reason why a mail has not got its turn.
     pub(crate) fn reason_to_wait(&self, mail: &Candidate, now: Instant) -> Reason {
         match self.throttle_of(mail).filter(|_| self.is_slowed(mail, now)) {
-            Some(throttle) => throttle.why.reason,
+            Some(throttle) => throttle.why.reported_reason(),
             None if self.connections.are_full(false, now) || self.is_stopped(mail, now) => {
                 Reason::declared(&RELAY_BUSY)
             }

@@ -1,0 +1,98 @@
+//! Takes a MIME message apart for an API that accepts only fields, such as a subject, a text and a list of files.
+//!
+//! Such an API builds a new message. So a message is refused here if its reader would see something else afterwards. The crate
+//! mail-parser reads only the headers, because it would convert attached texts to UTF-8, and guess at malformed parts.
+
+mod content;
+mod file;
+mod part;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use mail_parser::parsers::MessageStream;
+
+use self::content::Content;
+pub(crate) use self::file::File;
+use self::text::{check_charsets, decode_words, single_line, value_of};
+use super::fields::{self, Field};
+use super::header_text::escaped;
+use crate::identity::email_address::EmailAddress;
+
+/// The provider writes these itself. An API would mail everybody in `To` and `Cc`, and a new message breaks any signature.
+#[rustfmt::skip]
+const REPLACED_HEADERS: &[&str] = &[
+    "to", "cc", "bcc", "date", "received", "return-path", "dkim-signature",
+    "mime-version", "content-type", "content-transfer-encoding", "content-disposition", "content-id",
+];
+
+/// The part of a message that fields cannot express, such as "a second text". It is never text from the message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct UnsupportedError(pub(crate) &'static str);
+
+/// A message without its recipients. It has a text, HTML or both.
+#[derive(Default)]
+pub(crate) struct Decomposed<'a> {
+    /// `Name <address>` in UTF-8, or only the address. `reply_to` has the same form.
+    pub(crate) from: String,
+    pub(crate) reply_to: Vec<String>,
+    pub(crate) subject: String,
+    pub(crate) text: Option<String>,
+    pub(crate) html: Option<String>,
+    pub(crate) files: Vec<File<'a>>,
+    /// The names and values of all other headers, unfolded but not decoded.
+    pub(crate) headers: Vec<(String, String)>,
+}
+
+impl<'a> Decomposed<'a> {
+    /// Lines must end in CRLF.
+    pub(crate) fn parse(message: &'a [u8]) -> Result<Self, UnsupportedError> {
+        let Content { text, html, mut files } = Content::parse(message)?;
+        if text.is_none() && html.is_none() {
+            return Err(UnsupportedError("neither a text nor HTML"));
+        }
+        for file in &mut files {
+            file.drop_unused_content_id(html.as_deref().unwrap_or_default());
+        }
+        let mut mail = Self { text, html, files, ..Self::default() };
+
+        let (header, _) = fields::split(message);
+        let from = header.iter().find(|field| field.is("From")).and_then(Field::mailbox);
+        let from = from.ok_or(UnsupportedError("no valid From"))?;
+        mail.from = mailbox(&decode_words(&from.name.unwrap_or_default())?, &from.address)?;
+        for field in &header {
+            let name = String::from_utf8_lossy(field.name).into_owned();
+            match name.to_ascii_lowercase().as_str() {
+                "from" => {}
+                "reply-to" => mail.reply_to.extend(mailboxes(field)?),
+                "subject" => mail.subject = decode_words(&value_of(field)?)?,
+                "sender" if field.mailbox().is_some_and(|sender| sender.address == from.address) => {}
+                "sender" => return Err(UnsupportedError("a Sender that differs from its From")),
+                lower if REPLACED_HEADERS.contains(&lower) => {}
+                _ => mail.headers.push((name, value_of(field)?)),
+            }
+        }
+        Ok(mail)
+    }
+}
+
+fn mailboxes(field: &Field<'_>) -> Result<Vec<String>, UnsupportedError> {
+    check_charsets(&value_of(field)?)?;
+    let parsed = MessageStream::new(field.value).parse_address();
+    let mut mailboxes = Vec::new();
+    for entry in parsed.as_address().into_iter().flat_map(|list| list.iter()) {
+        let address = EmailAddress::parse(entry.address().unwrap_or_default());
+        let address = address.map_err(|_| UnsupportedError("a Reply-To that is no list of addresses"))?;
+        mailboxes.push(mailbox(entry.name().unwrap_or_default(), &address)?);
+    }
+    Ok(mailboxes)
+}
+
+/// Quotes the name only if it needs that (RFC 5322 3.2.3), as the providers' own examples do.
+fn mailbox(name: &str, address: &EmailAddress) -> Result<String, UnsupportedError> {
+    Ok(match single_line(name)? {
+        "" => address.to_string(),
+        name if name.contains(|c| "()<>[]:;@\\,.\"".contains(c)) => format!("\"{}\" <{address}>", escaped(name)),
+        name => format!("{name} <{address}>"),
+    })
+}

@@ -1,0 +1,165 @@
+#![allow(clippy::unwrap_used)]
+
+use mail_send::mail_builder::MessageBuilder;
+use postrider_actors::DeliveryId;
+use proptest::collection::vec;
+use proptest::prelude::any;
+use support::{Cases, sized};
+
+use super::*;
+use crate::channels::mail::message::{Attachment, Draft, Mailbox, compose_with};
+
+const SUBJECT: &str = "[!-~äß日🙂]([ -~äß日🙂]{0,150}[!-~])?";
+const TEXT: &str = "([ -~äß日🙂\t]{1,120}|\r\n|\r\n--|\r\n\\.|=\r\n){1,12}";
+const FILE_NAME: &str = "[a-zä日][a-z ä日;'%]{0,50}\\.bin";
+
+fn crlf(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\n', "\r\n")
+}
+
+/// The name, the content id and the bytes of each file.
+fn files_of(mail: &Decomposed<'_>) -> Vec<(String, Option<String>, Vec<u8>)> {
+    mail.files.iter().map(|file| (file.name.clone(), file.content_id.clone(), file.bytes.to_vec())).collect()
+}
+
+#[test]
+fn any_composed_message_comes_apart_into_its_draft() {
+    let mut cases = Cases::new();
+    let address = EmailAddress::parse("post@mill.example").unwrap();
+    for _ in 0..sized(200, 3000) {
+        let from =
+            Mailbox { name: Some(cases.next("[A-Zä日][a-zä日 ,.\"\\\\@<]{0,70}[a-z]")), address: address.clone() };
+        let subject = cases.next(SUBJECT);
+        let text = cases.next(proptest::option::of(TEXT));
+        let html = if text.is_some() { cases.next(proptest::option::of(TEXT)) } else { Some(cases.next(TEXT)) };
+        let mut files = cases.next(vec((FILE_NAME, proptest::option::of("[a-z]{8}"), vec(any::<u8>(), 0..300)), 0..4));
+        files.sort_by_key(|(_, content_id, _)| content_id.is_none());
+        let attachments = files.iter().map(|(name, content_id, bytes)| {
+            let content_type = cases.next("text/plain|text/html|image/png|application/pdf");
+            Attachment::new(name, content_type, bytes).inline(content_id.clone().unwrap_or_default())
+        });
+        let draft = Draft {
+            delivery: DeliveryId::from_uuid(uuid::Uuid::nil()),
+            date: chrono::DateTime::UNIX_EPOCH,
+            from: &from,
+            reply_to: Some(&from),
+            to: &address,
+            subject: &subject,
+            text: text.as_deref().unwrap_or_default(),
+            html: html.as_deref().unwrap_or_default(),
+            unsubscribe: Some("https://mill.example/u"),
+        };
+        let message = compose_with(&draft, &[], attachments.collect()).unwrap();
+        let shown = String::from_utf8_lossy(message.bytes());
+        let mail = Decomposed::parse(message.bytes()).unwrap();
+        assert_eq!((&mail.subject, &mail.text, &mail.html), (&subject, &text, &html), "{shown}");
+        assert_eq!(files_of(&mail), files, "{shown}");
+        for mailbox in [&mail.from, &mail.reply_to[0]] {
+            assert_eq!(
+                EmailAddress::parse_with_name(mailbox).unwrap(),
+                (from.name.clone(), address.clone()),
+                "{shown}"
+            );
+        }
+        let names: Vec<_> = mail.headers.iter().map(|(name, _)| name.as_str()).collect();
+        assert_eq!(names, ["Message-ID", "Auto-Submitted", "List-Unsubscribe", "List-Unsubscribe-Post"]);
+
+        // A host's message may be malformed anywhere. That may be refused, but must not panic.
+        let mut damaged = message.bytes().to_vec();
+        let start = cases.next(0..damaged.len());
+        damaged.drain(start..cases.next(start..=damaged.len()));
+        _ = Decomposed::parse(&damaged);
+    }
+}
+
+#[test]
+fn any_message_of_another_builder_keeps_its_content() {
+    let mut cases = Cases::new();
+    for _ in 0..sized(100, 1000) {
+        let text = cases.next(TEXT);
+        let html = cases.next(TEXT);
+        let name = cases.next(FILE_NAME);
+        let bytes = cases.next(vec(any::<u8>(), 0..300));
+        let builder = MessageBuilder::new().from("post@mill.example").text_body(text.as_str()).html_body(html.as_str());
+        let builder = builder.attachment("application/pdf", name.as_str(), bytes.clone());
+        let message = builder.inline("image/png", "logo", bytes.clone()).write_to_vec().unwrap();
+        let mail = Decomposed::parse(&message).unwrap();
+        assert_eq!(
+            files_of(&mail),
+            [(name, None, bytes.clone()), ("attachment.png".into(), Some("logo".into()), bytes)]
+        );
+        assert_eq!((mail.text, mail.html), (Some(text), Some(html)));
+    }
+}
+
+/// Each of these libraries has written the same mail.
+#[test]
+fn the_messages_of_django_nodemailer_and_lettre_keep_their_content() {
+    for library in ["django", "nodemailer", "lettre"] {
+        let file = support::repository(&format!("tests/data/mime/{library}.eml"));
+        let message = crlf(&std::fs::read_to_string(file).unwrap());
+        let mail = Decomposed::parse(message.as_bytes()).unwrap();
+        assert_eq!(
+            [&mail.from, &mail.subject],
+            ["\"Mühle, Inc.\" <post@mill.example>", "Grüße aus der Mühle"],
+            "{library}"
+        );
+        assert_eq!(mail.reply_to, ["Zoë <help@mill.example>", "desk@mill.example"], "{library}");
+        assert_eq!(
+            [mail.text.as_deref(), mail.html.as_deref()],
+            [Some("Grüße\r\nZwei"), Some("<img src=\"cid:logo\">")]
+        );
+        let [logo, table] = <[_; 2]>::try_from(files_of(&mail)).unwrap();
+        assert_eq!((logo.1.as_deref(), logo.2.as_slice()), (Some("logo"), &b"\x89PNG"[..]), "{library}");
+        assert_eq!(table, ("März.csv".to_owned(), None, "ä;1".as_bytes().to_vec()), "{library}");
+        assert!(!format!("{:?}", mail.headers).contains("@rcpt.example"), "{library}");
+    }
+}
+
+fn multipart(subtype: &str, second_part: &str) -> String {
+    format!("Content-Type: multipart/{subtype}; boundary=b\n\n--b\n\nText\n--b\n{second_part}\n--b--\n")
+}
+
+#[test]
+fn a_text_is_converted_to_utf_8_and_an_attached_one_is_not() {
+    let latin = "Content-Type: text/plain; charset=ISO-8859-1\nContent-Transfer-Encoding: quoted-printable\n\nM=E4rz";
+    let message = crlf(&format!("From: a@mill.example\n{latin}"));
+    assert_eq!(Decomposed::parse(message.as_bytes()).unwrap().text.unwrap(), "März");
+
+    let attached = multipart("mixed", &format!("Content-Disposition: attachment\nContent-ID: <unused>\n{latin}"));
+    let message = crlf(&format!("From: a@mill.example\n{attached}"));
+    let mail = Decomposed::parse(message.as_bytes()).unwrap();
+    assert_eq!(files_of(&mail), [("attachment.txt".to_owned(), None, b"M\xe4rz".to_vec())]);
+    assert_eq!(mail.files[0].content_type, "text/plain; charset=ISO-8859-1");
+}
+
+#[test]
+fn a_message_that_its_reader_would_see_changed_is_refused() {
+    let nested: String =
+        (0..30).map(|depth| format!("Content-Type: multipart/mixed; boundary={depth}\n\n--{depth}\n")).collect();
+    for (rest, part) in [
+        (multipart("signed", "Content-Type: application/pgp-signature\n\nx"), "signed"),
+        (multipart("report", "\nx"), "unusual"),
+        (multipart("alternative", "Content-Type: text/calendar\n\nx"), "an alternative"),
+        (multipart("alternative", "\nAnother text"), "an alternative"),
+        (multipart("alternative", "Content-Type: text/x-amp-html\n\nx"), "uncommon type"),
+        (multipart("mixed", "Content-Type: text/html\n\nFooter"), "a second text"),
+        (multipart("mixed", "No empty line before this"), "malformed"),
+        (multipart("related", "Content-Type: image/png\nContent-Location: logo.png\n\nx"), "Content-Location"),
+        (nested, "nested"),
+        ("Content-Type: multipart/mixed; boundary=b\n\nText".into(), "malformed"),
+        ("Content-Type: application/pkcs7-mime; name=smime.p7m\n\nx".into(), "neither"),
+        ("Content-Type: text/plain; charset=iso-2022-jp\n\nx".into(), "character set"),
+        ("Content-Type: text/plain; format=flowed\n\nx".into(), "flowed"),
+        ("Content-Transfer-Encoding: x-uuencode\n\nx".into(), "transfer encoding"),
+        ("Content-Transfer-Encoding: quoted-printable\n\nM=E4rz".into(), "not valid UTF-8"),
+        ("Subject: =?shift_jis?B?k/o=?=\n\nx".into(), "character set"),
+        ("Subject: =?utf-8?Q?a=0D=0ABcc:_eve@else.example?=\n\nx".into(), "line break"),
+        ("Sender: b@mill.example\n\nx".into(), "Sender"),
+        ("Reply-To: the desk\n\nx".into(), "Reply-To"),
+    ] {
+        let message = crlf(&format!("From: a@mill.example\n{rest}"));
+        let error = Decomposed::parse(message.as_bytes()).err();
+        assert!(error.is_some_and(|UnsupportedError(named)| named.contains(part)), "{error:?}: {rest}");
+    }
+}

@@ -1,0 +1,47 @@
+//! Converts headers and texts to UTF-8, or refuses them. It never replaces a character.
+
+use mail_parser::decoders::charsets::map::charset_decoder;
+use mail_parser::parsers::MessageStream;
+
+use super::UnsupportedError;
+use crate::channels::mail::message::fields::Field;
+
+/// The value of a header in one line, still encoded.
+pub(super) fn value_of(field: &Field<'_>) -> Result<String, UnsupportedError> {
+    let value = String::from_utf8(field.unfolded()).map_err(|_| UnsupportedError("a header that is not UTF-8"))?;
+    Ok(value.trim_ascii().to_owned())
+}
+
+/// Decodes the encoded words of a header (RFC 2047).
+pub(super) fn decode_words(value: &str) -> Result<String, UnsupportedError> {
+    check_charsets(value)?;
+    let line = format!("{value}\r\n");
+    let parsed = MessageStream::new(line.as_bytes()).parse_unstructured();
+    single_line(parsed.as_text().unwrap_or_default()).map(str::to_owned)
+}
+
+/// mail-parser would read an encoded word in an unknown character set as UTF-8.
+pub(super) fn check_charsets(value: &str) -> Result<(), UnsupportedError> {
+    for word in value.split("=?").skip(1) {
+        if let [charset, "B" | "b" | "Q" | "q", _] = word.splitn(3, '?').collect::<Vec<_>>()[..] {
+            decode_text(b"", charset)?;
+        }
+    }
+    Ok(())
+}
+
+/// An encoded word can hide a line break, which might start another header in the provider's message.
+pub(super) fn single_line(text: &str) -> Result<&str, UnsupportedError> {
+    if text.contains(['\r', '\n', '\0']) { Err(UnsupportedError("a line break in a header")) } else { Ok(text) }
+}
+
+pub(super) fn decode_text(bytes: &[u8], charset: &str) -> Result<String, UnsupportedError> {
+    let charset = charset.to_ascii_lowercase();
+    if matches!(charset.as_str(), "utf-8" | "utf8" | "us-ascii" | "ascii") {
+        return String::from_utf8(bytes.to_vec()).map_err(|_| UnsupportedError("a text that is not valid UTF-8"));
+    }
+    // mail-parser also has decoders for multi-byte sets, but without a further dependency they only read UTF-8.
+    let is_single_byte = ["iso-8859-", "windows-125", "koi8-", "latin"].iter().any(|start| charset.starts_with(start));
+    let decode = charset_decoder(charset.as_bytes()).filter(|_| is_single_byte);
+    decode.map(|decode| decode(bytes)).ok_or(UnsupportedError("a character set that cannot be converted to UTF-8"))
+}

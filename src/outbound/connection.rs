@@ -1,0 +1,69 @@
+//! One HTTP/1.1 connection whose owner has dialled it, keeps it and sets its deadlines.
+//!
+//! It checks no address, so it is only for servers that the operator names, such as a mail provider's API.
+
+use std::net::SocketAddr;
+
+use http_body_util::Full;
+use hyper::body::Bytes;
+use hyper::{Request, Response};
+use postrider_actors::Reason;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::exchange::{Answer, Link, NoAnswer, reason_of};
+use super::reply::next_frame;
+use super::with_last_code;
+
+pub(crate) struct HttpConnection {
+    /// `None` once the connection has ended, or a request was dropped halfway.
+    link: Option<Link>,
+    is_used: bool,
+}
+
+pub(crate) enum RequestError {
+    /// The connection had ended before any of the request was written.
+    Unsent,
+    /// The server may have the request.
+    Unanswered(Reason),
+}
+
+impl HttpConnection {
+    pub(crate) async fn new<S>(stream: S, peer: SocketAddr) -> Result<Self, Reason>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        Ok(Self { link: Some(Link::new(stream, peer).await?), is_used: false })
+    }
+
+    /// Whether the connection can carry another request now. Does not wait.
+    pub(crate) fn is_ready(&mut self) -> bool {
+        self.link.take_if(|link| !link.is_quiet());
+        self.link.is_some()
+    }
+
+    /// Sends a request once. A response whose body breaks off, or exceeds the link's limit, counts as none.
+    pub(crate) async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Vec<u8>>, RequestError> {
+        // The server may have closed a kept connection meanwhile.
+        if self.is_used && !self.is_ready() {
+            return Err(RequestError::Unsent);
+        }
+        self.is_used = true;
+        let link = self.link.take().ok_or(RequestError::Unsent)?;
+        // The caller may try another server afterwards, so this request must not count as the attempt's last.
+        let (exchanged, _) = with_last_code(link.exchange(request)).await;
+        let Answer { response, mut link } = exchanged.map_err(|error| match error {
+            NoAnswer::Unsent(_) => RequestError::Unsent,
+            NoAnswer::Failed(reason) => RequestError::Unanswered(reason),
+        })?;
+        let (head, mut body) = response.into_parts();
+        let mut bytes = Vec::new();
+        while let Some(frame) = next_frame(&mut body, &mut link).await {
+            let frame = frame.map_err(|error| RequestError::Unanswered(reason_of(&error)))?;
+            if let Some(data) = frame.data_ref() {
+                bytes.extend_from_slice(data);
+            }
+        }
+        self.link = link;
+        Ok(Response::from_parts(head, bytes))
+    }
+}
