@@ -32,6 +32,12 @@ ruff=(--quiet --no-cache --config packaging/python/pyproject.toml --config "src 
 "$tools/bin/ruff" format --check "${ruff[@]}"
 "$tools/bin/ruff" check --ignore ANN "${ruff[@]}"
 
+# The scripts that run the mail providers' SDKs.
+ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/peers/mail_sdks)
+"$tools/bin/ruff" format --check "${ruff[@]}"
+"$tools/bin/ruff" check --ignore ANN "${ruff[@]}"
+"$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node tests/peers/mail_sdks
+
 # The test of the Helm chart, the benchmark of capacity, the packing and the mutants. Each folder imports its own files.
 for folder in tests/chart benches/capacity scripts/dist scripts/mutants; do
     ruff=(--quiet --no-cache --config packaging/python/pyproject.toml --config "src = ['$folder']" "$folder")

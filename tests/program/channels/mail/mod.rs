@@ -3,3 +3,4 @@
 pub mod content;
 pub mod custom;
 pub mod email;
+mod relays;

@@ -1,0 +1,134 @@
+//! Mail from the queue reaches each API.
+
+use postrider::channels::mail::{Attachment, Mail};
+use postrider::host::testing::Chaos;
+use postrider::local::mailbox::Mailbox;
+use postrider::queue::attempt_log;
+use postrider::{Postrider, Settings};
+use serde_json::json;
+
+use super::mock::{Behavior, KEY, MockApi, Provider, body_of};
+use super::service::Service;
+use crate::channels::mail::custom::text;
+use crate::channels::mail::email::{account_at, announce};
+use crate::world::name_server;
+use support::eventually;
+use support::program::PATIENCE;
+
+for_each_provider!(each_recipient_gets_one_copy_of_each_kind_of_mail);
+async fn each_recipient_gets_one_copy_of_each_kind_of_mail(provider: Provider) {
+    let api = MockApi::start(provider).await;
+    let service = Service::start(&api, &[]).await;
+    let mime = "From: post@mill.example\nTo: to@rcpt.example\nCc: cc@rcpt.example\nBcc: bcc@rcpt.example\nSubject: Hi\n\nText\n";
+    service.send(Mail::mime(mime).to("to@rcpt.example").to("cc@rcpt.example").to("bcc@rcpt.example")).await;
+    let fields = json!({"handle": "ada", "device": "Firefox", "page": "https://mill.example/account"});
+    service.send(Mail::template("new_sign_in", fields.as_object().unwrap().clone()).to("template@rcpt.example")).await;
+    let file = Attachment::new("invoice", "application/pdf", vec![7; 300_000]);
+    service.send(Mail::new("Invoice", "Text").with_attachment(file).to("file@rcpt.example")).await;
+    account_at(&service.database, "news@rcpt.example").await;
+    announce(&service.database).await;
+    service.wait_for("6 succeeded").await;
+
+    assert_eq!(api.sends().len(), 6);
+    let content = |name: &str| provider.content(&api.send_to(&format!("{name}@rcpt.example")));
+    assert!(!content("to").contains("bcc@") && !content("cc").contains("bcc@") && content("bcc").contains("Text"));
+    assert!(content("template").contains("Firefox"));
+    assert_eq!(content("file").contains("invoice.pdf"), provider == Provider::Resend);
+    assert!(content("file").contains("invoice") && content("file").len() > 400_000);
+    assert!(content("news").contains("<https://mill.example/unsubscribe/") && content("news").contains("=One-Click"));
+    assert_eq!(content("to").contains("DKIM-Signature"), matches!(provider, Provider::Ses | Provider::Mailgun));
+
+    let urgent = body_of(&api.send_to("template@rcpt.example"));
+    let bulk = body_of(&api.send_to("news@rcpt.example"));
+    let options = match provider {
+        Provider::Resend => vec![],
+        Provider::Postmark => vec![("/TrackLinks", Some("None"), None), ("/MessageStream", None, Some("broadcast"))],
+        Provider::Ses => vec![("/ConfigurationOverrides/Tracking/ClickTrackingEnabled", Some("DISABLED"), None)],
+        Provider::Mailgun => vec![("/o:tracking-clicks", Some("no"), None)],
+    };
+    for (field, if_urgent, if_bulk) in options {
+        assert_eq!([&urgent, &bulk].map(|body| body.pointer(field)?.as_str()), [if_urgent, if_bulk], "{field}");
+    }
+    let stored = text(&service.database, "select schema_to_xml('postrider', true, false, '')::text").await;
+    assert!(stored.contains("file@rcpt.example") && !stored.contains(KEY) && !service.serve.stderr().contains(KEY));
+}
+
+#[tokio::test]
+async fn mail_that_fields_cannot_express_goes_to_the_next_relay_or_fails() {
+    let signed =
+        "From: post@mill.example\nSubject: Hi\nContent-Type: multipart/signed; boundary=b\n\n--b\n\nText\n--b--\n";
+    let mislabelled = Attachment::new("logo.pdf", "image/png", "PNG");
+    let mails = [Mail::mime(signed), Mail::new("Hi", "Text").with_attachment(mislabelled)];
+    let api = MockApi::start(Provider::Resend).await;
+    let spare = Mailbox::start(None).await.unwrap();
+    let with_spare = ["--smtp-url", &format!("smtp+plain://{}", spare.address())];
+    for (flags, states) in [(&with_spare[..], "2 succeeded"), (&[], "2 failed api_unsupported_message")] {
+        let service = Service::start(&api, flags).await;
+        for mail in mails.clone() {
+            service.send(mail.to("ada@rcpt.example")).await;
+        }
+        service.wait_for(states).await;
+        eventually(PATIENCE, "the log names the part", async || {
+            service.serve.stderr().contains("has signed or encrypted content")
+        })
+        .await;
+    }
+    assert_eq!((api.sends().len(), spare.received().len()), (0, 2));
+}
+
+#[tokio::test]
+async fn the_url_or_a_header_chooses_the_stream_at_postmark() {
+    let api = MockApi::start(Provider::Postmark).await;
+    let with_stream = format!("{}?bulk-stream=news", api.url());
+    let service = Service::with_url(&api, &with_stream, &[]).await;
+    service.send(Mail::new("Hi", "Text").bulk().to("news@rcpt.example")).await;
+    service.send(Mail::new("Hi", "Text").with_header("X-PM-Message-Stream", "codes").to("codes@rcpt.example")).await;
+    service.wait_for("2 succeeded").await;
+    for stream in ["news", "codes"] {
+        assert_eq!(body_of(&api.send_to(&format!("{stream}@rcpt.example")))["MessageStream"], stream);
+    }
+}
+
+/// `connection` has a short test of a request without a response.
+#[tokio::test]
+#[ignore = "slow: make test-long"]
+async fn a_silent_api_gets_more_than_the_send_timeout_and_then_a_repeat() {
+    let api = MockApi::start(Provider::Resend).await;
+    let service = Service::start(&api, &[]).await;
+    api.set(Behavior::Silence);
+    let id = service.send(Mail::new("Reset", "Link").to("ada@rcpt.example")).await;
+    eventually(PATIENCE, "the first request", async || !api.sends().is_empty()).await;
+    api.set(Behavior::Normal);
+    eventually(PATIENCE * 2, "the repeat", async || service.states().await == "1 succeeded").await;
+    let first = attempt_log(&mut service.database.connect().await, id).await.unwrap().remove(0);
+    assert!(first.error.as_deref() == Some("timeout") && first.duration_ms >= Some(30_000), "{first:?}");
+}
+
+#[tokio::test]
+async fn a_sender_that_is_killed_in_mid_request_is_followed_by_the_same_idempotency_key() {
+    let api = MockApi::start(Provider::Resend).await;
+    let database = support::granted_database().await;
+    let mut settings = Settings::default();
+    settings.database_url = Some(database.url());
+    settings.migrate = false;
+    settings.smtp_urls = vec![api.url()];
+    settings.mail_from = Some("post@mill.example".into());
+    settings.extra_roots = Some(api.ca.path().into());
+    settings.name_server = Some(name_server().parse().unwrap());
+    let post = Postrider::builder(settings).start().await.unwrap();
+
+    api.set(Behavior::Silence);
+    let ids =
+        post.send(&mut database.connect().await, Mail::new("Reset", "Link").to("ada@rcpt.example")).await.unwrap();
+    eventually(PATIENCE, "the first request", async || !api.sends().is_empty()).await;
+    api.set(Behavior::Normal);
+    Chaos::new(post.subsystem()).kill("email/sender").await.unwrap();
+    let read = "select status || ' ' || coalesce(array_to_string(history, ' '), '') from postrider.deliveries";
+    eventually(PATIENCE, "the repeat", async || text(&database, read).await.starts_with("succeeded")).await;
+    post.shut_down().await;
+
+    assert!(text(&database, read).await.contains("sender_died"));
+    let [first, repeat] = &api.sends()[..] else { panic!("{:?}", api.sends()) };
+    assert!(first.header("idempotency-key").unwrap().starts_with(&ids[0].to_string()));
+    assert_eq!((first.header("idempotency-key"), &first.body), (repeat.header("idempotency-key"), &repeat.body));
+}

@@ -1,0 +1,3 @@
+//! Tests of `src/channels/mail/relays`. `tests/channels/mail/relays` has those of SMTP.
+
+mod api;
