@@ -1,6 +1,6 @@
 # The benchmarks. benches/README.md describes them.
 
-.PHONY: bench measured-program capacity history large-mail limited-relay distant-database scim-sync search build-benches
+.PHONY: bench measured-program capacity history large-mail mail-api limited-relay distant-database scim-sync search build-benches
 
 # bench prints the figures of docs/performance.md. It needs two cores that do nothing else.
 BENCH = $(CARGO) bench $(CARGO_FLAGS) --workspace --bench figures
@@ -20,7 +20,7 @@ WITH_POSTGRES = GLIBC_TUNABLES="$${GLIBC_TUNABLES:-}" PATH="$$(scripts/find-post
 measured-program: prerequisites
 	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
 
-## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next six take PROGRAM=FILE.
+## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next seven take PROGRAM=FILE.
 capacity: measured-program
 	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/capacity/run.py $(MEASURED)
 
@@ -32,6 +32,10 @@ history: measured-program
 ## Measure: Memory, and the delay of small mail, while 200 mails of 10 MB go out.
 large-mail: measured-program
 	@$(WITH_POSTGRES) python3 -B benches/large_mail.py $(MEASURED)
+
+## Measure: Throughput, resets at a rate limit, and memory, with a provider's HTTP API as the relay.
+mail-api: measured-program
+	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/mail_api.py $(MEASURED)
 
 ## Measure: The delay of password resets beside a newsletter, at four relays with limits.
 limited-relay: measured-program
