@@ -25,17 +25,16 @@ use std::num::NonZeroU32;
 use postrider::actors::{ErrorKind, Reason};
 use postrider::{ChannelPolicy, Limits};
 
-const NO_CREDIT: ErrorKind = ErrorKind::new("no_credit", "the account at the mail provider has no credit");
+const NO_CREDIT: ErrorKind = ErrorKind::new("no_credit", "the account at the push provider has no credit");
 
 #[derive(serde::Serialize, serde::Deserialize)]
-struct ApiMail {
-    to: String,
-    subject: String,
-    html: String,
+struct Push {
+    device: String,
+    text: String,
 }
 
-impl SimpleMessage for ApiMail {
-    const CHANNEL: &str = "mail_api";
+impl SimpleMessage for Push {
+    const CHANNEL: &str = "push";
 
     fn policy(default: ChannelPolicy) -> ChannelPolicy {
         let limits = Limits { channel_per_second: NonZeroU32::new(10), ..Limits::default() };
@@ -43,10 +42,10 @@ impl SimpleMessage for ApiMail {
     }
 }
 
-async fn send_mail(mail: ApiMail, attempt: Attempt, bearer: String) -> Outcome {
+async fn send_push(push: Push, attempt: Attempt, bearer: String) -> Outcome {
     let id = attempt.id().to_string();
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", id.as_str())];
-    match attempt.post_json("https://mail.example/v1/send", &headers, &mail).await {
+    match attempt.post_json("https://push.example/v1/send", &headers, &push).await {
         Ok(reply) if reply.status.get() == 402 => Outcome::retry(Reason::declared(&NO_CREDIT)),
         answer => judge(&answer),
     }
