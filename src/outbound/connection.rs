@@ -41,7 +41,8 @@ impl HttpConnection {
         self.link.is_some()
     }
 
-    /// Sends a request once. A response whose body breaks off, or exceeds the link's limit, counts as none.
+    /// Sends a request once. A response whose body breaks off, or exceeds the link's limit, counts as none. A 5xx
+    /// counts anyway, because its status says enough, and a proxy's error page can be large.
     pub(crate) async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Vec<u8>>, RequestError> {
         // The server may have closed a kept connection meanwhile.
         if self.is_used && !self.is_ready() {
@@ -58,7 +59,11 @@ impl HttpConnection {
         let (head, mut body) = response.into_parts();
         let mut bytes = Vec::new();
         while let Some(frame) = next_frame(&mut body, &mut link).await {
-            let frame = frame.map_err(|error| RequestError::Unanswered(reason_of(&error)))?;
+            let frame = match frame {
+                Ok(frame) => frame,
+                Err(_) if head.status.is_server_error() => return Ok(Response::from_parts(head, bytes)),
+                Err(error) => return Err(RequestError::Unanswered(reason_of(&error))),
+            };
             if let Some(data) = frame.data_ref() {
                 bytes.extend_from_slice(data);
             }

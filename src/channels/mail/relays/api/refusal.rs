@@ -94,7 +94,7 @@ pub(crate) const API_PERMISSION_MISSING: ErrorKind = ErrorKind::new(
 );
 pub(crate) const SENDER_UNVERIFIED: ErrorKind = ErrorKind::new(
     "sender_unverified",
-    "the mail provider has not verified the sender; verify the domain of the From address there (at Amazon SES, also \
+    "the mail provider has not verified the sender; check the From address, and verify its domain there (at Amazon SES, also \
      the --bounce-address, and in its sandbox the recipient)",
 );
 pub(crate) const ACCOUNT_IN_SANDBOX: ErrorKind = ErrorKind::new(

@@ -108,12 +108,14 @@ async fn the_spare_gets_a_mail_only_if_the_api_surely_does_not_have_it() {
 }
 
 #[tokio::test]
-async fn a_response_that_breaks_off_is_not_judged_by_its_status() {
+async fn a_response_that_breaks_off_is_judged_by_its_status_only_if_that_is_a_5xx() {
     let ca = Ca::new();
-    let api = Receiver::answering(ca.certify(&["127.0.0.1"]), http("422 No", &["Content-Length: 99"], "{")).await;
-    let client = client(&ca, &[format!("postmark://api:{KEY}@127.0.0.1:{}", api.port())]);
-    assert_eq!(describe(client.send(&hello()).await), "retry connection");
-    assert_eq!(api.seen().len(), 1);
+    for (status, outcome) in [("422 No", "retry connection"), ("503 No", "retry api_unavailable 503")] {
+        let api = Receiver::answering(ca.certify(&["127.0.0.1"]), http(status, &["Content-Length: 99"], "{")).await;
+        let client = client(&ca, &[format!("postmark://api:{KEY}@127.0.0.1:{}", api.port())]);
+        assert_eq!(describe(client.send(&hello()).await), outcome);
+        assert_eq!(api.seen().len(), 1);
+    }
 }
 
 #[tokio::test]
