@@ -74,11 +74,21 @@ async fn an_address_is_found_and_erased_in_any_letter_case_under_a_turkish_local
     let (database, other) = (support::empty_database().await, support::empty_database().await);
     let has_icu_databases = text(&other, "show server_version_num").await.as_str() >= "15";
     let locale = if has_icu_databases { "locale_provider icu icu_locale 'tr'" } else { "locale 'tr_TR.UTF-8'" };
-    let (name, url) = (database.name(), database.url());
+    let name = database.name();
     let create = format!("create database {name} template template0 encoding utf8 {locale}");
     for statement in [format!("drop database {name}"), create] {
         sqlx::query(sqlx::AssertSqlSafe(statement)).execute(other.pool()).await.unwrap();
     }
+    find_and_erase_in_any_letter_case(database).await;
+}
+
+#[tokio::test]
+async fn an_address_is_found_and_erased_in_any_letter_case() {
+    find_and_erase_in_any_letter_case(support::empty_database().await).await;
+}
+
+async fn find_and_erase_in_any_letter_case(database: support::TestDatabase) {
+    let url = database.url();
     let program = async |words: &[&str]| run(&[words, &["--database-url", &url]].concat()).await;
     program(&["migrate"]).await.ok();
     let record = "select postrider.put_account('1', 'one', 'Ida@mill.example')::text,
