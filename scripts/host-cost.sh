@@ -4,12 +4,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 folder=$(scripts/target-folder.sh)/host-cost
-mkdir -p "$folder"
+rm -rf "$folder" && mkdir -p "$folder"
 
 check() { # example, limit
-    local code=$folder/$1.ll count
-    # Cargo does not know this file, and would not write it again.
-    [ -e "$code" ] || touch -c "examples/$1.rs" "examples/$1/main.rs"
+    # With the name of an earlier run, Cargo would take the example for fresh and write no file.
+    local code=$folder/$1-$RANDOM.ll count
     # With this mangling, the name of a generic function has the types that it was compiled for.
     # shellcheck disable=SC2086 # The variables may have several words.
     ${CARGO:-cargo} rustc ${CARGO_FLAGS:-} --quiet --package postrider --example "$1" -- \
