@@ -19,11 +19,12 @@ peer_tests() { # text to put before each name
                             END { if (!found) print "run-tests.sh: found no test of make test-peers" >"/dev/stderr"; exit !found }'
 }
 
+# No --exact, because nextest then disregards --skip.
 case $suite in
     short) filter= ;;
-    peers) filter="--ignored --exact $(peer_tests '')" ;;
-    long) filter="--ignored --exact $(peer_tests --skip)" ;;
-    short-and-long) filter="--include-ignored --exact $(peer_tests --skip)" ;;
+    peers) filter="--ignored $(peer_tests '')" ;;
+    long) filter="--ignored $(peer_tests --skip)" ;;
+    short-and-long) filter="--include-ignored $(peer_tests --skip)" ;;
     all) filter=--include-ignored ;;
     *) echo "run-tests.sh: '$suite' is no suite; name short, peers, long, short-and-long or all" >&2; exit 2 ;;
 esac
