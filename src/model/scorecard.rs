@@ -17,7 +17,7 @@ pub(crate) struct Journey {
 }
 
 impl Journey {
-    /// A lost message counts until its maximum age, so that losing it never improves a figure.
+    /// A lost message counts until its maximum age, so that losing it never improves a delay.
     fn end(&self) -> Duration {
         self.arrived.unwrap_or(self.expires)
     }
@@ -29,7 +29,7 @@ pub(crate) struct Score {
     messages: usize,
     lost: usize,
     urgent_delays: Vec<Duration>,
-    /// For each world, the time of its last message's end.
+    /// For each world, the time of its last arrival.
     ends: Vec<Duration>,
     tries: usize,
     at_spare: usize,
@@ -42,7 +42,7 @@ impl Score {
         self.lost += journeys.iter().filter(|journey| journey.arrived.is_none()).count();
         let urgent = journeys.iter().filter(|journey| journey.is_urgent);
         self.urgent_delays.extend(urgent.map(|journey| journey.end() - journey.recorded));
-        self.ends.extend(journeys.iter().map(Journey::end).max());
+        self.ends.extend(journeys.iter().filter_map(|journey| journey.arrived).max());
         self.tries += tries;
         self.at_spare += at_spare;
     }

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::world::{DEAD, Fault, Receiver, TIMEOUT, Workers, World};
+use super::world::{DEAD, Fault, RateLimit, Receiver, TIMEOUT, Workers, World};
 use super::{SECOND, arrival, plain, replicas};
 use crate::model::dice::Dice;
 use crate::model::scorecard::{Journey, Row, check_rows};
@@ -23,12 +23,14 @@ struct Kind {
     one_in: u32,
     /// An urgent message comes every 20 s in these seconds.
     urgent: Range<u32>,
+    /// The urgent messages share an ordering key.
+    is_ordered: bool,
 }
 
 impl Kind {
     fn healthy(millis: u64, backlog: usize) -> Self {
         let receiver = Receiver { takes: Duration::from_millis(millis), ..Receiver::default() };
-        Self { receiver, backlog, declined: WELCOME, one_in: 1, urgent: 0..200 }
+        Self { receiver, backlog, declined: WELCOME, one_in: 1, urgent: 0..200, is_ordered: false }
     }
 
     fn overloaded(count: usize, millis: u64, gateway: Option<Duration>) -> Self {
@@ -69,7 +71,7 @@ impl Kind {
                 world.record_backlog(0, BEGINS, 1, if dice.one_in(self.one_in) { self.declined } else { WELCOME });
             }
             for second in self.urgent.clone().step_by(20) {
-                world.record(0, SECOND * second, Duration::ZERO, WELCOME, false);
+                world.record(0, SECOND * second, Duration::ZERO, WELCOME, self.is_ordered);
             }
             world
         })
@@ -101,7 +103,24 @@ fn outages_of_ten_minutes() -> [(&'static str, Kind); 7] {
     ]
 }
 
-fn others() -> [(&'static str, Kind); 17] {
+/// Receivers that cannot take the whole backlog of an outage at once.
+fn recoveries() -> [(&'static str, Kind); 4] {
+    let bad_gateway = Fault::Status(502);
+    let mut limited = Kind::healthy(100, 100).down(bad_gateway, 600);
+    limited.receiver.rate_limit = Some(RateLimit { requests: 20, period: SECOND * 10 });
+    let mut crashing = Kind::healthy(1000, 300).down(bad_gateway, 720);
+    crashing.receiver.respite = BEGINS + SECOND * 600..BEGINS + SECOND * 605;
+    let small = Kind::overloaded(2, 1500, Some(SECOND * 5)).down(bad_gateway, 600);
+    let ordered = Kind { is_ordered: true, ..Kind::healthy(100, 0).down(bad_gateway, 600) };
+    [
+        ("10 min of 502, then 20 requests in 10 s", limited),
+        ("10 min of 502, then two workers", small),
+        ("10 min of 502, 5 s of health, 2 min of 502", crashing),
+        ("10 min of 502 at an ordered endpoint", ordered),
+    ]
+}
+
+fn others() -> [(&'static str, Kind); 19] {
     let quick = |backlog| Kind::healthy(100, backlog);
     let slow = |backlog| Kind::healthy(2000, backlog);
     [
@@ -125,6 +144,14 @@ fn others() -> [(&'static str, Kind); 17] {
         ("an import of 20 always times out", quick(20).declining(u32::MAX, Fault::Silent)),
         ("an import of 200 always times out", quick(200).declining(u32::MAX, Fault::Silent)),
         ("2 s a request, an import always times out", slow(20).declining(u32::MAX, Fault::Silent)),
+        (
+            "3 s a request, a third times out once",
+            Kind { one_in: 3, ..Kind::healthy(3000, 500).declining(1, Fault::Silent) },
+        ),
+        (
+            "3 s a request, an import of 200 always times out",
+            Kind::healthy(3000, 200).declining(u32::MAX, Fault::Silent),
+        ),
     ]
 }
 
@@ -155,7 +182,7 @@ fn row(name: &str, worlds: impl Iterator<Item = World>) -> Row {
 #[test]
 #[ignore = "slow: make test-long"]
 fn the_scorecard_is_up_to_date() {
-    let kinds = overloads().into_iter().chain(outages_of_ten_minutes()).chain(others());
+    let kinds = overloads().into_iter().chain(outages_of_ten_minutes()).chain(recoveries()).chain(others());
     let mut rows: Vec<_> = kinds.map(|(name, kind)| row(name, kind.worlds())).collect();
     rows.push(row("30 random worlds, messages live for 5 min", (0..30).map(World::of)));
     check_rows("HTTPS receivers", &rows);

@@ -48,7 +48,14 @@ pub(super) struct Workers {
     pub(super) slow_from: Duration,
 }
 
-/// For each receiver with workers, the times at which they are free again.
+/// A receiver accepts this many requests in any `period`, and answers further ones with a bare 429.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct RateLimit {
+    pub(super) requests: usize,
+    pub(super) period: Duration,
+}
+
+/// For each receiver, the times at which its workers, or the requests of its rate limit, are free again.
 pub(super) type Workload = BTreeMap<usize, Vec<Duration>>;
 
 #[derive(Debug, Clone, Default)]
@@ -56,7 +63,10 @@ pub(super) struct Receiver {
     pub(super) takes: Duration,
     /// `None` if it handles any number of requests at once.
     pub(super) workers: Option<Workers>,
+    pub(super) rate_limit: Option<RateLimit>,
     pub(super) fault: Option<(Fault, Range<Duration>)>,
+    /// The receiver works during this part of its fault.
+    pub(super) respite: Range<Duration>,
     pub(super) held: Option<Range<Duration>>,
     pub(super) per_second: Option<u32>,
     /// The numbers of its messages.
@@ -164,7 +174,9 @@ impl World {
 
     /// The fault that an attempt meets.
     pub(super) fn fault(&self, message: &Message, number: u32, at: Duration) -> Option<Fault> {
-        let of_all = self.receivers[message.owner].fault.clone().filter(|(_, during)| during.contains(&at));
+        let receiver = &self.receivers[message.owner];
+        let of_all =
+            receiver.fault.clone().filter(|(_, during)| during.contains(&at) && !receiver.respite.contains(&at));
         of_all.map(|(fault, _)| fault).or((number <= message.declined.0).then_some(message.declined.1))
     }
 
@@ -176,12 +188,15 @@ impl World {
         at: Duration,
         workload: &mut Workload,
     ) -> (Outcome, Duration) {
-        let Receiver { takes, workers, .. } = self.receivers[message.owner];
+        let Receiver { takes, workers, rate_limit, .. } = self.receivers[message.owner];
         match (self.fault(message, number, at), workers) {
             (Some(Fault::Silent | Fault::Unreachable), _) => (Outcome::retry(Reason::Timeout), TIMEOUT),
             (Some(Fault::Status(code)), _) => (Outcome::retry(status(code)), takes),
             (Some(Fault::Asking(wait)), _) => (Outcome::Retry { reason: status(429), not_before: Some(wait) }, takes),
-            (None, None) => (Outcome::Succeeded, takes),
+            (None, None) => match rate_limit {
+                Some(limit) => (limit.serve(workload.entry(message.owner).or_default(), at), takes),
+                None => (Outcome::Succeeded, takes),
+            },
             (None, Some(workers)) => workers.serve(workload.entry(message.owner).or_default(), at, takes),
         }
     }
@@ -189,6 +204,17 @@ impl World {
 
 fn status(code: u16) -> Reason {
     Reason::Code(ReplyCode::new(code).unwrap())
+}
+
+impl RateLimit {
+    fn serve(self, free_at: &mut Vec<Duration>, at: Duration) -> Outcome {
+        free_at.retain(|free| *free > at);
+        if free_at.len() >= self.requests {
+            return Outcome::retry(status(429));
+        }
+        free_at.push(at + self.period);
+        Outcome::Succeeded
+    }
 }
 
 impl Workers {
@@ -219,11 +245,10 @@ impl Receiver {
         let lasts = if dice.one_in(4) { Duration::ZERO..Duration::MAX } else { during(dice, 80.0) };
         Self {
             takes: Duration::from_millis(dice.pick(&[5, 20, 20, 100, 800])),
-            workers: None,
             fault: dice.one_in(2).then_some((kind, lasts)),
             held: dice.one_in(8).then_some(during(dice, 40.0)),
             per_second: dice.one_in(8).then_some(dice.pick(&[10, 50])),
-            messages: 0..0,
+            ..Self::default()
         }
     }
 }
