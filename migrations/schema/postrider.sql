@@ -176,6 +176,8 @@ CREATE TABLE postrider.deliveries (
     earliest_retry_at   timestamptz,
     -- The end of an outage has shortened a backoff. That happens once, or once more after an operator's retry.
     was_brought_forward boolean NOT NULL DEFAULT false,
+    -- When the retry was due before the end of an outage brought it forward. Until then, no backoff ends later.
+    regular_retry_at    timestamptz,
     PRIMARY KEY (id)
 ) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=1, fillfactor=50, autovacuum_vacuum_cost_limit=10000);
 

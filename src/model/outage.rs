@@ -4,7 +4,8 @@
 //! success brings them forward. `bring_forward` in `queue/operate/make_due.rs` does that for each retry that was scheduled since the
 //! success before the outage and has more than [`SOON`] of its wait left, once in the life of a delivery.
 //!
-//! If the failures were about the messages and not the receiver, the wrong guess costs each of them one try.
+//! If the failures were about the messages and not the receiver, the wrong guess costs each of them one try. The same holds if the
+//! receiver cannot take them all at once, because `outcome.sql` keeps the time of the regular retry.
 //!
 //! This does not decide whether a channel counts as down. `diagnosis/flow.rs` does.
 

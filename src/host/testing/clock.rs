@@ -16,7 +16,8 @@ pub async fn let_pass(connection: &mut PgConnection, time: Duration) -> Result<(
     for statement in [
         "update postrider.deliveries
             set status_since = status_since - $1, due_at = due_at - $1, ready_at = ready_at - $1,
-                created_at = created_at - $1, expires_at = expires_at - $1, earliest_retry_at = earliest_retry_at - $1",
+                created_at = created_at - $1, expires_at = expires_at - $1, earliest_retry_at = earliest_retry_at - $1,
+                regular_retry_at = regular_retry_at - $1",
         // No other code waits for a key's row, so this does not either.
         "update postrider.delivery_orderings set held_until = held_until - $1
           where (channel, ordering_key) in (

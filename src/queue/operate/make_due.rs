@@ -141,7 +141,7 @@ pub(in crate::queue) async fn bring_forward(
                 and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until, d.earliest_retry_at)
                 for no key update of d skip locked)
          update postrider.deliveries d
-            set due_at = l.at, ready_at = l.at, was_brought_forward = true
+            set due_at = l.at, ready_at = l.at, was_brought_forward = true, regular_retry_at = d.due_at
            from later l
           where d.id = l.id
       returning d.id"

@@ -5,13 +5,17 @@ update postrider.deliveries d
    set (status, status_since, due_at, ready_at) = (
            select case when t.is_too_late then 'failed' else o.status end,
                   case when t.is_too_late or o.status <> 'pending' then statement_timestamp() else d.status_since end,
-                  case when o.status = 'pending' then least(o.next_at, t.last_at) else d.due_at end,
+                  case when o.status = 'pending' then least(t.next_at, t.last_at) else d.due_at end,
                   -- A dead sender's delivery has had its turn, so it does not queue behind a backlog again.
                   case when o.error = 'sender_died' and o.next_at = statement_timestamp() then d.ready_at
-                       when o.status = 'pending' then least(o.next_at, t.last_at) else d.ready_at end
+                       when o.status = 'pending' then least(t.next_at, t.last_at) else d.ready_at end
              -- A retry after the maximum age is a failure. A deferral is due at that age at the latest.
-             from (select l.last_at, o.outcome = 'retried' and o.next_at > l.last_at as is_too_late
-                     from (select least(d.status_since + $10, d.expires_at) as last_at) l) t),
+             from (select l.last_at, l.next_at, o.outcome = 'retried' and l.next_at > l.last_at as is_too_late
+                     from (select least(d.status_since + $10, d.expires_at) as last_at,
+                                  -- An early try after an outage postpones the regular one only for a Retry-After.
+                                  case when o.outcome = 'retried' and d.regular_retry_at > statement_timestamp()
+                                       then least(o.next_at, greatest(d.regular_retry_at, o.earliest_retry_at))
+                                       else o.next_at end as next_at) l) t),
        earliest_retry_at = o.earliest_retry_at,
        claim_token = null,
        parked = d.parked and o.status <> 'pending',

@@ -245,9 +245,13 @@ impl Running<'_> {
             (ended.delivery.as_uuid().as_u128() as usize, self.now(), [Settled::Recorded(Status::Pending)]);
         let max_age = if self.defect == Some(Defect::NoWaitIsCut) { Duration::MAX } else { self.world.max_age };
         let wait = self.replicas[index].scheduler.wait_after(&ended, max_age, now);
-        self.table.write(id, ended.verdict, if self.defect == Some(Defect::NoBackoff) { POLL } else { wait });
         let least_wait = self.replicas[index].scheduler.least_wait_after(&ended);
-        self.table.rows[id].earliest_retry_at = least_wait.map(|least| self.table.now + least.min(wait));
+        self.table.write(
+            id,
+            ended.verdict,
+            if self.defect == Some(Defect::NoBackoff) { POLL } else { wait },
+            least_wait,
+        );
         let mut successors = Vec::new();
         let is_next = |next: &usize| {
             self.world.messages[*next].after == Some(id) && self.world.messages[*next].committed <= self.table.now

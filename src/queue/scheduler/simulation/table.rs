@@ -23,8 +23,9 @@ pub(super) struct Row {
     token: Option<u128>,
     attempt: u32,
     lapses: u32,
-    pub(super) earliest_retry_at: Option<Duration>,
+    earliest_retry_at: Option<Duration>,
     was_brought_forward: bool,
+    regular_retry_at: Duration,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -288,12 +289,17 @@ impl<'a> Table<'a> {
         }
     }
 
-    pub(super) fn write(&mut self, id: usize, verdict: Verdict, wait: Duration) {
+    pub(super) fn write(&mut self, id: usize, verdict: Verdict, wait: Duration, least_wait: Option<Duration>) {
         let row = &mut self.rows[id];
         row.token = None;
+        row.earliest_retry_at = least_wait.map(|least| self.now + least.min(wait));
+        let mut next_at = self.now + wait;
+        if row.regular_retry_at > self.now {
+            next_at = next_at.min(row.regular_retry_at.max(row.earliest_retry_at.unwrap_or_default()));
+        }
         let ready_at = match verdict {
-            Verdict::Retry { reason, .. } if self.now + wait <= row.since + self.world.max_age => {
-                row.due_at = self.now + wait;
+            Verdict::Retry { reason, .. } if next_at <= row.since + self.world.max_age => {
+                row.due_at = next_at;
                 Some(if reason == Reason::SENDER_DIED { row.ready_at } else { row.due_at })
             }
             _ => None,
@@ -309,6 +315,7 @@ impl<'a> Table<'a> {
                 let Some(earliest) = row.earliest_retry_at else { continue };
                 if time(earliest) >= *since && earliest < row.due_at && !row.was_brought_forward {
                     let due_at = earliest.max(self.now);
+                    row.regular_retry_at = row.due_at;
                     row.due_at = due_at;
                     row.was_brought_forward = true;
                     self.place(id, Some(due_at));

@@ -161,6 +161,22 @@ async fn the_end_of_an_outage_shortens_only_the_backoffs_of_its_receiver() {
 }
 
 #[tokio::test]
+async fn an_early_try_postpones_the_regular_one_only_for_a_retry_after() {
+    for (subject, minutes) in [("refused", 5), ("asking", 10)] {
+        let outage = Outage::begin(postgres().await).await;
+        outage.attempt(vec![delivery("acme", "refused")]).await;
+        let due_in_five_minutes = "update postrider.deliveries
+                                      set subject = $1, due_at = created_at + '5 min', ready_at = created_at + '5 min'";
+        sqlx::query(due_in_five_minutes).bind(subject).execute(outage.postgres.database.pool()).await.unwrap();
+        outage.attempt(vec![delivery("acme", "usual"); 3]).await;
+        outage.end().await;
+        outage.wait_for(1, &format!("subject = '{subject}' and attempt = 2 and claim_token is null")).await;
+        assert_eq!(outage.minutes_of(subject).await, minutes, "{subject}");
+        outage.subsystem.shut_down().await;
+    }
+}
+
+#[tokio::test]
 async fn a_delivery_that_always_fails_gains_one_try_from_all_outages_and_replicas() {
     let mut postgres = postgres().await;
     postgres.ask("laws", vec![delivery("acme", "refused")]).await;

@@ -1,6 +1,6 @@
 //! A model of the statement that brings a channel's retries forward when an outage ends. The real [`Outage`] decides when it runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -21,7 +21,8 @@ pub(super) struct Outages {
     by_replica: BTreeMap<usize, Outage>,
     /// By mail.
     retries: BTreeMap<usize, Retry>,
-    brought_forward: BTreeSet<usize>,
+    /// When each mail that was brought forward was due before.
+    brought_forward: BTreeMap<usize, Duration>,
 }
 
 /// The database's clock at this time of a world.
@@ -30,10 +31,15 @@ pub(super) fn timestamp(time: Duration) -> DateTime<Utc> {
 }
 
 impl Outages {
+    /// The longest backoff that does not postpone the mail's regular retry.
+    pub(super) fn max_backoff(&self, mail: usize, now: Duration) -> Duration {
+        self.brought_forward.get(&mail).filter(|due| **due > now).map_or(Duration::MAX, |due| *due - now)
+    }
+
     /// Notes the wait after an attempt. The receiver gets a message if the mail is brought forward.
     pub(super) fn schedule(&mut self, mail: usize, tried: &Tried, wait: Duration) -> oneshot::Receiver<()> {
         let (make_due, made_due) = oneshot::channel();
-        if matches!(tried.outcome, Outcome::Retry { .. }) && !self.brought_forward.contains(&mail) {
+        if matches!(tried.outcome, Outcome::Retry { .. }) && !self.brought_forward.contains_key(&mail) {
             self.retries.insert(mail, Retry { scheduled: tried.ended, due: tried.ended + wait, make_due });
         }
         made_due
@@ -49,7 +55,7 @@ impl Outages {
         let Some(since) = since else { return };
         for (mail, retry) in std::mem::take(&mut self.retries) {
             if timestamp(retry.scheduled) >= since && retry.due > tried.ended + SOON {
-                self.brought_forward.insert(mail);
+                self.brought_forward.insert(mail, retry.due);
                 // A mail that had no time left for its wait has ended.
                 _ = retry.make_due.send(());
             } else {

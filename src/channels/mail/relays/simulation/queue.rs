@@ -227,7 +227,9 @@ impl Queue {
                 Outcome::Deferred { wait, .. } => in_time(wait),
                 Outcome::Retry { .. } => {
                     retries += 1;
-                    in_time(backoff.wait(retries, jitter.fraction())).max(facts.least_wait(pace, backoff.cap))
+                    let wait =
+                        in_time(backoff.wait(retries, jitter.fraction())).max(facts.least_wait(pace, backoff.cap));
+                    wait.min(channel.borrow().outages.max_backoff(mail, ended))
                 }
                 _ => Duration::ZERO,
             };
