@@ -212,6 +212,7 @@ impl Sending {
         let secret = self.secrets.resolve(&destination.secret).map_err(Unusable::Secret)?;
         Ok(Peer {
             needed_proof: Arc::default(),
+            proven_missing: Mutex::default(),
             client: &self.client,
             id: destination.id,
             base,

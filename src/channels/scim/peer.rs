@@ -45,6 +45,8 @@ pub(super) struct Peer<'a> {
     pub(super) was_asked: AtomicBool,
     /// A 404 has needed proof, which takes further requests.
     pub(super) needed_proof: Arc<AtomicBool>,
+    /// The id of the resource whose 404 the last request has proven.
+    pub(super) proven_missing: Mutex<Option<String>>,
     /// A retry for each refusal whose status the operator has named. It applies only if that refusal ends the attempt, because
     /// many refusals have a remedy within the attempt.
     pub(super) retries: Mutex<Vec<Outcome>>,
@@ -229,7 +231,8 @@ impl Peer<'_> {
     /// Sends a request. A 404 is returned only if it is the destination's own, so callers may act on it.
     ///
     /// A proxy may answer 404 to everything while the destination restarts. So the destination must answer another request,
-    /// and then give the 404 again, because it may have come back in between.
+    /// and then give the 404 again, because it may have come back in between. That proof also covers a GET of the same resource
+    /// which follows at once. A second proof would exceed a low rate limit in every attempt.
     async fn send(
         &self,
         method: Method,
@@ -240,15 +243,22 @@ impl Peer<'_> {
         keep: Keep<'_>,
     ) -> Answered {
         let body = body.map(Bytes::from);
+        let resource = path.get(1).copied();
+        let is_proven =
+            self.proven_missing.locked().take().is_some_and(|id| method == Method::GET && resource == Some(&id));
         let answer = self.exchange(method.clone(), path, query, etag, body.clone(), keep).await?;
-        if answer.status() != 404 || answer.is_empty_list() {
+        if answer.status() != 404 || answer.is_empty_list() || is_proven {
             return Ok(answer);
         }
         self.needed_proof.store(true, Ordering::Relaxed);
         if !self.is_present().await? {
             return Err(Outcome::Retry { reason: Reason::Code(answer.status), not_before: answer.retry_after });
         }
-        self.exchange(method, path, query, etag, body, keep).await
+        let answer = self.exchange(method, path, query, etag, body, keep).await?;
+        if answer.status() == 404 {
+            *self.proven_missing.locked() = resource.map(str::to_owned);
+        }
+        Ok(answer)
     }
 
     /// Whether the destination itself answers one of the [`PROBES`].

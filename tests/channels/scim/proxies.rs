@@ -96,12 +96,22 @@ async fn a_probe_that_the_destination_fails_leads_to_the_next() {
 }
 
 #[tokio::test]
+async fn a_deletion_proves_only_once_that_the_resource_is_gone() {
+    let answers = [("GET /v2/Users?count=1", "200 OK", "{}"), ("", NOT_FOUND, "")];
+    let played = Played::new(&answers).await.linked("7", None, true).await;
+    played.world.purge(played.ada).await;
+    assert_eq!(played.attempt().await, Outcome::Succeeded);
+    let lines = played.front.lines();
+    assert_eq!(lines.len(), 4, "{lines:#?}");
+}
+
+#[tokio::test]
 async fn a_slow_destination_gets_time_to_prove_that_a_resource_is_gone() {
     let answers = [("GET /v2/Users?count=1", "200 OK", "{}"), ("", NOT_FOUND, "")];
     let played = Played::new(&answers).await.linked("7", None, true).await;
     played.world.execute("delete from postrider.deliveries; delete from postrider.delivery_orderings").await;
     played.world.purge(played.ada).await;
-    played.front.takes(Duration::from_millis(600));
+    played.front.takes(Duration::from_millis(900));
     let subsystem = played.world.start_within(Duration::from_secs(3)).await;
     played.world.settled().await;
     subsystem.shut_down().await;
