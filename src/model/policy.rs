@@ -38,6 +38,7 @@ pub struct ChannelPolicy {
     default_slots_per_sender: NonZeroUsize,
     adapts: bool,
     is_for_people: bool,
+    has_one_provider: bool,
 }
 
 impl ChannelPolicy {
@@ -59,6 +60,7 @@ impl ChannelPolicy {
             default_slots_per_sender: NonZeroUsize::MIN,
             adapts: false,
             is_for_people: false,
+            has_one_provider: false,
         }
     }
 
@@ -130,7 +132,16 @@ impl ChannelPolicy {
 
     /// Says that the owners are people. Each gets her deliveries in order, and passes a backlog of others.
     pub(crate) fn for_people(self) -> Self {
-        Self { is_for_people: true, ..self }
+        Self { is_for_people: true, ..self.with_one_provider() }
+    }
+
+    /// Says that all deliveries go to the same provider, so its outage ends for all of them at once.
+    pub(crate) fn with_one_provider(self) -> Self {
+        Self { has_one_provider: true, ..self }
+    }
+
+    pub(crate) fn has_one_provider(&self) -> bool {
+        self.has_one_provider
     }
 
     pub(crate) fn is_for_people(&self) -> bool {

@@ -247,10 +247,16 @@ impl PgQueue {
         are_slots_set: bool,
     ) -> Self {
         let policies = policies.map(|(policy, slots)| {
-            let (limits, max_age, slots) =
-                (policy.limits(), Some(policy.max_age()), u32::try_from(slots).unwrap_or(u32::MAX));
-            let (adapts, is_for_people) = (policy.has_adaptive_limits(), policy.is_for_people());
-            (policy.name().clone(), Policy { limits, max_age, slots, are_slots_set, adapts, is_for_people })
+            let scheduling = Policy {
+                limits: policy.limits(),
+                max_age: Some(policy.max_age()),
+                slots: u32::try_from(slots).unwrap_or(u32::MAX),
+                are_slots_set,
+                adapts: policy.has_adaptive_limits(),
+                is_for_people: policy.is_for_people(),
+                has_one_provider: policy.has_one_provider(),
+            };
+            (policy.name().clone(), scheduling)
         });
         Self { channels: Arc::new(ChannelStates::new(policies)), ..self }
     }

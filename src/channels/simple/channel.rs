@@ -56,7 +56,7 @@ impl SimpleChannel {
     ) -> Result<Self, String> {
         let name = channel_of::<M>()?;
         let default = ChannelPolicy::new(name.clone()).with_default_slots_per_sender(SLOTS_PER_SENDER);
-        let mut policy = M::policy(default).renamed(&name).with_built_in_errors(ERRORS);
+        let mut policy = M::policy(default).renamed(&name).with_built_in_errors(ERRORS).with_one_provider();
         if !keys.is_empty() {
             policy = policy.sharing([SharedSetting::advised("--seal-key", keys.iter().map(SealKey::id))]);
         }

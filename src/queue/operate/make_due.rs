@@ -157,13 +157,14 @@ async fn retries_of(
     channel: &ChannelName,
     outages: &EndedOutages,
 ) -> Result<Vec<Uuid>, sqlx::Error> {
-    let search = if let Some(since) = outages.get(&Recovered::Relays) {
+    let search = if let Some(since) = outages.get(&Recovered::Provider) {
         // The condition on the error allows the index deliveries_in_trouble, which leaves out delayed mail.
         let of_channel = sqlx::query_scalar(
             "select d.id
                from postrider.deliveries d
               where d.channel = $1 and d.status = 'pending' and d.last_error is not null
-                and d.ready_at > statement_timestamp() + $2 and d.earliest_retry_at >= $4 and not d.was_brought_forward
+                and d.ready_at > statement_timestamp() + $2
+                and d.earliest_retry_at >= $4 and d.earliest_retry_at < d.due_at and not d.was_brought_forward
               limit $3",
         );
         of_channel.bind(channel.as_str()).bind(interval(SOON)).bind(ROWS).bind(since)

@@ -61,6 +61,8 @@ pub(super) struct Policy {
     pub(super) adapts: bool,
     /// Each owner is a person: `postrider.earlier_mail` keeps the order, and the latest mail passes a backlog.
     pub(super) is_for_people: bool,
+    /// All deliveries go to the mail relays, or to the provider of a simple channel.
+    pub(super) has_one_provider: bool,
 }
 
 #[derive(Debug, Default)]
@@ -78,8 +80,8 @@ pub(super) struct Scheduler {
     latest_rests_until: Option<Instant>,
     look_at: Option<Instant>,
     attention: Attention,
-    /// Used if the owners are people. Otherwise each receiver has its own.
-    outage_of_relays: Outage,
+    /// Used if the channel has one provider. Otherwise each receiver has its own.
+    provider_outage: Outage,
     ended_outages: EndedOutages,
 }
 

@@ -14,15 +14,15 @@ use crate::queue::outcome::effect::{Effect, answer_of};
 /// The receiver that had an outage.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::queue) enum Recovered {
-    /// The relays, which all mail of the channel shares.
-    Relays,
+    /// The provider that all deliveries of the channel share.
+    Provider,
     Owner(String),
 }
 
 impl Recovered {
     pub(in crate::queue) fn owner(&self) -> Option<&str> {
         match self {
-            Self::Relays => None,
+            Self::Provider => None,
             Self::Owner(owner) => Some(owner),
         }
     }
@@ -38,7 +38,7 @@ impl Scheduler {
         let claimed_at = attempt.facts.claimed_at;
         let attempt = EndedAttempt { number: attempt.number, recorded_at: claimed_at - attempt.facts.age, claimed_at };
         let outage = match self.turns.receiver(&ended.owner) {
-            _ if self.policy.is_for_people => &mut self.outage_of_relays,
+            _ if self.policy.has_one_provider => &mut self.provider_outage,
             Some(receiver) if self.policy.adapts => &mut receiver.outage,
             _ => return,
         };
@@ -50,7 +50,7 @@ impl Scheduler {
         };
         if let Some(since) = since {
             let receiver =
-                if self.policy.is_for_people { Recovered::Relays } else { Recovered::Owner(ended.owner.clone()) };
+                if self.policy.has_one_provider { Recovered::Provider } else { Recovered::Owner(ended.owner.clone()) };
             self.ended_outages.entry(receiver).or_insert(since);
         }
     }
