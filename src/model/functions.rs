@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 15;
+pub(crate) const REVISION: i32 = 16;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type Function = (&'static str, &'static str);
@@ -27,6 +27,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
         "earlier_mail",
         "end_hold",
         "enqueue",
+        "enqueue_replacing",
         "erase_deliveries",
         "erase_overdue",
         "erase_secret",

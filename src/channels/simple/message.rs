@@ -58,6 +58,12 @@ pub trait SimpleMessage: Serialize + DeserializeOwned + Send + 'static {
         None
     }
 
+    /// The message cancels the waiting ones with the same key and [account](Self::account), so an old code does not arrive after
+    /// a new one. `send` refuses such a message if it has no account, or has an ordering key.
+    fn replacement_key(&self) -> Option<String> {
+        None
+    }
+
     /// Changes the channel's rules, except its name. `default` has a maximum age of a day, and 16 attempts at once in each process.
     fn policy(default: ChannelPolicy) -> ChannelPolicy {
         default

@@ -19,6 +19,14 @@ const ENQUEUE: &str = "select postrider.try_call(parameters => array[$1::pg_cata
       from json_to_record($1[1]::json) as m (
                channel text, payload jsonb, account text, ordering_key text, max_age interval)')::pg_catalog.text as result";
 
+/// Only a message with a replacement key calls this function, so a role that may only call `enqueue` can record all others.
+const ENQUEUE_REPLACING: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+    select jsonb_build_array(postrider.enqueue_replacing(
+               channel => m.channel, owner => ''provider'', destination => ''provider'', payload => m.payload,
+               subject => m.account, dedup_key => m.dedup_key, max_age => m.max_age))
+      from json_to_record($1[1]::json) as m (
+               channel text, payload jsonb, account text, dedup_key text, max_age interval)')::pg_catalog.text as result";
+
 /// SQLSTATE `system_error`.
 const SYSTEM_ERROR: &str = "58000";
 
@@ -28,6 +36,7 @@ struct Arguments {
     payload: Payload,
     account: Option<String>,
     ordering_key: Option<String>,
+    dedup_key: Option<String>,
     max_age: Option<String>,
 }
 
@@ -41,10 +50,22 @@ pub(crate) fn statement<M: SimpleMessage>(message: &M, key: Option<&SealKey>) ->
         payload,
         account: message.account(),
         ordering_key: message.ordering_key(),
+        dedup_key: dedup_key(message)?,
         max_age: message.max_age().map(interval_text),
     };
     Refusal::check_texts(arguments.account.iter().chain(&arguments.ordering_key).map(String::as_str))?;
-    Statement::new(ENQUEUE, &arguments)
+    Statement::new(if arguments.dedup_key.is_some() { ENQUEUE_REPLACING } else { ENQUEUE }, &arguments)
+}
+
+/// Includes the account, so that one person's code never cancels another's.
+fn dedup_key<M: SimpleMessage>(message: &M) -> Result<Option<String>, Refusal> {
+    let Some(key) = message.replacement_key() else { return Ok(None) };
+    let (Some(account), None) = (message.account(), message.ordering_key()) else {
+        let rule =
+            format!("this {} has a replacement key, so give it an account and no ordering key", type_name::<M>());
+        return Err(Refusal::new(Refusal::INVALID, &rule));
+    };
+    Ok(Some(serde_json::json!([account, key]).to_string()))
 }
 
 /// Refuses a message that no sender could read, such as one with a NaN or a field that only `Serialize` skips.

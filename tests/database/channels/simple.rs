@@ -31,6 +31,7 @@ struct Sms {
     to: String,
     text: String,
     key: Option<String>,
+    replaces: Option<String>,
     max_age: Option<Duration>,
     /// The function posts to this path, and the provider answers with it as the status.
     status: u16,
@@ -44,6 +45,7 @@ fn sms() -> Sms {
         to: PHONE.into(),
         text: CODE.into(),
         key: None,
+        replaces: None,
         max_age: None,
         status: 200,
         token: "t".into(),
@@ -64,6 +66,10 @@ impl SimpleMessage for Sms {
 
     fn ordering_key(&self) -> Option<String> {
         self.key.clone()
+    }
+
+    fn replacement_key(&self) -> Option<String> {
+        self.replaces.clone()
     }
 
     fn policy(default: ChannelPolicy) -> ChannelPolicy {
@@ -353,4 +359,24 @@ async fn a_message_that_could_not_be_sent_is_refused_and_the_transaction_goes_on
 
     let builder = Postrider::builder(world.settings.clone()).simple_channel(async |_: Named<0>, _| Outcome::Succeeded);
     assert!(builder.start().await.unwrap_err().to_string().contains("a built-in channel has this name"));
+}
+
+#[tokio::test]
+async fn a_message_replaces_only_the_waiting_one_with_its_account_and_key() {
+    let world = World::start(|_| {}).await;
+    let waiting = |user: &str, key: &str| Sms { user: user.into(), replaces: Some(key.into()), status: 503, ..sms() };
+    let old = world.send(waiting("7", "code")).await;
+    world.send(waiting("8", "code")).await;
+    world.send(waiting("7", "notice")).await;
+
+    let new = world.send(Sms { status: 200, ..waiting("7", "code") }).await;
+    world.until(old, "status = 'cancelled' and last_error = 'superseded' and erased_at is not null").await;
+    world.until(new, "status = 'succeeded'").await;
+    assert_eq!(world.number("select count(*) from postrider.deliveries where status = 'pending'").await, 2);
+
+    let refusal = world.post.statement(Sms { key: Some("k".into()), ..waiting("7", "code") }).unwrap_err();
+    assert!(refusal.to_string().contains("no ordering key"), "{refusal}");
+    let built_in = sqlx::query("select postrider.enqueue_replacing('webhook', 'acme', 'https://a.example', '{}', 'k')");
+    let error = built_in.execute(world.database.pool()).await.unwrap_err();
+    assert!(error.to_string().contains("built-in channel"), "{error}");
 }
