@@ -12,6 +12,7 @@ use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use postrider::{Key, Settings};
 
 use super::accounts::{Accounts, Fallible};
+use super::sms::Twilio;
 use super::start::start;
 
 pub struct Local {
@@ -47,7 +48,8 @@ impl Local {
         // No receiver has a host name, so the machine needs no name server.
         settings.name_server = Some(relay.address());
 
-        let accounts = start(settings, receiver.url("/sms"), "test token".into()).await?;
+        let twilio = Twilio { url: receiver.url("/sms"), authorization: "test".into(), from: "+15555550100".into() };
+        let accounts = start(settings, twilio).await?;
         sqlx::raw_sql(include_str!("tables.sql")).execute(&accounts.pool).await?;
         Ok(Self { accounts, relay, receiver, postgres, folder, _ca: ca })
     }

@@ -30,8 +30,12 @@ async fn main() -> accounts::Fallible {
     let mut arguments = std::env::args().skip(1);
     let Some(address) = arguments.next() else { return tour::run().await };
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
-    let sms_url = std::env::var("SMS_URL").map_err(|_| "set SMS_URL to the provider's URL")?;
-    let sms_token = std::env::var("SMS_TOKEN").map_err(|_| "set SMS_TOKEN to the provider's token")?;
+    let variable = |name| std::env::var(name).map_err(|_| format!("set {name}, as in docs/auth-service.md"));
+    let twilio = sms::Twilio {
+        url: variable("SMS_URL")?,
+        authorization: variable("SMS_AUTHORIZATION")?,
+        from: variable("SMS_FROM")?,
+    };
     let mut settings = Settings::from_env()?;
     for network in arguments {
         settings.networks.allow_network_for_tests_and_demos.push(network.parse()?);
@@ -41,7 +45,7 @@ async fn main() -> accounts::Fallible {
     let mut terminate = signal(SignalKind::terminate())?;
     let listener = TcpListener::bind(address).await?;
     eprintln!("listening on http://{}: /sign-up, /code, /sign-in, /admin, /health/ready", listener.local_addr()?);
-    let accounts = start::start(settings, sms_url, sms_token).await?;
+    let accounts = start::start(settings, twilio).await?;
     let app = routes::routes(accounts.clone());
     let drained = async move {
         tokio::select! {

@@ -34,8 +34,8 @@ async fn visit(local: &Local) -> Fallible {
 
     let challenge = browser.call("POST /code", "address=ada@example.com").await?;
     let sms = form_at(local, "/sms").await;
-    let (words, code) = sms["text"].rsplit_once(' ').ok_or("the text has no code")?;
-    println!("  text message to {}: {words} ******", sms["to"]);
+    let (words, code) = sms["Body"].rsplit_once(' ').ok_or("the text has no code")?;
+    println!("  text message to {}: {words} ******", sms["To"]);
     browser.call("POST /sign-in", &format!("challenge={challenge}&code={code}")).await?;
 
     browser.call("GET /admin", "").await?;

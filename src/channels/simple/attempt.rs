@@ -15,16 +15,16 @@ pub(super) const UNSENDABLE_REQUEST: ErrorKind = ErrorKind::new(
     "the channel's function made a header or a body that cannot be sent; the log says which",
 );
 
-/// One attempt to send a [`SimpleMessage`](super::SimpleMessage). [`judge`](super::judge()) turns the result of a request into the
-/// outcome.
+/// One attempt to send a [`SimpleMessage`](super::SimpleMessage). [`judge_provider`](super::judge_provider) turns the result of a
+/// request into the outcome.
 ///
 /// ```
-/// use postrider::channels::simple::{Attempt, Outcome, judge};
+/// use postrider::channels::simple::{Attempt, Outcome, judge_provider};
 ///
 /// async fn send(to: &str, text: &str, attempt: Attempt) -> Outcome {
 ///     let id = attempt.id().to_string();
 ///     let form = [("To", to), ("Body", text)];
-///     judge(&attempt.post_form("https://sms.example/messages", &[("idempotency-key", &id)], &form).await)
+///     judge_provider(&attempt.post_form("https://sms.example/messages", &[("idempotency-key", &id)], &form).await)
 /// }
 /// ```
 #[non_exhaustive]

@@ -1,7 +1,7 @@
 //! A channel of your own from a message type and one async function, for text messages or push notifications.
 //!
 //! ```no_run
-//! use postrider::channels::simple::{Attempt, Outcome, SimpleMessage, judge};
+//! use postrider::channels::simple::{Attempt, Outcome, SimpleMessage, judge_provider};
 //!
 //! #[derive(serde::Serialize, serde::Deserialize)]
 //! struct Sms {
@@ -15,7 +15,7 @@
 //!
 //! async fn send_sms(sms: Sms, attempt: Attempt) -> Outcome {
 //!     let id = attempt.id().to_string();
-//!     judge(&attempt.post_json("https://sms.example/messages", &[("idempotency-key", &id)], &sms).await)
+//!     judge_provider(&attempt.post_json("https://sms.example/messages", &[("idempotency-key", &id)], &sms).await)
 //! }
 //!
 //! # #[cfg(feature = "embed")]
@@ -38,6 +38,7 @@ mod attempt;
 pub(crate) mod channel;
 mod message;
 pub(crate) mod payload;
+mod provider;
 pub(crate) mod record;
 
 #[doc(no_inline)]
@@ -45,5 +46,6 @@ pub use postrider_actors::Outcome;
 
 pub use self::attempt::Attempt;
 pub use self::message::SimpleMessage;
+pub use self::provider::judge_provider;
 #[doc(no_inline)]
 pub use crate::outbound::judge;

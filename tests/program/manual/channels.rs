@@ -2,14 +2,14 @@
 #![allow(dead_code)]
 
 use postrider::Postrider;
-use postrider::channels::simple::{Attempt, Outcome, SimpleMessage, judge};
+use postrider::channels::simple::{Attempt, Outcome, SimpleMessage, judge_provider};
 use sqlx::PgPool;
 
-use super::examples::auth_service::sms::{Sms, send_sms};
+use super::examples::auth_service::sms::{Sms, Twilio, send_sms};
 
-async fn text_message(pool: PgPool, url: String, token: String) -> Result<(), Box<dyn std::error::Error>> {
+async fn text_message(pool: PgPool, twilio: Twilio) -> Result<(), Box<dyn std::error::Error>> {
     let post = Postrider::from_env()?
-        .simple_channel(move |sms, attempt| send_sms(sms, attempt, url.clone(), token.clone()))
+        .simple_channel(move |sms, attempt| send_sms(sms, attempt, twilio.clone()))
         .start()
         .await?;
 
@@ -46,7 +46,7 @@ async fn send_push(push: Push, attempt: Attempt, bearer: String) -> Outcome {
     let id = attempt.id().to_string();
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", id.as_str())];
     match attempt.post_json("https://push.example/v1/send", &headers, &push).await {
-        Ok(reply) if reply.status.get() == 402 => Outcome::retry(Reason::declared(&NO_CREDIT)),
-        answer => judge(&answer),
+        Ok(reply) if reply.status.get() == 422 => Outcome::retry(Reason::declared(&NO_CREDIT)),
+        response => judge_provider(&response),
     }
 }

@@ -21,7 +21,7 @@ impl Process {
         let mut host = Command::new(built("auth_service").await);
         host.args(["127.0.0.1:0", "127.0.0.0/8"]).env_clear().kill_on_drop(true);
         host.envs(command(&[]).as_std().get_envs().filter_map(|(name, value)| Some((name, value?))));
-        host.env("SMS_URL", receiving.uri()).env("SMS_TOKEN", "unused");
+        host.env("SMS_URL", receiving.uri()).env("SMS_AUTHORIZATION", "unused").env("SMS_FROM", "unused");
         let key = key(scratch).await;
         let usual = ["--issuer", ISSUER, "--signing-key", &key, "--extra-roots", receiving.roots()];
         let mut words = [&usual[..], &["--name-server", name_server(), "--migrate=false"], flags].concat().into_iter();
