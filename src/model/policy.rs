@@ -14,6 +14,8 @@ use crate::model::service::{Service, SharedSetting};
 /// The built-in channels whose owners are people, for code that has only a connection. The database stores no policies.
 pub(crate) const BUILT_IN_FOR_PEOPLE: &[&str] = &[super::names::EMAIL, super::names::ANNOUNCEMENT];
 
+pub(crate) const SIMPLE_CHANNEL_OWNER: &str = "provider";
+
 /// A channel's name and the rules that its deliveries follow.
 ///
 /// ```

@@ -10,6 +10,7 @@ use std::collections::HashSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use super::faults::far_end;
 use super::flow::{Flow, MANY_PEOPLE, Outcomes, SEVERAL, Successes};
 use super::rule::Finding;
 use super::{Fault, Obstacle, Party, Severity, Situation, sentence};
@@ -164,10 +165,19 @@ fn are_enough(witnesses: &[Witness<'_>], got_out: &Successes) -> bool {
     let speak_for_channel = match Party::far_end(&first.finding.facts.channel) {
         Party::Relay => count_mails(witnesses) >= SEVERAL,
         Party::Customer => customers_stand_for_all(witnesses, got_out),
+        _ if first.finding.facts.account.is_some() => accounts_stand_for_all(witnesses),
         _ => receivers_stand_for_all(witnesses, count_owners(witnesses), got_out),
     };
     let deliveries: i64 = witnesses.iter().map(|one| one.deliveries).sum();
     speak_for_channel && deliveries >= SEVERAL
+}
+
+/// Whether the trouble of a simple channel is more than that of one or two people, who may have asked for a code several times.
+fn accounts_stand_for_all(witnesses: &[Witness<'_>]) -> bool {
+    const OF_THE_PROVIDER: [&str; 8] = ["dns", "connection", "tls", "timeout", "401", "402", "502", "503"];
+    count_distinct(witnesses, |finding| finding.facts.account.as_ref()) >= SEVERAL
+        || all_have_one_of(witnesses, &OF_THE_PROVIDER)
+        || is_our_fault(witnesses)
 }
 
 /// Whether the trouble of webhooks is that of the channel. One customer is enough only if an attempt has met a fault of our own.
@@ -359,10 +369,11 @@ impl Finding {
             let step = format!("the fault before that: {}", root.in_words(&self.facts.channel));
             diagnosis.next_step = Some(sentence(&step));
         } else if diagnosis.party == Party::Person {
-            let step = "look into the log of the mail relay if other people get this answer too";
-            diagnosis.next_step = Some(sentence(step));
+            let step =
+                format!("look into the log of {} if other people get this answer too", far_end(&self.facts.channel));
+            diagnosis.next_step = Some(sentence(&step));
             if is_of_many {
-                diagnosis.party = Party::Relay;
+                diagnosis.party = Party::far_end(&self.facts.channel);
             }
         } else if is_of_many && matches!(diagnosis.party, Party::Customer | Party::Receiver) {
             let step = "check your own network, name servers and keys, because no receiver gets anything";

@@ -36,6 +36,9 @@ const REFUSED_ENDPOINT: &str = "the endpoint's URL is not HTTPS, or leads to an 
                                 correct the URL or its DNS entry, then run `postrider webhooks replay CUSTOMER --since TIME` \
                                 (for an endpoint of your own, see docs/errors.md)";
 
+const BOUNCE_IN_OWN_CHANNEL: &str = "the recipient's number or address is not valid; no action is needed, unless the delivery \
+                                     blocks an ordering key: then cancel it";
+
 /// The error of an attempt, as it is stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, sqlx::FromRow)]
 pub(crate) struct Fault {
@@ -68,6 +71,11 @@ pub(super) fn far_end(channel: &str) -> &'static str {
         names::SCIM => "the destination",
         _ => "the receiver",
     }
+}
+
+/// Whether `channel` is a host's own. The name is empty if the caller does not know the channel.
+fn is_own_channel(channel: &str) -> bool {
+    !channel.is_empty() && !names::BUILT_IN.contains(&channel)
 }
 
 /// Explains an error of `channel` whose cause is not known.
@@ -141,6 +149,7 @@ impl Fault {
             (None, _, Some(500..)) if is_mail => ("the recipient or the message was refused for good", Party::Person),
             (None, _, Some(_)) if is_mail => ("the recipient or the message was refused for now", Party::Person),
             (None, Ok(Reason::RefusedDestination), _) if channel == names::WEBHOOK => (REFUSED_ENDPOINT, far_party),
+            (None, Ok(Reason::InvalidAddress), _) if is_own_channel(channel) => (BOUNCE_IN_OWN_CHANNEL, Party::Person),
             (None, Ok(reason), _) => (words(reason), party_of(&self.error).unwrap_or(far_party)),
             (None, Err(_), _) => {
                 let meaning = self.meaning.as_deref().or_else(|| not_sent::meaning(&self.error));
@@ -237,7 +246,8 @@ fn words(reason: Reason) -> &'static str {
         Reason::Smtputf8 => "the e-mail address is not ASCII, and the relay does not support SMTPUTF8",
         Reason::Database => "the attempt could not read its data from the database; the log says why",
         Reason::UnreadablePayload => {
-            "this release cannot read the payload; a newer release or another program wrote it"
+            "this release cannot read the payload; finish the upgrade if a newer release wrote it, or else cancel it and \
+             correct the program that recorded it"
         }
         Reason::Expired => {
             "it reached its maximum age before it could be sent; its attempts show why, and a retry sends it despite \

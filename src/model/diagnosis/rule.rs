@@ -18,6 +18,8 @@ pub(crate) struct Facts {
     pub(crate) id: Option<Uuid>,
     pub(crate) channel: String,
     pub(crate) owner: String,
+    /// The person that the messages are for. Set only in a simple channel.
+    pub(crate) account: Option<String>,
     /// Also `ended` for a cancel by Postrider, and `replaced` for one that is not written yet.
     pub(crate) status: String,
     /// The fault of these deliveries, or of the head that blocks their key.

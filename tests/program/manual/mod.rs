@@ -11,3 +11,4 @@ mod packages;
 mod quick_starts;
 mod reference;
 mod transcripts;
+mod twilio;

@@ -10,6 +10,7 @@ use super::TEST_SUBJECT;
 use super::sample::{COLUMNS, LATE_SINCE, Sample};
 use super::scene::Scene;
 use crate::model::diagnosis::{BUILT_IN, Facts, ORDINARY_DEFERRALS};
+use crate::model::policy::SIMPLE_CHANNEL_OWNER;
 use crate::queue::inspect::bounded_count::COUNTED;
 use crate::queue::sql::{attempt_field, attempt_position, cause, last_attempt, unfinished, was_cancelled_by_postrider};
 
@@ -148,6 +149,7 @@ fn statement(sample: Sample) -> String {
         include_str!("facts.sql"),
         sample = sample.query(),
         columns = COLUMNS,
+        provider = SIMPLE_CHANNEL_OWNER,
         late_since = LATE_SINCE,
         unfinished = unfinished!(),
         was_cancelled_by_postrider = was_cancelled_by_postrider!(),

@@ -15,10 +15,12 @@
 --
 -- facts.rs fills the braces. The sample is a query from sample.rs. No other piece contains a parameter.
 with alike as (
-    -- Deliveries are alike if they agree in these 16 columns.
+    -- Deliveries are alike if they agree in these 17 columns.
     select case when d.id = any ($10) then d.id end as id,
            d.channel,
            d.owner,
+           -- All messages of a simple channel have one owner. A message without an account counts as a person of its own.
+           case when d.owner = '{provider}' and d.channel <> all ($2) then coalesce(d.subject, d.id::text) end as account,
            case when d.status = 'cancelled' and {was_cancelled_by_postrider} then 'ended'
                 when d.status = 'pending' and d.claim_token is null
                  and d.id in (select p.delivery from postrider.postponed_cancels p) then 'replaced'
@@ -32,12 +34,12 @@ with alike as (
            f.is_head,
            case when not f.is_head then d.ordering_key end as ordering_key,
            -- A head has a fault if its last attempt is the reason why it waits. It has none if no replica makes the next attempt.
-           -- A host's channel defers for reasons of its own, so its deferrals are no fault, unless a message lacks its seal key.
+           -- A host's channel defers for reasons of its own, so its deferrals are no fault, unless a message cannot be read.
            f.is_head
            and (d.status = 'pending' and not (d.due_at < {late_since} and d.channel = any ($1))
                 and (d.attempt - (d.claim_token is not null)::integer > d.attempts_at_retry and d.last_error <> 'unfetched'
                      or d.last_error in ('receiver_paused', 'effect_failed')
-                     or (d.channel = any ($2) or d.last_error = 'missing_seal_key')
+                     or (d.channel = any ($2) or d.last_error in ('missing_seal_key', 'unreadable_payload'))
                         and {last_attempt_outcome} = 'deferred' and {last_attempt_error} = d.last_error
                         and (d.last_error <> all ($3) or {last_attempt_cause} is not null))) is true as has_fault,
            d.claim_token is not null as is_claimed,
@@ -72,9 +74,9 @@ with alike as (
                        when d.last_error is null then d.due_at
                        else coalesce(pg_catalog.to_timestamp({first_attempt_ended_at_millis}::double precision / 1000),
                                      d.status_since) end as since) f
-     group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16)
+     group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17)
 
-select a.id, a.channel, a.owner, a.status, a.earlier_fault,
+select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault,
        a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late, a.is_test, a.is_old,
        a.deliveries, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
        a.event, a.subject, a.recorded, a.blocked,
@@ -98,6 +100,6 @@ select a.id, a.channel, a.owner, a.status, a.earlier_fault,
            or (d.status = 'pending' and not (d.due_at < {late_since} and d.channel = any ($1))
                and (d.attempt - (d.claim_token is not null)::integer > d.attempts_at_retry and d.last_error <> 'unfetched'
                     or d.last_error in ('receiver_paused', 'effect_failed')
-                    or (d.channel = any ($2) or d.last_error = 'missing_seal_key')
+                    or (d.channel = any ($2) or d.last_error in ('missing_seal_key', 'unreadable_payload'))
                        and {last_attempt_outcome} = 'deferred' and {last_attempt_error} = d.last_error
                        and (d.last_error <> all ($3) or {last_attempt_cause} is not null))) is true) head on true

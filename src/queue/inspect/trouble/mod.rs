@@ -52,6 +52,8 @@ pub async fn problems_of_owner(
 pub(crate) struct Verdict {
     pub(crate) flow: Flow,
     pub(crate) outcomes: Outcomes,
+    /// It is a simple channel, and some of its messages are in trouble.
+    pub(crate) has_troubled_accounts: bool,
 }
 
 /// One look at the queue. Every view is made from one.
@@ -114,7 +116,9 @@ impl Look {
                     got_out: got_out.clone(),
                     ..Outcomes::default()
                 };
-                verdicts.insert(name.clone(), Verdict { flow: judge(&mut outcomes, &mut own, scene.now), outcomes });
+                let flow = judge(&mut outcomes, &mut own, scene.now);
+                let has_troubled_accounts = own.iter().any(|finding| finding.facts.account.is_some());
+                verdicts.insert(name.clone(), Verdict { flow, outcomes, has_troubled_accounts });
             }
             parts.extend(own.into_iter().filter_map(Problem::of));
         }

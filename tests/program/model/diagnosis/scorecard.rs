@@ -81,6 +81,13 @@ impl Site {
         }
     }
 
+    /// Adds codes in a simple channel, whose messages have one owner.
+    fn codes(&mut self, accounts: &[&str], count: Range<u64>, fate: Fate) {
+        self.add("sms", PEOPLE, 5..10, DAY, Fate::Delivered);
+        self.lately("sms", accounts, count, fate);
+        self.statement = Some("update postrider.deliveries set owner = 'provider' where channel = 'sms'");
+    }
+
     fn lately(&mut self, channel: &'static str, owners: &[&str], count: Range<u64>, fate: Fate) {
         self.add(channel, owners, count, LAST_HOUR, fate);
     }
@@ -145,6 +152,7 @@ const HEALTHY: &[Kind] = &[
         site.lately("webhook", &["dune"], 2..6, Fate::Retrying("404"));
         site.lately("webhook", &["elm"], 1..6, Fate::Retrying("500"));
     }),
+    Kind::new("codes to a mistyped number bounce", |site| site.codes(&["ada"], 3..6, Fate::Failed("invalid_address"))),
     Kind::new("a claimer restarts once", |site| {
         site.statement = Some(
             r#"update postrider.replicas set actors = '[{"name": "email/claimer", "state": "restarting", "restarts": 1}]'
@@ -173,6 +181,7 @@ const TROUBLED: &[Kind] = &[
         site.lately("email", PEOPLE, 4..8, Fate::Delivered);
         site.lately("email", PEOPLE, 2..4, Fate::Failed("550"));
     }),
+    Kind::new("a provider refuses one person's codes", |site| site.codes(&["ada"], 3..6, Fate::Failed("400"))),
     Kind::new("two people's mails were all refused, hours ago", |site| {
         site.add("email", &["ada", "ben"], 3..7, HOURS_AGO, Fate::Failed("554 smtp_content"));
     }),
@@ -198,6 +207,10 @@ const OUTAGES: &[Kind] = &[
     }),
     Kind::new("a firewall rejects the logouts for three small clients", |site| {
         site.lately(LOGOUT, &["staging", "wiki", "forum"], 3..9, Fate::Retrying("connection"))
+    }),
+    Kind::new("a provider refuses all codes", |site| site.codes(PEOPLE, 3..9, Fate::Failed("400"))),
+    Kind::new("a provider refuses the key, and one person asks", |site| {
+        site.codes(&["ada"], 3..6, Fate::Retrying("401"))
     }),
     Kind::new("a claimer stays down", |site| {
         site.statement = Some(
