@@ -2,11 +2,15 @@
 
 use std::env;
 use std::io::{self, IsTerminal};
+use std::sync::OnceLock;
 
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use super::arguments::LogFormat;
 use super::failure::{Exit, Failure};
+use super::or_fail::OrFail;
 use super::{secrecy, tell};
 
 /// Levels for dependencies that log hosts, requests or statements below WARN. A filter that names one of them overrides
@@ -24,8 +28,36 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 #[error("{0:?} is neither a level nor a part of the program")]
 struct Mistyped(String);
 
+static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
+
 /// Starts logging with `filter`, in the syntax of tracing's `EnvFilter`.
 pub(super) fn start(filter: &str, format: LogFormat) -> Result<(), Failure> {
+    let (filter, handle) = reload::Layer::new(parse(filter)?);
+    let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
+    let dumb = env::var_os("TERM").is_some_and(|term| term == "dumb");
+    let colour = io::stderr().is_terminal() && !set("NO_COLOR") && !dumb;
+    // The layer would report a failed write with `eprintln!`, which panics if stderr is full or closed.
+    let output = tracing_subscriber::fmt::layer().with_writer(|| secrecy::Stderr).log_internal_errors(false);
+    let subscriber = tracing_subscriber::registry().with(filter);
+    // A second call, for example in a test, keeps the first subscriber.
+    let _ = FILTER.set(handle);
+    let _ = match format {
+        LogFormat::Text => subscriber.with(output.with_ansi(colour)).try_init(),
+        LogFormat::Json => {
+            tell::in_json();
+            subscriber.with(output.json().flatten_event(true)).try_init()
+        }
+    };
+    Ok(())
+}
+
+/// Replaces the filter of the running log.
+pub(super) fn set_filter(filter: &str) -> Result<(), Failure> {
+    let Some(handle) = FILTER.get() else { return Ok(()) };
+    handle.reload(parse(filter)?).or_fail("cannot change the log filter")
+}
+
+fn parse(filter: &str) -> Result<EnvFilter, Failure> {
     let refused = |error: &dyn std::error::Error| {
         Failure::new(Exit::Usage, format!("--log (POSTRIDER_LOG) {filter:?} is not a valid filter"))
             .because(error)
@@ -40,22 +72,7 @@ pub(super) fn start(filter: &str, format: LogFormat) -> Result<(), Failure> {
     if level_of("sqlx::query=").or(level_of("sqlx=")).is_some_and(|level| level.eq_ignore_ascii_case("debug")) {
         parts.push("sqlx::query=trace");
     }
-    let filter = EnvFilter::try_new(format!("{CAPS},{}", parts.join(","))).map_err(|error| refused(&error))?;
-    let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
-    let dumb = env::var_os("TERM").is_some_and(|term| term == "dumb");
-    let colour = io::stderr().is_terminal() && !set("NO_COLOR") && !dumb;
-    let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| secrecy::Stderr);
-    // The subscriber would report a failed write with `eprintln!`, which panics if stderr is full or closed.
-    let subscriber = subscriber.log_internal_errors(false);
-    // A second call, for example in a test, keeps the first subscriber.
-    let _ = match format {
-        LogFormat::Text => subscriber.with_ansi(colour).try_init(),
-        LogFormat::Json => {
-            tell::in_json();
-            subscriber.json().flatten_event(true).try_init()
-        }
-    };
-    Ok(())
+    EnvFilter::try_new(format!("{CAPS},{}", parts.join(","))).map_err(|error| refused(&error))
 }
 
 /// A single word of the filter that is no level and no path of a module, such as `verbose` or `inof`.

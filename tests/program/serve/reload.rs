@@ -83,6 +83,6 @@ async fn under_systemd_a_hangup_applies_the_changed_file_with_its_new_database_u
         serve.try_get("/jwks.json").await.is_some_and(|published| published.2.matches("\"kid\"").count() == 2)
     })
     .await;
-    assert!(serve.stderr().lines().any(|line| line.contains("needs a restart") && line.contains("--log")));
-    serve.terminate().await;
+    let log = serve.terminate().await;
+    assert!(log.contains(" INFO ") && !log.contains("stopping in order"), "the filter has changed: {log}");
 }

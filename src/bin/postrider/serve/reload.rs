@@ -1,4 +1,4 @@
-//! Reads keys, secrets and settings again after SIGHUP, without dropping work. If they are not valid, nothing changes.
+//! Reads keys, secrets and settings again after SIGHUP, without dropping work. If they are not valid, the old ones stay.
 
 use clap::{CommandFactory, FromArgMatches};
 use postrider::{Postrider, Settings};
@@ -6,7 +6,7 @@ use postrider::{Postrider, Settings};
 use crate::arguments::{Arguments, Command, Global};
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
-use crate::settings;
+use crate::{logging, settings};
 
 /// `global` is that of the start.
 pub(super) async fn reload(post: &Postrider, global: &Global) {
@@ -24,8 +24,12 @@ fn read_again(global: &Global) -> Result<Settings, Failure> {
     let Arguments { global: now, command: Command::Serve(mut settings) } = arguments else {
         return Err(Failure::new(Exit::Failed, "the command line has changed"));
     };
+    // The filter applies even if another setting turns out to be unusable, because it may help to find out why.
+    if let Err(failure) = logging::set_filter(&now.log) {
+        let (cause, advice) = failure.told();
+        tracing::error!(%cause, advice, "the old log filter stays");
+    }
     for (flag, has_changed) in [
-        ("--log", now.log != global.log),
         ("--log-format", now.log_format != global.log_format),
         ("--database-url", now.database_url.is_some() != global.database_url.is_some()),
     ] {
