@@ -18,6 +18,8 @@ pub use crate::status::{history, search};
 /// The checks of `postrider doctor`.
 #[cfg(feature = "embed")]
 pub mod checks {
+    #[cfg(feature = "cli")]
+    pub use crate::service::checks::direct_mail;
     pub use crate::service::checks::{activity, check, queue, receivers, server, settings};
 }
 

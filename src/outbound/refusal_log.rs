@@ -1,7 +1,9 @@
 //! Logs the text with which a relay or a receiver refuses a request.
 //!
 //! A code alone often hides the cause, but a peer's text can repeat an address or a secret. So the text is never stored, and is
-//! logged only at DEBUG, under a target that an operator can turn on alone.
+//! logged only at DEBUG, under a target that an operator can turn on alone. A direct test message prints it instead.
+
+use std::cell::RefCell;
 
 use postrider_actors::DeliveryId;
 use tracing::Level;
@@ -14,11 +16,18 @@ pub(crate) const MAX_BYTES: usize = 2000;
 tokio::task_local! {
     // The attempt's span has the id too, but under another target, which may be off.
     static DELIVERY: DeliveryId;
+    static CAPTURED: RefCell<Vec<String>>;
 }
 
 /// Runs an attempt, so that its refusals are logged with the id of `delivery`.
 pub(crate) fn for_delivery<F: Future>(delivery: DeliveryId, attempt: F) -> impl Future<Output = F::Output> {
     DELIVERY.scope(delivery, attempt)
+}
+
+/// Runs an attempt, and also returns one escaped line for each refusal by a mail relay.
+#[cfg(feature = "cli")]
+pub(crate) async fn capture<T>(attempt: impl Future<Output = T>) -> (T, Vec<String>) {
+    CAPTURED.scope(RefCell::default(), async { (attempt.await, CAPTURED.with(RefCell::take)) }).await
 }
 
 pub(super) fn is_on() -> bool {
@@ -29,6 +38,8 @@ pub(super) fn is_on() -> bool {
 pub(crate) fn write(step: &str, text: &[u8]) {
     let delivery = DELIVERY.try_with(|id| tracing::field::display(*id)).ok();
     let start = text.get(..MAX_BYTES).unwrap_or(text);
+    let text = String::from_utf8_lossy(start.trim_ascii());
     // `Debug` escapes line ends and control characters, so the text can neither forge a line nor steer a terminal.
-    tracing::debug!(target: TARGET, delivery, step, text = ?String::from_utf8_lossy(start.trim_ascii()), "refused");
+    tracing::debug!(target: TARGET, delivery, step, ?text, "refused");
+    let _ = CAPTURED.try_with(|lines| lines.borrow_mut().push(format!("{step}: {text:?}")));
 }

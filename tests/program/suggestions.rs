@@ -267,6 +267,7 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
         suggested.extend(commands(&operator.enter(help).await.ok()));
     }
     let with_a_relay = suggested.take("test email --to ADDRESS").unwrap();
+    let direct = suggested.take("test email --direct --to ADDRESS").unwrap();
     let values = [
         ("CHANNEL", "webhook"),
         ("OTHER", "email"),
@@ -297,6 +298,7 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     ];
     let _serve = Serve::start(&scratch, &mail).await;
     operator.type_with_flag("deliveries release --all-mail").await;
+    operator.adapt(&format!("{direct} {}", mail[2..].join(" ")), &[("ADDRESS", "kim@rcpt.example")]).await;
     operator.adapt(&with_a_relay, &[("ADDRESS", "kim@rcpt.example")]).await;
 }
 

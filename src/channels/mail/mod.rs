@@ -31,6 +31,8 @@ pub use self::message::{Attachment, ComposeError, Draft, Mailbox, Message, check
 pub use self::needed_keys::{NeededKey, needed_keys};
 pub(crate) use self::owners::owners_of_person;
 pub(crate) use self::receivers::Recipients;
+#[cfg(feature = "cli")]
+pub(crate) use self::receivers::test_content;
 pub use self::receivers::{TEST_PAGE, send_test, send_test_announcement};
 pub use crate::identity::email_address::{AddressError, EmailAddress};
 pub use crate::keys::seal_key::SealKey;

@@ -6,7 +6,7 @@ use serde_json::json;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::channels::mail::content::Announcement;
+use crate::channels::mail::content::{Alert, Announcement};
 use crate::channels::{EmailMessage, EmailPayload};
 use crate::identity::directory::ids::{AccountId, NotificationId};
 use crate::model::names;
@@ -45,17 +45,23 @@ impl Receivers for Recipients {
     }
 }
 
+pub(crate) fn test_content(page: &str) -> Alert {
+    Alert {
+        handle: SUBJECT.to_owned(),
+        title: "Test message".to_owned(),
+        text: "Postrider sent this to test the way of its e-mails. You need not do anything.".to_owned(),
+        page: page.to_owned(),
+        alerts: None,
+    }
+}
+
 /// Records an e-mail to `address`, from the template `alert`.
 ///
 /// # Errors
 /// The address is malformed, or the database failed.
 pub async fn send_test(connection: &mut PgConnection, address: &str, page: &str) -> Result<DeliveryId, sqlx::Error> {
-    let fields = json!({
-        "handle": SUBJECT,
-        "title": "Test message",
-        "text": "Postrider sent this to test the way of its e-mails. You need not do anything.",
-        "page": page,
-    });
+    let Alert { handle, title, text, page, .. } = test_content(page);
+    let fields = json!({ "handle": handle, "title": title, "text": text, "page": page });
     let sql = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
         select jsonb_build_array(postrider.send_email(
                    address => m.address, template => ''alert'', fields => m.fields, account => m.account))

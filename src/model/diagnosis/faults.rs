@@ -90,15 +90,28 @@ pub fn error_in_words(error: &str) -> String {
 }
 
 /// Says how to see the text behind `error`. `None` unless the error is a refusal by a relay or a receiver.
-pub fn how_to_read_refusal(error: &str) -> Option<&'static str> {
-    const HOW: &str = "to read the text of the refusal, restart `serve` with `POSTRIDER_LOG=info,postrider::refusals=debug` \
-                       (in Rust, use that log filter), and read its log after the next attempt; if the delivery has failed, send again with `deliveries retry ID` or `test`";
-    (error.parse::<u16>().is_ok() || NAMED_REFUSALS.contains(&error)).then_some(HOW)
+pub fn how_to_read_refusal(channel: &str, error: &str) -> Option<&'static str> {
+    let how = match Party::far_end(channel) {
+        Party::Relay => {
+            "to read the relay's reply, run `postrider test email --direct --to ADDRESS` with your service's settings"
+        }
+        _ => {
+            "to log the text of refusals, set `POSTRIDER_LOG=info,postrider::refusals=debug` and reload, or use that filter in Rust"
+        }
+    };
+    (error.parse::<u16>().is_ok() || NAMED_REFUSALS.contains(&error)).then_some(how)
 }
 
 impl Fault {
     pub(crate) fn of(error: &str) -> Self {
         Self { error: error.to_owned(), ..Self::default() }
+    }
+
+    /// The fault of an attempt that is not stored.
+    #[cfg(feature = "cli")]
+    pub(crate) fn of_reason(reason: Reason, cause: Option<Cause>) -> Self {
+        let cause = cause.map(|cause| cause.as_str().to_owned());
+        Self { error: reason.to_string(), cause, meaning: Some(words(reason).to_owned()) }
     }
 
     /// The clause and its advice.

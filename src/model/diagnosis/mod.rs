@@ -166,17 +166,35 @@ pub struct Diagnosis {
     /// The reason as a clause, with the advice that belongs to its error.
     #[serde(skip)]
     pub(crate) cause: String,
+    /// Says how to see the peer's own text.
+    #[serde(skip)]
+    refusal_hint: Option<&'static str>,
 }
 
 impl Diagnosis {
     fn new(label: &'static str, clause: impl Into<String>) -> Self {
         let cause = clause.into();
         let (party, severity) = (Party::Nobody, Severity::Notice);
-        Self { label, sentence: sentence(&cause), party, severity, next_step: None, remedy: None, error: None, cause }
+        Self {
+            label,
+            sentence: sentence(&cause),
+            party,
+            severity,
+            next_step: None,
+            remedy: None,
+            error: None,
+            cause,
+            refusal_hint: None,
+        }
     }
 
     fn of(self, party: Party, severity: Severity, step: &str) -> Self {
         Self { party, severity, next_step: Some(sentence(step)), ..self }
+    }
+
+    fn caused_by(self, channel: &str, fault: &Fault) -> Self {
+        let refusal_hint = how_to_read_refusal(channel, &fault.error);
+        Self { error: Some(fault.error.clone()), refusal_hint, ..self }
     }
 
     fn ended_by(self, remedy: Remedy) -> Self {
@@ -185,7 +203,7 @@ impl Diagnosis {
 
     /// A sentence that says how to see the peer's own text, if the reason is a refusal.
     pub fn how_to_read_refusal(&self) -> Option<String> {
-        self.error.as_deref().and_then(how_to_read_refusal).map(sentence)
+        self.refusal_hint.map(sentence)
     }
 
     /// Whether the reason needs an operator's attention or comes from an operator's act.
@@ -213,17 +231,12 @@ impl Situation {
             Self::Cancelled(Some(fault)) => ordinary("cancelled", fault),
             Self::Cancelled(None) => Diagnosis::new("cancelled", "an operator or your service cancelled it"),
             Self::TestFailed(fault) => failed_test(channel, fault),
-            Self::CancelledAfter(fault) => Diagnosis {
-                next_step: fault.advice_about_proxies(channel).map(sentence),
-                error: Some(fault.error.clone()),
-                ..Diagnosis::new(
-                    "cancelled",
-                    format!(
-                        "an operator, a test or your service cancelled it after this error: {}",
-                        fault.read(channel).clause
-                    ),
-                )
-            },
+            Self::CancelledAfter(fault) => {
+                let error = fault.read(channel).clause;
+                let clause = format!("an operator, a test or your service cancelled it after this error: {error}");
+                let next_step = fault.advice_about_proxies(channel).map(sentence);
+                Diagnosis { next_step, ..Diagnosis::new("cancelled", clause).caused_by(channel, fault) }
+            }
             Self::UnderWay => Diagnosis::new("being sent", "an attempt is under way"),
             Self::Delayed => Diagnosis::new("delayed", "it is not due yet"),
             Self::Due => Diagnosis::new("due", "the next free sender takes it"),
@@ -281,7 +294,7 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
     };
     let severity = if is_ordinary { Severity::Notice } else { Severity::Warning };
     let diagnosis = Diagnosis::new(label, &reading.clause).of(party, severity, step);
-    Diagnosis { remedy, error: Some(fault.error.clone()), cause: reading.whole(), ..diagnosis }
+    Diagnosis { remedy, cause: reading.whole(), ..diagnosis.caused_by(channel, fault) }
 }
 
 fn failed_test(channel: &str, fault: &Fault) -> Diagnosis {
@@ -293,7 +306,7 @@ fn failed_test(channel: &str, fault: &Fault) -> Diagnosis {
     let step =
         if is_bounce { Some(AFTER_BOUNCE) } else { reading.advice.as_deref().or(fault.advice_about_proxies(channel)) };
     let diagnosis = Diagnosis::new("cancelled", format!("the test failed and is not repeated: {}", reading.clause));
-    Diagnosis { next_step: step.map(sentence), error: Some(fault.error.clone()), ..diagnosis }
+    Diagnosis { next_step: step.map(sentence), ..diagnosis.caused_by(channel, fault) }
 }
 
 fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool, last: Option<&Fault>) -> Diagnosis {
@@ -308,10 +321,10 @@ fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool,
             };
             let diagnosis = Diagnosis::new("held", format!("{why}, so it is {who}"));
             let diagnosis = diagnosis.of(Party::far_end(channel), Severity::Warning, step);
-            return Diagnosis {
-                error: last.map(|last| last.error.clone()),
-                cause: format!("{who}: {why}"),
-                ..diagnosis
+            let diagnosis = Diagnosis { cause: format!("{who}: {why}"), ..diagnosis };
+            return match last {
+                Some(last) => diagnosis.caused_by(channel, last),
+                None => diagnosis,
             };
         }
         HoldKind::Customer => Diagnosis::new("held", format!("the endpoint is {who}")).of(

@@ -3,6 +3,8 @@
 pub mod activity;
 pub mod check;
 mod copy;
+#[cfg(feature = "cli")]
+pub mod direct_mail;
 mod published_keys;
 pub mod queue;
 pub mod receivers;

@@ -13,8 +13,7 @@ use crate::service::plan::{self, HostParts, engine};
 use crate::service::settings::Settings;
 use crate::service::settings::naming::Naming;
 
-const HOW_TO_READ_REFUSAL: &str = "; to read the text of the refusal, run this again with `POSTRIDER_LOG=info,postrider::refusals=debug` \
-                                   (in Rust, use that log filter)";
+const HOW_TO_READ_REFUSAL: &str = "; to read the relay's reply, run `postrider test email --direct --to ADDRESS`";
 const SETTINGS_OF_SERVE: &str = "run this command with the same flags or environment as `postrider serve`";
 
 /// `jwks_uri` is where the issuer publishes its keys, if its metadata does not say so.

@@ -41,11 +41,8 @@ impl MailPlan {
             return Err(Failure::new(Exit::Usage, what)
                 .advise("set it to the URL that e-mails link to, such as https://example.com"));
         }
-        let host = settings.host();
-        let from = settings.sender(&host)?;
-        let host = if host.is_empty() { from.address.domain().to_owned() } else { host };
-        let home = pages.as_ref().map_or_else(|| format!("https://{host}/"), Pages::home);
-        let letterhead = Letterhead { service: settings.service_name.clone().unwrap_or(host), home };
+        let from = settings.sender(&settings.host())?;
+        let letterhead = settings.letterhead(&from, pages.as_ref());
         let links = match (pages, link_keys.clone()) {
             (Some(pages), Some(keys)) => Some(Links { pages, keys }),
             // Without a relay no link is sent, so any key will do.
@@ -106,6 +103,31 @@ impl Settings {
     /// The host that the sender's address and the service's name default to.
     fn host(&self) -> String {
         host_of(if self.issuer.is_empty() { self.pages.as_deref().unwrap_or_default() } else { &self.issuer })
+    }
+
+    fn letterhead(&self, from: &Mailbox, pages: Option<&Pages>) -> Letterhead {
+        let host = self.host();
+        let host = if host.is_empty() { from.address.domain().to_owned() } else { host };
+        let home = pages.map_or_else(|| format!("https://{host}/"), Pages::home);
+        Letterhead { service: self.service_name.clone().unwrap_or(host), home }
+    }
+
+    /// For each relay, a mailer that sends only there, as the default sender. It needs no link key and no seal key.
+    #[cfg(feature = "cli")]
+    pub(crate) fn mailer_for_each_relay(&self) -> Result<Vec<(Relay, Mailer)>, Failure> {
+        let from = self.sender(&self.host())?;
+        // An error must name a relay by its position among all of them.
+        self.smtp(&from)?;
+        let renderer = self.renderer(&self.letterhead(&from, self.pages()?.as_ref()))?;
+        let mut mailers = Vec::new();
+        for (relay, url) in self.relays()?.into_iter().zip(&self.smtp_urls) {
+            let mut settings = self.clone();
+            settings.smtp_urls = vec![url.clone()];
+            let mailer = Mailer::new(from.clone(), renderer.clone(), settings.smtp(&from)?);
+            let mailer = self.bounce_addresses()?.into_iter().fold(mailer, Mailer::with_bounce_address);
+            mailers.push((relay, self.dkim(&from)?.into_iter().fold(mailer, Mailer::signing)));
+        }
+        Ok(mailers)
     }
 
     /// The relays without the channels, for a test login. `None` if no relay is configured.

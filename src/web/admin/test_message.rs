@@ -66,7 +66,7 @@ pub(super) async fn result(connection: &mut PgConnection, delivery: DeliveryId, 
             };
             let mut sentences =
                 vec![format!("The test message {what}: {}.", meaning.unwrap_or_else(|| error_in_words(&error)))];
-            sentences.extend(how_to_read_refusal(&error).map(sentence));
+            sentences.extend(how_to_read_refusal(&row.channel, &error).map(sentence));
             (mark, sentences.join(" "))
         }
         _ => ("pending", "The test message has no result yet.".to_owned()),

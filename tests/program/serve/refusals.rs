@@ -1,5 +1,6 @@
 //! An operator finds the cause of a refusal by following what is printed, and can have a status retried.
 
+use postrider::local::mailbox::Mailbox;
 use serde_json::json;
 
 use super::relay_faults::relay;
@@ -7,10 +8,11 @@ use crate::channels::mail::custom::text;
 use crate::channels::webhook::{LOOPBACK, Site};
 use crate::world::{NO_RETRIES, Receiving, name_server, sign_out};
 use support::outbound::{Step, http};
-use support::program::{PATIENCE, Scratch, Serve, run};
+use support::program::{PATIENCE, Scratch, Serve, command, run, run_command};
 use support::{TestDatabase, eventually};
 
 const FILTER: &str = "info,postrider::refusals=debug";
+const DIRECT: &str = "postrider test email --direct --to ADDRESS";
 const ONLY_ID: &str = "select id::text from postrider.deliveries";
 
 async fn show(database: &TestDatabase, id: &str) -> String {
@@ -33,16 +35,43 @@ async fn a_test_mail_from_an_unverified_sender_leads_to_the_relays_text() {
         Serve::start(&scratch, &[&flags[..], &["--name-server", name_server(), "--log", FILTER]].concat()).await;
 
     let tested = run(&["test", "email", "--to", "ada@rcpt.example", "--database-url", &url]).await;
-    tested.failed(1, &["not known", "not verified", "sandbox", FILTER]);
+    tested.failed(1, &["not known", "not verified", "sandbox", DIRECT]);
     let id = text(&database, ONLY_ID).await;
     let shown = show(&database, &id).await;
-    assert!(shown.contains("The test failed") && shown.contains("(554)") && shown.contains(FILTER), "{shown}");
+    assert!(shown.contains("The test failed") && shown.contains("(554)") && shown.contains(DIRECT), "{shown}");
 
     let log = serve.terminate().await;
     let line =
         format!(r#"DEBUG postrider::refusals: refused delivery={id} step="RCPT" text="554 Ask the miller first""#);
     assert!(log.contains(&line) && log.matches("miller").count() == 1, "{log}");
     assert!(!text(&database, "select d::text from postrider.deliveries d").await.contains("miller"));
+}
+
+#[tokio::test]
+async fn a_direct_test_prints_each_relays_escaped_reply_without_a_database() {
+    let refusing = relay(&["220 r", "250-r\r\n250 AUTH PLAIN", "235 ok", "250 ok", "554 Ask the \x1b[2Jmiller"]).await;
+    let mailbox = Mailbox::start(None).await.unwrap();
+    let spare = format!("smtp+plain://{}", mailbox.address());
+    let test = async |relays: &str| {
+        let mut test =
+            command(&["test", "email", "--direct", "--to", "ada@rcpt.example", "--name-server", name_server()]);
+        test.env("POSTRIDER_SMTP_URLS", relays).env("POSTRIDER_MAIL_FROM", "post@mill.example");
+        run_command(test).await
+    };
+    let accepted = format!("{spare} accepted the message (250)\n");
+    test(&format!("{refusing},{spare}")).await.failed(1, &[r#"RCPT: "554 Ask the \u{1b}[2Jmiller""#, &accepted]);
+    assert_eq!(test(&spare).await.ok(), accepted);
+    test("").await.failed(2, &["POSTRIDER_SMTP_URLS"]);
+}
+
+#[tokio::test]
+async fn a_queued_test_reads_no_setting_of_serve() {
+    let database = support::granted_database().await;
+    let arguments = ["test", "email", "--to", "ada@rcpt.example", "--database-url", &database.url()];
+    let mut test = command(&arguments);
+    test.env("POSTRIDER_SMTP_PER_MINUTE", "many");
+    run_command(test).await.failed(2, &["no process has served"]);
+    run(&[&arguments[..], &["--mail-from", "post@mill.example"]].concat()).await.failed(2, &["--direct"]);
 }
 
 #[tokio::test]
@@ -62,7 +91,7 @@ async fn doctor_says_how_to_read_a_refused_login() {
         name_server(),
     ];
     let first = run(&doctor).await;
-    assert!(first.stdout.contains(FILTER) && !format!("{first:?}").contains("miller"), "{first:?}");
+    assert!(first.stdout.contains(DIRECT) && !format!("{first:?}").contains("miller"), "{first:?}");
     let second = run(&[&doctor[..], &["--log", FILTER]].concat()).await;
     assert!(second.stderr.contains(r#"step="AUTH" text="535 Ask the miller first""#), "{second:?}");
 }

@@ -63,7 +63,7 @@ const MORE_OF_DOCTOR: &str = "It also takes all settings of serve. --help lists 
 
 /// The program's definition, with the help that the words of this call ask for.
 pub(crate) fn command(given: &[OsString]) -> Command {
-    let program = Arguments::command();
+    let program = with_direct_test(Arguments::command(), given);
     let (heading, commands) = (*program.get_styles().get_header(), commands(&program));
     if given.iter().any(|word| word == "--help") {
         let flags = format!("{heading}Options:{heading:#}\n{{options}}{{after-help}}");
@@ -82,6 +82,18 @@ pub(crate) fn command(given: &[OsString]) -> Command {
                 |argument: Arg| if is_of_serve(&argument) { argument.hide_short_help(true) } else { argument };
             doctor.mut_args(shorter).after_help(MORE_OF_DOCTOR)
         })
+}
+
+/// `test email` takes the settings of `serve` only with `--direct`. Without it, a variable that `serve` would refuse must not fail
+/// the command.
+fn with_direct_test(program: Command, given: &[OsString]) -> Command {
+    let is_direct = given.iter().any(|word| word == "--direct");
+    let adapt = |argument: Arg| match argument.get_id().as_str() {
+        "to" | "page" | "direct" => argument,
+        _ if is_direct => argument.hide(true),
+        _ => argument.hide(true).env(None).requires("direct"),
+    };
+    program.mut_subcommand("test", |test| test.mut_subcommand("email", |email| email.mut_args(adapt)))
 }
 
 /// The list of commands, for a call without any word. Clap would take a variable such as `DATABASE_URL` for an argument, and

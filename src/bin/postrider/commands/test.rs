@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use postrider::Settings;
 use postrider::channels::{how_to_send, how_to_serve};
 use postrider::channels::{logout, mail};
+use postrider::internal::checks::direct_mail;
 use postrider::internal::diagnosis::{diagnose, how_to_read_refusal};
 use postrider::queue::messages::error_in_words;
 use postrider::queue::{self, Operator, declared};
@@ -32,6 +34,11 @@ pub(crate) enum TestCommand {
         /// The page that the message links to.
         #[arg(long, env = "POSTRIDER_PAGES", value_name = "URL", default_value = mail::TEST_PAGE)]
         page: String,
+        /// Send from this process, once through each relay, and print the replies. Takes the settings of serve.
+        #[arg(long)]
+        direct: bool,
+        #[command(flatten)]
+        serve: Box<Settings>,
     },
     /// Send a client a logout of a user that does not exist.
     Logout {
@@ -47,9 +54,12 @@ pub(crate) enum TestCommand {
 }
 
 pub(crate) async fn run(global: &Global, command: &TestCommand) -> Result<String, Failure> {
+    if let TestCommand::Email { to, page, direct: true, serve } = command {
+        return direct_mail::send(serve, to, page).await;
+    }
     change_for(ANSWER_TIMEOUT, global, HINT, async |connection| {
         let (sent, receiver) = match command {
-            TestCommand::Email { to, page } => {
+            TestCommand::Email { to, page, .. } => {
                 (connection.transact(async |connection| mail::send_test(connection, to, page).await).await, "the relay")
             }
             TestCommand::Logout { client } => {
@@ -135,7 +145,8 @@ async fn not_accepted(
             failure = failure.advise(step);
         }
     }
-    if let Some(how) = how_to_read_refusal(error) {
+    let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
+    if let Some(how) = how_to_read_refusal(&channel, error) {
         failure = failure.advise(how);
     }
     Ok(failure)
