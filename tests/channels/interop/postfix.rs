@@ -245,6 +245,8 @@ smtpd_sasl_auth_enable = yes
 smtpd_sasl_type = cyrus
 smtpd_sasl_path = smtpd
 smtpd_sasl_local_domain = relay.test
+smtpd_sender_login_maps = inline:{{foreign@id.example.com=another}}
+smtpd_sender_restrictions = reject_known_sender_login_mismatch
 smtpd_relay_restrictions = permit_sasl_authenticated, reject
 smtpd_recipient_restrictions = check_recipient_access texthash:{folder}/conf/recipients, permit_sasl_authenticated, reject
 "

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::interop::postfix::{PASSWORD, Postfix, SMALL_BYTES, USER};
 use crate::logout::world::SOON;
-use crate::mail::message::sample::{Sample, address};
+use crate::mail::message::sample::{Sample, address, mailbox};
 use support::eventually;
 use support::outbound::Ca;
 
@@ -108,6 +108,16 @@ async fn recipients_that_postfix_refuses_fail_or_are_retried_by_the_reply_code()
     assert_eq!(smtp.send(&to("later@mail.test")).await, retry(450));
     assert_eq!(smtp.send(&to("someone@elsewhere.example")).await, failed(550));
     assert_eq!(smtp.send(&to("someone@mail.test")).await, Outcome::Succeeded, "a refusal holds up no other message");
+}
+
+#[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
+async fn mail_from_a_sender_that_the_login_does_not_own_is_kept() {
+    let relaying = Relaying::new().await;
+    let from = mailbox("Example", "foreign@id.example.com");
+    let outcome =
+        relaying.smtp().send(&Sample { from, to: address("someone@mail.test"), ..Sample::default() }.message()).await;
+    assert!(matches!(outcome, Outcome::Retry { reason, .. } if reason.to_string() == "sender_refused"), "{outcome:?}");
 }
 
 #[tokio::test]

@@ -112,6 +112,7 @@ const PHRASES: &[(&str, Hint)] = &[
     ("temporary service failure", Hint::RelayFault),
     ("sending paused", Hint::SenderRefused),
     ("sender verify failed", Hint::SenderRefused),
+    ("sender address rejected", Hint::SenderRefused),
     ("unrouteable address", Hint::NoMailbox),
 ];
 
@@ -161,6 +162,8 @@ impl Hint {
     pub(super) fn named_in(text: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(text).to_ascii_lowercase();
         let known = PHRASES.iter().find(|(phrase, _)| text.contains(phrase)).map(|(_, hint)| *hint);
+        // Postfix also says "Sender address rejected" for a greylist among its sender restrictions.
+        let known = known.filter(|hint| *hint != Self::SenderRefused || !text.contains("greylist"));
         Limit::named_in(&text).map(Self::Limit).or(known)
     }
 
@@ -274,6 +277,14 @@ mod tests {
         ] {
             assert_eq!(hint(552, text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_rejected_sender_is_named_unless_it_is_only_greylisted() {
+        let rejected = |why: &str| Hint::named_in(format!("<a@b.example>: Sender address rejected: {why}").as_bytes());
+        assert_eq!(rejected("not owned by user post"), Some(Hint::SenderRefused));
+        assert_eq!(rejected("User unknown in virtual mailbox table"), Some(Hint::SenderRefused));
+        assert_eq!(rejected("Greylisted for 300 seconds"), None);
     }
 
     #[test]
