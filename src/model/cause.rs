@@ -22,10 +22,11 @@ pub(crate) enum Cause {
     Unanswered,
     ContentRefused,
     ConnectTimeout,
+    StatedRate,
 }
 
 /// Each cause in the order of its declaration, with the word that is stored, and with the next step.
-const ALL: [(Cause, &str, &str); 18] = [
+const ALL: [(Cause, &str, &str); 19] = [
     (Cause::Expired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
         Cause::NotYetValid,
@@ -123,6 +124,12 @@ const ALL: [(Cause, &str, &str); 18] = [
         "the relay did not take the connection in time; check its host and port. Your hosting platform may block SMTP: try \
          port 587, 2525, 2465 or 2587 if your provider has it, or its HTTP API with resend://, postmark://, ses:// or \
          mailgun:// in --smtp-url",
+    ),
+    (
+        Cause::StatedRate,
+        "smtp_rate",
+        "mail waits for its turn at the rate that you have set; raise --smtp-per-minute or --smtp-per-second if the relay \
+         allows more, and mark mail that can wait as bulk",
     ),
 ];
 

@@ -334,8 +334,8 @@ impl Finding {
         }
         let Fault { error, cause, .. } = self.facts.root_fault();
         match cause.as_deref().and_then(Cause::stored) {
-            // One timeout can come from a few lost packets.
-            Some(Cause::ConnectTimeout) => false,
+            // One timeout can come from a few lost packets, and at the stated rate the relay was not asked.
+            Some(Cause::ConnectTimeout | Cause::StatedRate) => false,
             Some(cause) => !cause.may_be_of_one_message(),
             None => ["dns", "connection", "tls", "530", "534", "535", "api_key_refused"].contains(&error.as_str()),
         }

@@ -135,6 +135,10 @@ impl Fault {
         self.error == "relay_busy"
     }
 
+    pub(super) fn is_wait_at_stated_rate(&self) -> bool {
+        self.cause.as_deref() == Some(Cause::StatedRate.as_str())
+    }
+
     /// A newsletter may wait for hours at the relay's rate.
     pub(super) fn is_turn_of_bulk_mail(&self, channel: &str) -> bool {
         channel == names::ANNOUNCEMENT && self.is_wait_for_a_turn()

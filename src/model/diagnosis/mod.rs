@@ -193,7 +193,7 @@ impl Diagnosis {
     }
 
     fn caused_by(self, channel: &str, fault: &Fault) -> Self {
-        let refusal_hint = how_to_read_refusal(channel, &fault.error);
+        let refusal_hint = how_to_read_refusal(channel, &fault.error).filter(|_| !fault.is_wait_at_stated_rate());
         Self { error: Some(fault.error.clone()), refusal_hint, ..self }
     }
 

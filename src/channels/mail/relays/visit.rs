@@ -61,7 +61,7 @@ impl Tried {
     /// The wait, if the relay works and is only at a limit.
     pub(super) fn wait_for_turn(&self) -> Option<Duration> {
         match *self {
-            Self::Waits(reason, None, wait) if reason != Reason::Timeout => Some(wait),
+            Self::Waits(reason, None | Some(Cause::StatedRate), wait) if reason != Reason::Timeout => Some(wait),
             _ => None,
         }
     }
@@ -115,7 +115,7 @@ impl Visit<'_> {
             return Ok(());
         };
         match self.budget.shared.turn(reads, interval, self.mail.priority, until).await {
-            Ok(false) => Err(Tried::Waits(Reason::declared(&RELAY_BUSY), None, WHILE_BUSY)),
+            Ok(false) => Err(Tried::Waits(Reason::declared(&RELAY_BUSY), Some(Cause::StatedRate), WHILE_BUSY)),
             Err(reason) if !self.mail.is_urgent() => Err(Tried::Waits(reason, None, UNTIL_READABLE)),
             Ok(true) | Err(_) => Ok(()),
         }
