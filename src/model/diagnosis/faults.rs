@@ -144,12 +144,28 @@ impl Fault {
         channel == names::ANNOUNCEMENT && self.is_wait_for_a_turn()
     }
 
-    /// The next step after a final status that a proxy or a firewall may have given in the receiver's place.
-    pub(super) fn advice_about_proxies(&self, channel: &str) -> Option<&'static str> {
-        const ADVICE: &str = "check the URL and the access with the receiver's operator, then send again; if a proxy or firewall \
-                              gives this status only now and then, have it retried with --retry-statuses 403,404";
-        let has_setting = matches!(channel, names::BACKCHANNEL_LOGOUT | names::SSF_PUSH | names::SCIM);
-        (has_setting && matches!(self.error.as_str(), "403" | "404")).then_some(ADVICE)
+    /// The next step after a status whose cause may not lie with the receiver.
+    pub(super) fn advice_for_status(&self, channel: &str, is_final: bool) -> Option<&'static str> {
+        Some(match (channel, self.error.as_str()) {
+            (names::BACKCHANNEL_LOGOUT | names::SSF_PUSH | names::SCIM, "403" | "404") if is_final => {
+                "check the URL and the access with the receiver's operator, then send again; if a proxy or firewall gives this \
+                 status only now and then, have it retried with --retry-statuses 403,404"
+            }
+            (names::BACKCHANNEL_LOGOUT, "400" | "401") | (names::SSF_PUSH, "400") => {
+                "run `postrider doctor` with your service's settings, to check that your signing key is published; if it is, \
+                 tell the receiver's operator"
+            }
+            (names::SCIM, "301" | "302" | "404" | "405" | "protocol") => {
+                "check the destination's base URL in `postrider scim list`; if it is right, tell the destination's operator"
+            }
+            (names::SCIM | names::SSF_PUSH, "401") => {
+                "compare the secret for this receiver with the one that it expects"
+            }
+            (_, "401" | "402" | "403") if is_own_channel(channel) => {
+                "check the credentials that your channel sends, and your account's balance at the receiver"
+            }
+            _ => return None,
+        })
     }
 
     pub(super) fn read(&self, channel: &str) -> Reading {
@@ -266,10 +282,7 @@ fn words(reason: Reason) -> &'static str {
             "this release cannot read the payload; finish the upgrade if a newer release wrote it, or else cancel it and \
              correct the program that recorded it"
         }
-        Reason::Expired => {
-            "it reached its maximum age before it could be sent; its attempts show why, and a retry sends it despite \
-             its age"
-        }
+        Reason::Expired => "it reached its maximum age before it could be sent; fix the cause that its attempts show",
         Reason::Abandoned => {
             "it waited for 30 days behind a failed delivery of its ordering key, or for a receiver that held it back"
         }

@@ -84,6 +84,16 @@ pub enum Remedy {
     Release,
     /// Resume the stream.
     Resume,
+    /// Cancel the failed deliveries, because a retry is of no use.
+    Cancel,
+}
+
+/// The reason why a retry of a failed delivery is of no use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Obsolete {
+    /// A retry of many leaves it out, unless the operator insists.
+    PastOwnMaxAge,
+    Erased,
 }
 
 /// The facts about a delivery, or about a group of deliveries.
@@ -169,6 +179,8 @@ pub struct Diagnosis {
     /// Says how to see the peer's own text.
     #[serde(skip)]
     refusal_hint: Option<&'static str>,
+    #[serde(skip)]
+    pub(crate) obsolete: Option<Obsolete>,
 }
 
 impl Diagnosis {
@@ -185,6 +197,7 @@ impl Diagnosis {
             error: None,
             cause,
             refusal_hint: None,
+            obsolete: None,
         }
     }
 
@@ -199,6 +212,29 @@ impl Diagnosis {
 
     fn ended_by(self, remedy: Remedy) -> Self {
         Self { remedy: Some(remedy), ..self }
+    }
+
+    /// Replaces the advice to retry.
+    fn without_retry(self, obsolete: Obsolete, channel: &str, fault: &Fault) -> Self {
+        let consequence = match obsolete {
+            Obsolete::PastOwnMaxAge => "Its own max_age has passed, so the person should ask again.",
+            Obsolete::Erased => "Its sealed content is erased, so the person must ask again.",
+        };
+        let advice = fault.read(channel).advice;
+        let repair = advice.as_deref().or(fault.advice_for_status(channel, true)).unwrap_or("fix the cause");
+        Self {
+            sentence: format!("{} {consequence}", self.sentence),
+            next_step: Some(format!("{} A cancel then ends this warning.", sentence(repair))),
+            remedy: Some(Remedy::Cancel),
+            obsolete: Some(obsolete),
+            ..self
+        }
+    }
+
+    /// The remedy, unless the wait is ordinary and ends by itself.
+    pub fn advised_remedy(&self) -> Option<Remedy> {
+        let is_paused = self.error.as_deref().is_some_and(|error| Fault::of(error).is_pause());
+        self.remedy.filter(|remedy| *remedy != Remedy::Send || self.severity != Severity::Notice || is_paused)
     }
 
     /// A sentence that says how to see the peer's own text, if the reason is a refusal.
@@ -234,7 +270,7 @@ impl Situation {
             Self::CancelledAfter(fault) => {
                 let error = fault.read(channel).clause;
                 let clause = format!("an operator, a test or your service cancelled it after this error: {error}");
-                let next_step = fault.advice_about_proxies(channel).map(sentence);
+                let next_step = fault.advice_for_status(channel, true).map(sentence);
                 Diagnosis { next_step, ..Diagnosis::new("cancelled", clause).caused_by(channel, fault) }
             }
             Self::UnderWay => Diagnosis::new("being sent", "an attempt is under way"),
@@ -269,8 +305,8 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
     let is_bounce = has_failed && party == Party::Person;
     let is_ordinary =
         is_paused || matches!(party, Party::Person | Party::Operator) || fault.is_turn_of_bulk_mail(channel);
-    let about_proxies = fault.advice_about_proxies(channel).filter(|_| has_failed);
-    let step = match (reading.advice.as_deref().or(about_proxies), party, has_failed) {
+    let for_status = fault.advice_for_status(channel, has_failed);
+    let step = match (reading.advice.as_deref().or(for_status), party, has_failed) {
         (Some(advice), ..) => advice,
         (None, Party::Person, true) => {
             "no action is needed; if a person misses a mail, check the address, and at a new provider that the sender is verified and the account has left its sandbox"
@@ -303,8 +339,11 @@ fn failed_test(channel: &str, fault: &Fault) -> Diagnosis {
                                 is not verified and an account in a sandbox";
     let reading = fault.read(channel);
     let is_bounce = reading.party == Party::Person && matches!(fault.error.parse::<u16>(), Ok(500..));
-    let step =
-        if is_bounce { Some(AFTER_BOUNCE) } else { reading.advice.as_deref().or(fault.advice_about_proxies(channel)) };
+    let step = if is_bounce {
+        Some(AFTER_BOUNCE)
+    } else {
+        reading.advice.as_deref().or(fault.advice_for_status(channel, true))
+    };
     let diagnosis = Diagnosis::new("cancelled", format!("the test failed and is not repeated: {}", reading.clause));
     Diagnosis { next_step: step.map(sentence), ..diagnosis.caused_by(channel, fault) }
 }

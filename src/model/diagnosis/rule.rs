@@ -4,7 +4,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use uuid::Uuid;
 
-use super::{Diagnosis, Fault, Obstacle, Situation};
+use super::{Diagnosis, Fault, Obsolete, Obstacle, Remedy, Situation};
 use crate::model::hold::HoldKind;
 use crate::model::names;
 
@@ -40,6 +40,8 @@ pub(crate) struct Facts {
     pub(crate) is_test: bool,
     /// They failed over a day ago.
     pub(crate) is_old: bool,
+    is_erased: bool,
+    is_past_own_max_age: bool,
     #[sqlx(flatten)]
     pub(crate) counts: Counts,
 }
@@ -50,6 +52,14 @@ impl Facts {
     pub(crate) fn hangs(&self, last_success: DateTime<Utc>, now: DateTime<Utc>) -> bool {
         let is_under_way = self.channel == names::EMAIL && self.is_claimed && !self.is_due && !self.is_test;
         is_under_way && now - self.counts.ready_at.max(last_success) > USUAL_ANSWER
+    }
+
+    fn obsolete(&self) -> Option<Obsolete> {
+        if self.is_erased {
+            Some(Obsolete::Erased)
+        } else {
+            self.is_past_own_max_age.then_some(Obsolete::PastOwnMaxAge)
+        }
     }
 
     /// The fault that kept them from getting out. An expiry is only its result.
@@ -147,7 +157,15 @@ impl Finding {
             "failed" => Situation::Failed(fault),
             _ => why_pending(&facts, &restraint, stoppage),
         };
-        Self { diagnosis: situation.diagnose(&facts.channel), facts, restraint, situation }
+        let mut diagnosis = situation.diagnose(&facts.channel);
+        if diagnosis.remedy == Some(Remedy::Retry) {
+            if let Some(obsolete) = facts.obsolete() {
+                diagnosis = diagnosis.without_retry(obsolete, &facts.channel, &facts.fault);
+            } else if let (Some(step), Some(_)) = (&mut diagnosis.next_step, restraint.held_since) {
+                step.push_str(" A retry waits until the hold is released.");
+            }
+        }
+        Self { diagnosis, facts, restraint, situation }
     }
 }
 

@@ -69,18 +69,20 @@ pub async fn explanation(
         return Ok(None);
     };
     let reason = |one: &Diagnosis, is_about_other| Line { text: one.sentence.clone(), other: None, is_about_other };
-    let detail = |why: &Why, is_about_other| Some(Line { text: why.detail(now)?, other: why.other(), is_about_other });
+    let detail = |why: &Why, diagnosis: &Diagnosis, is_about_other| {
+        Some(Line { text: why.detail_beside(diagnosis, now)?, other: why.other(), is_about_other })
+    };
     // Only this look finds out that a due mail waits for an earlier one.
     let is_overruled = diagnosis.label == "due" && matches!(reasons[..], [Why::Behind(..)]);
     let mut lines = Vec::from_iter((!is_overruled).then(|| reason(&diagnosis, false)));
-    lines.extend(reasons.iter().filter_map(|why| detail(why, false)));
+    lines.extend(reasons.iter().filter_map(|why| detail(why, &diagnosis, false)));
     if let Some(other) = reasons.iter().find_map(Why::other)
         && let Some(other) = Explained::read(connection, other, policies).await?
     {
         lines.extend((other.diagnosis.sentence != diagnosis.sentence).then(|| reason(&other.diagnosis, true)));
-        lines.extend(other.reasons.iter().filter_map(|why| detail(why, true)));
+        lines.extend(other.reasons.iter().filter_map(|why| detail(why, &other.diagnosis, true)));
     }
-    lines.extend(expires.and_then(|why| detail(&why, false)));
+    lines.extend(expires.and_then(|why| detail(&why, &diagnosis, false)));
     Ok(Some(Explanation { diagnosis, lines, now }))
 }
 

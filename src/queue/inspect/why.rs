@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::DeliveryId;
 
 use super::messages::{ago, at, error_in_words};
-use crate::model::diagnosis::{Obstacle, Situation, sentence};
+use crate::model::diagnosis::{Diagnosis, Obstacle, Remedy, Situation, sentence};
 use crate::model::hold::HoldKind;
 
 /// The most deliveries of a key or an owner that are counted.
@@ -87,7 +87,7 @@ impl Why {
     }
 
     /// The times, counts and other deliveries that the reason adds to a diagnosis.
-    pub(super) fn detail(&self, now: DateTime<Utc>) -> Option<String> {
+    fn detail(&self, now: DateTime<Utc>) -> Option<String> {
         let when = |time: &DateTime<Utc>| format!("{} ({})", ago(*time, now), at(*time));
         let counted = |count: &i64| match *count {
             1 => "1 delivery".to_owned(),
@@ -138,6 +138,22 @@ impl Why {
                 format!("This delivery passed its maximum age {}. The next claim fails it unsent.", when(at))
             }
         })
+    }
+
+    /// Like [`detail`](Self::detail), without promising an attempt that `diagnosis` rules out.
+    pub(super) fn detail_beside(&self, diagnosis: &Diagnosis, now: DateTime<Utc>) -> Option<String> {
+        match (self, diagnosis.remedy) {
+            (Self::Backoff(until, 1.., _), Some(Remedy::Release)) => Some(format!(
+                "After the release, it also waits for its backoff, which ends {} ({}).",
+                ago(*until, now),
+                at(*until)
+            )),
+            (Self::Backoff(..), Some(Remedy::Resume)) => None,
+            (Self::Failed(since, _), Some(Remedy::Cancel)) => {
+                Some(format!("Failed {} ({}).", ago(*since, now), at(*since)))
+            }
+            _ => self.detail(now),
+        }
     }
 
     /// The other delivery that the reason refers to.

@@ -100,7 +100,7 @@ fn reason(visit: &Visit, status: &Status, reason: &Reason, owner: Option<&str>, 
         "act": diagnosis.remedy.filter(|remedy| match remedy {
             Remedy::Release => owner.is_some(),
             Remedy::Resume => false,
-            Remedy::Retry | Remedy::Send => can_act,
+            Remedy::Retry | Remedy::Cancel | Remedy::Send => can_act,
         }),
     })
 }

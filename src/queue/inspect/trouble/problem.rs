@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::model::diagnosis::{Diagnosis, Finding, Obstacle, Remedy, Severity, Situation};
+use crate::model::diagnosis::{Diagnosis, Finding, Obsolete, Obstacle, Remedy, Severity, Situation};
 use crate::model::hold::HoldKind;
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
 
@@ -179,12 +179,15 @@ impl Problem {
         self.is_old && self.blocked == 0 && self.diagnosis.severity != Severity::Critical
     }
 
-    /// Adds up `parts`. The sum has the state and the words of the most urgent one.
+    /// Adds up `parts`. The sum has the state and the words of the most urgent one. But it advises a cancel only if no part
+    /// can be retried, because the command would take all of them.
     pub(crate) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
-        let first = *parts
-            .iter()
-            .min_by_key(|part| (part.diagnosis.severity, part.error.is_none(), Reverse(part.deliveries)))?;
+        let first = *parts.iter().min_by_key(|part| {
+            (part.diagnosis.obsolete, part.diagnosis.severity, part.error.is_none(), Reverse(part.deliveries))
+        })?;
+        let mut diagnosis = first.diagnosis.clone();
+        diagnosis.severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
         let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
         let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
         Some(Self {
@@ -196,6 +199,7 @@ impl Problem {
             latest: parts.iter().map(|part| part.latest).max()?,
             next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
             is_cut: parts.iter().any(|part| part.is_cut),
+            diagnosis,
             ..first.clone()
         })
     }
@@ -203,6 +207,10 @@ impl Problem {
 
 /// The act that ends a problem. A bounce has one too, although its diagnosis advises none.
 pub fn remedy_of(problem: &Problem) -> Option<Remedy> {
+    // A script's retry takes these too, so its command stays.
+    if problem.diagnosis.obsolete == Some(Obsolete::PastOwnMaxAge) {
+        return Some(Remedy::Retry);
+    }
     problem.diagnosis.remedy.or((problem.state == ProblemState::Failed).then_some(Remedy::Retry))
 }
 

@@ -8,7 +8,8 @@
 /// The columns that each sample returns.
 pub(super) const COLUMNS: &str = "
     d.id, d.event_id, d.channel, d.owner, d.subject, d.ordering_key, d.status, d.status_since, d.created_at, d.due_at,
-    d.claimable, d.ready_at, d.parked, d.claim_token, d.attempt, d.attempts_at_retry, d.last_error, d.history";
+    d.claimable, d.ready_at, d.parked, d.claim_token, d.attempt, d.attempts_at_retry, d.last_error, d.history, d.expires_at,
+    d.erased_at";
 
 /// A delivery that has been due since before this time is late. By then, a replica that died has left the list.
 pub(super) const LATE_SINCE: &str = "(pg_catalog.statement_timestamp() - interval '20 s')";

@@ -1,5 +1,6 @@
 //! The verdict on a channel agrees with the messages that its receivers got. `VERDICT_SEEDS=1000` tries more worlds.
 
+mod advice;
 mod reasons;
 mod scorecard;
 

@@ -43,9 +43,11 @@ async fn remedy(
     diagnosis: &Diagnosis,
     id: DeliveryId,
 ) -> Result<Option<String>, Failure> {
-    let Some(remedy) = diagnosis.remedy else { return Ok(None) };
-    if remedy == Remedy::Retry {
-        return Ok(Some(format!("postrider deliveries retry {id}")));
+    let Some(remedy) = diagnosis.advised_remedy() else { return Ok(None) };
+    match remedy {
+        Remedy::Retry => return Ok(Some(format!("postrider deliveries retry {id}"))),
+        Remedy::Cancel => return Ok(Some(format!("postrider deliveries cancel {id}"))),
+        Remedy::Send | Remedy::Release | Remedy::Resume => {}
     }
     let Some(row) = queue::get(connection, id).await.map_err(failed("reading the delivery"))? else { return Ok(None) };
     let channel: ChannelName = row.channel.parse().or_exit(Exit::Failed)?;

@@ -15,6 +15,7 @@ pub(super) fn command(remedy: Remedy, channel: &str, owner: Option<&str>, error:
         (Remedy::Release, Some(_)) => format!("postrider deliveries release --channel {channel}{whose}"),
         (Remedy::Release, None) => format!("postrider deliveries release --channel {channel} --all"),
         (Remedy::Retry, _) => format!("postrider deliveries retry --channel {channel}{whose}{error}"),
+        (Remedy::Cancel, _) => format!("postrider deliveries cancel --status failed --channel {channel}{whose}{error}"),
         (Remedy::Send, _) => format!("postrider deliveries make-due --channel {channel}{whose}{error}"),
     }
 }

@@ -126,12 +126,12 @@ async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Stat
         text += &wrapped("", &visible(&diagnosis.sentence));
         text += &wrapped("", &format!("{} {event} {}.{next}", reason.tally, ago(when, now)));
         text.extend(diagnosis.next_step.iter().map(|step| wrapped("next: ", step)));
-        if let Some(remedy) = diagnosis.remedy {
+        if let Some(remedy) = diagnosis.advised_remedy() {
             let command = command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref());
-            // A retry must take no more than its row counts.
+            // A command must take no more than its row counts.
             let period = match remedy {
-                Remedy::Retry if reason.is_old() => format!(" --until {recent}"),
-                Remedy::Retry if has_old => format!(" --since {recent}"),
+                Remedy::Retry | Remedy::Cancel if reason.is_old() => format!(" --until {recent}"),
+                Remedy::Retry | Remedy::Cancel if has_old => format!(" --since {recent}"),
                 _ => String::new(),
             };
             let _ = writeln!(text, "  then: {command}{period}{}", database_flags());

@@ -1,0 +1,176 @@
+//! For each cause, the command that `explain` and `summary` print is accepted, and does what they said.
+
+use std::collections::BTreeSet;
+
+use sqlx::AssertSqlSafe;
+
+use super::{LOGOUT, MINUTE, Message, Stage};
+use support::program::{Done, command, run_command};
+
+const HOLD: &str = "insert into postrider.delivery_holds (channel, owner, held_by)
+                    select channel, owner, 'kim' from postrider.deliveries";
+const AUTOMATIC_HOLD: &str = "insert into postrider.delivery_holds (channel, owner, kind)
+                              select channel, owner, 'automatic' from postrider.deliveries";
+const CHANNEL_HOLD: &str = "update postrider.channels set held_since = now(), held_by = 'kim'";
+const SEAL: &str = r#"update postrider.deliveries set payload = '{"message": {"sealed": "AA=="}}'"#;
+const ERASURE: &str = "select postrider.erase_secret(id) from postrider.deliveries";
+const OWN_MAX_AGE: &str = "update postrider.deliveries set expires_at = now()";
+const OLD: &str = "update postrider.deliveries set status_since = now() - interval '3 days'";
+
+/// The status of a delivery, a statement that changes its surroundings, and the command that must be advised, if any is.
+type State = (&'static str, &'static str, &'static str);
+
+const PLAIN_STATES: &[State] = &[("pending", "", "make-due"), ("failed", "", "retry")];
+const OTHER_STATES: &[State] = &[
+    ("pending", HOLD, "release"),
+    ("pending", AUTOMATIC_HOLD, "release"),
+    ("pending", CHANNEL_HOLD, "release"),
+    ("failed", HOLD, "retry"),
+    ("failed", OLD, "retry"),
+    ("failed", SEAL, "retry"),
+    ("failed", ERASURE, "cancel"),
+    ("failed", OWN_MAX_AGE, "cancel"),
+    ("expired", "", "retry"),
+    ("expired", ERASURE, "cancel"),
+];
+
+impl Stage {
+    async fn deliveries(&self, arguments: &str) -> Done {
+        let mut program = command(&["deliveries"]);
+        program.args(arguments.split(' ')).env("DATABASE_URL", self.database.url()).env("USER", "kim");
+        run_command(program).await
+    }
+
+    async fn value(&self, expression: &str) -> String {
+        let query = format!("select ({expression})::text from postrider.deliveries");
+        sqlx::query_scalar(AssertSqlSafe(query)).fetch_one(self.database.pool()).await.unwrap()
+    }
+
+    /// Stages one delivery, and returns what the view says.
+    async fn advice(&self, view: &str, channel: &str, error: &'static str, (status, change, _): State) -> String {
+        self.set(channel, false, &[Message::new("acme", MINUTE, status, error)]).await;
+        self.execute(change).await;
+        let id = if view == "explain" { format!(" {}", self.value("id").await) } else { String::new() };
+        self.deliveries(&format!("{view}{id}")).await.ok()
+    }
+
+    /// Follows the advice of both views. Returns the advice that did not work.
+    async fn follow(&self, channel: &str, error: &'static str, state: State) -> Vec<String> {
+        let mut wrong = Vec::new();
+        for view in ["explain", "summary"] {
+            let advice = self.advice(view, channel, error, state).await;
+            if let Err(why) = self.check(&advice, state).await {
+                wrong.push(format!("{view}, {channel}, {error}, {state:?}: {why}\n{advice}"));
+            }
+        }
+        wrong
+    }
+
+    async fn check(&self, advice: &str, (status, change, verb): State) -> Result<(), String> {
+        if !advice.contains("next: ") {
+            return Err("there is no next step".into());
+        }
+        if change == HOLD && (advice.contains("next attempt is") || !advice.contains("elease")) {
+            return Err("it ignores the hold".into());
+        }
+        if verb == "cancel" && advice.contains("then: ") && advice.contains("retries it") {
+            return Err("it speaks of a retry".into());
+        }
+        let printed =
+            Vec::from_iter(advice.lines().filter_map(|line| line.trim().strip_prefix("then: postrider deliveries ")));
+        // A bounce needs no command, and some waits end by themselves.
+        if printed.is_empty() && verb != "release" {
+            let is_ordinary = self.deliveries("summary").await.ok().contains("(ordinary or on purpose)");
+            let keeps_lease = status == "pending" && self.value("last_error").await == "effect_failed";
+            return if is_ordinary || keeps_lease { Ok(()) } else { Err("there is no command".into()) };
+        }
+        if printed.len() == 1 && advice.contains("No action is needed,") {
+            return Err("it needs no action, but has a command".into());
+        }
+        let printed = printed.iter().find(|line| line.starts_with(verb)).ok_or(format!("it does not advise {verb}"))?;
+        // These flags stand for a person who confirms at a terminal.
+        let confirmation = match verb {
+            "retry" if printed.contains("--") => " --yes --leave-out replaced,ended,expired,bounced",
+            "cancel" => " --yes",
+            _ => "",
+        };
+        let done = self.deliveries(&format!("{printed}{confirmation}")).await;
+        let effect = match verb {
+            "cancel" => "status = 'cancelled'",
+            "release" => {
+                "not exists (select from postrider.delivery_holds union select from postrider.channels where held_by <> '')"
+            }
+            _ => "status = 'pending' and due_at <= now()",
+        };
+        if done.code == Some(0) && self.value(effect).await == "true" { Ok(()) } else { Err(format!("{done:?}")) }
+    }
+}
+
+/// The words in a file that stand between the two marks.
+fn words_in(path: &str, before: &str, after: char) -> BTreeSet<&'static str> {
+    let text = std::fs::read_to_string(support::repository(path)).unwrap().leak();
+    let words = text.split(before).skip(1).filter_map(|rest| rest.split(after).next());
+    words.filter(|word| word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')).collect()
+}
+
+#[tokio::test]
+async fn the_advice_works_under_a_hold_and_with_sealed_content() {
+    let stage = Stage::new().await;
+    let mut wrong = Vec::new();
+    for (channel, error) in [("email", "535 smtp_login"), ("sms", "401")] {
+        for state in PLAIN_STATES.iter().chain(OTHER_STATES) {
+            wrong.extend(stage.follow(channel, error, *state).await);
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+#[ignore = "slow: make test-long"]
+async fn the_advice_works_for_each_error_of_the_manual_and_each_cause() {
+    let errors = [words_in("docs/errors.md", "\n- `", '`'), words_in("docs/errors.md", "\n| `", '`')];
+    let mut cases = Vec::from_iter(errors.iter().flatten().map(|error| ("email", *error)));
+    for (prefix, error) in [("smtp_", "554"), ("tls_", "tls")] {
+        for cause in words_in("src/model/cause.rs", &format!(" \"{prefix}"), '"') {
+            cases.push(("email", format!("{error} {prefix}{cause}").leak()));
+        }
+    }
+    for channel in [LOGOUT, "webhook", "ssf_push", "scim", "announcement"] {
+        cases.extend(["400", "404", "503"].map(|error| (channel, error)));
+    }
+    assert!(cases.len() > 90, "{cases:?}");
+
+    let stage = Stage::new().await;
+    let mut wrong = Vec::new();
+    for (channel, error) in cases {
+        for state in PLAIN_STATES {
+            wrong.extend(stage.follow(channel, error, *state).await);
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn the_advice_points_to_the_operators_own_setting() {
+    let stage = Stage::new().await;
+    for (channel, status, error, wanted, unwanted) in [
+        (LOGOUT, "failed", "400", "`postrider doctor`", "next: Tell"),
+        ("scim", "pending", "404", "base URL", "next: Tell"),
+        ("sms", "pending", "401", "credentials", "next: Tell"),
+        ("email", "pending", "relay_busy smtp_rate", "--smtp-per-minute", "reply"),
+    ] {
+        for view in ["explain", "summary"] {
+            let advice = stage.advice(view, channel, error, (status, "", "")).await;
+            assert!(advice.contains(wanted) && !advice.contains(unwanted), "{advice}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_summary_advises_no_cancel_that_would_take_mail_which_can_be_retried() {
+    let stage = Stage::new().await;
+    stage.set("email", false, &super::each("a b c", 5, "failed", "535 smtp_login")).await;
+    stage.execute(&format!("{ERASURE} where owner <> 'c'")).await;
+    let summary = stage.deliveries("summary").await.ok();
+    assert!(summary.contains("deliveries retry") && !summary.contains("deliveries cancel"), "{summary}");
+}
