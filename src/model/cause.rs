@@ -148,6 +148,17 @@ impl Cause {
         ALL[self as usize].2
     }
 
+    /// Like [`words`](Self::words), if the receiver is a mail relay. A relay on the same machine usually has a certificate that its
+    /// package has made.
+    pub(crate) fn words_for_mail(self) -> String {
+        match self {
+            Self::Untrusted | Self::WrongName => {
+                format!("{}. For a relay on this machine, write smtp+plain:// in the URL", self.words())
+            }
+            _ => self.words().to_owned(),
+        }
+    }
+
     /// Whether the relay knew something of the message when it failed.
     pub(crate) fn may_be_of_one_message(self) -> bool {
         matches!(

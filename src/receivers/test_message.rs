@@ -7,6 +7,7 @@ use sqlx::{Connection, PgConnection};
 use tokio::time::{Instant, sleep};
 
 use super::{Receiver, ReceiverError, Receivers};
+use crate::model::names;
 use crate::queue::{self, Attempt, AttemptOutcome, OperateError, Operator, declared};
 
 const RECHECK_DELAY: Duration = Duration::from_millis(100);
@@ -88,7 +89,9 @@ pub async fn first_attempt(
     }
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
     let meaning = declared::error_meanings(connection, &channel).await?.remove(&error);
-    Ok(Tested::NotAccepted { error, meaning: cause.map(|fault| fault.words().to_owned()).or(meaning) })
+    let cause =
+        cause.map(|cause| if channel == names::EMAIL { cause.words_for_mail() } else { cause.words().to_owned() });
+    Ok(Tested::NotAccepted { error, meaning: cause.or(meaning) })
 }
 
 /// The latest attempt that has ended.

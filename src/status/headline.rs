@@ -73,6 +73,8 @@ impl Headline {
         }
         clauses.sort_by_key(|(severity, _)| *severity);
         let severity = clauses.first().map_or(Severity::Notice, |(severity, _)| *severity);
+        // Good news would get the colour of the bad, and distract from it.
+        clauses.retain(|(own, _)| *own != Severity::Notice || severity == Severity::Notice);
         Self { text: clauses.iter().map(|(_, clause)| sentence(clause)).collect::<Vec<_>>().join(" "), severity }
     }
 }

@@ -314,3 +314,10 @@ async fn the_suggested_migration_goes_to_the_database_of_the_flag_and_never_show
     operator.follow("audit").await;
     operator.type_with_flag("audit").await.ok();
 }
+
+#[tokio::test]
+async fn a_guessed_command_and_a_wrong_number_get_a_next_step() {
+    run(&["status"]).await.failed(2, &["postrider deliveries summary"]);
+    run(&["serve", "--smtp-per-minute", "0"]).await.failed(2, &["use 1 or more"]);
+    run(&["serve", "--smtp-per-minute", "many"]).await.failed(2, &["use a whole number"]);
+}

@@ -41,6 +41,7 @@ const EXAMPLES: &str = "Examples:
   postrider keys generate signing.pem
   postrider serve --issuer https://id.example.com --signing-key signing.pem
   postrider demo
+  postrider deliveries summary
   postrider deliveries list --status failed
   postrider deliveries retry --channel email --error 503 --dry-run
   postrider audit
@@ -123,7 +124,7 @@ pub(super) enum Command {
     Dev(Box<DevArguments>),
     /// Deliver to local receivers that work, fail and hang. Takes about 15 seconds.
     Demo,
-    /// List, explain, retry and cancel deliveries, and hold owners.
+    /// See what is wrong (summary); list, explain, retry, cancel, hold.
     #[command(subcommand)]
     Deliveries(Box<DeliveriesCommand>),
     /// Send an announcement to every account. It goes to its inbox and by e-mail.

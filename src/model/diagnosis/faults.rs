@@ -114,6 +114,12 @@ impl Fault {
         Self { error: reason.to_string(), cause, meaning: Some(words(reason).to_owned()) }
     }
 
+    /// The fault without its advice.
+    #[cfg(feature = "http")]
+    pub(crate) fn clause(&self, channel: &str) -> String {
+        self.read(channel).clause
+    }
+
     /// The clause and its advice.
     pub(crate) fn in_words(&self, channel: &str) -> String {
         self.read(channel).whole()
@@ -177,8 +183,9 @@ impl Fault {
             Some(421) => Some(Cause::SessionRefused),
             _ => None,
         });
+        let for_mail = cause.filter(|_| is_mail).map(Cause::words_for_mail);
         let (text, party) = match (cause, self.error.parse::<Reason>(), code) {
-            (Some(cause), ..) => (cause.words(), far_party),
+            (Some(cause), ..) => (for_mail.as_deref().unwrap_or(cause.words()), far_party),
             (None, _, Some(500..)) if is_mail => ("the recipient or the message was refused for good", Party::Person),
             (None, _, Some(_)) if is_mail => ("the recipient or the message was refused for now", Party::Person),
             (None, Ok(Reason::RefusedDestination), _) if channel == names::WEBHOOK => (REFUSED_ENDPOINT, far_party),

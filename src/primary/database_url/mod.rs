@@ -176,6 +176,8 @@ mod tests {
             ("channel_binding=prefer&gssencmode=disable&ssl_min_protocol_version=TLSv1.2&sslcrl=", "Prefer"),
             ("sslrootcert=system&sslmode=require", "weak sslmode"),
             ("sslmode=verify-full&hostaddr=127.0.0.1", "hostaddr"),
+            ("sslmode=no-verify", "sslmode=require&uselibpqcompat=true"),
+            ("sslmode=require&uselibpqcompat=true", "Require"),
             ("sslmode=hunter2", "unknown sslmode"),
             ("ssl=hunter2", "parameter ssl,"),
             ("sslMode=require", "parameter sslMode,"),

@@ -68,6 +68,10 @@ impl Security {
         }
         let of_user = variable("HOME").map(|home| format!("{home}/.postgresql/root.crt"));
         let roots = roots.filter(|roots| !roots.is_empty()).or(of_user.filter(|file| std::fs::metadata(file).is_ok()));
+        if mode.as_deref() == Some("no-verify") {
+            return Err(refused("or PGSSLMODE has the sslmode no-verify, which only the driver pg of Node.js knows")
+                .advise("write sslmode=require&uselibpqcompat=true, which means the same to both"));
+        }
         let mode = mode.map(|mode| mode.parse()).transpose().map_err(|_| {
             refused("or PGSSLMODE has an unknown sslmode")
                 .advise("use disable, prefer, require, verify-ca or verify-full")

@@ -203,7 +203,7 @@ async fn tried(smtp: &Smtp) -> Vec<Check> {
             ),
         ),
         Err((reason, cause)) => {
-            let mut advice = cause.map_or(mend(reason), Cause::words).to_owned();
+            let mut advice = cause.map_or_else(|| mend(reason).to_owned(), Cause::words_for_mail);
             if matches!(reason, Reason::Code(code) if code.get() >= 400) {
                 advice.push_str(HOW_TO_READ_REFUSAL);
             }

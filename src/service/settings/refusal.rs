@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::ffi::OsString;
+use std::num::{IntErrorKind, ParseIntError};
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -12,6 +13,13 @@ use crate::service::settings::secrecy;
 
 /// `None` for errors that clap explains by itself, such as an unknown flag.
 pub fn explain(command: &Command, given: &[OsString], error: &clap::Error) -> Option<Failure> {
+    // Clap would suggest the command with the most similar spelling, such as `streams`.
+    if let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
+        && ["status", "summary"].contains(&name.as_str())
+    {
+        let failure = Failure::new(Exit::Usage, format!("there is no command {name:?} here"));
+        return Some(failure.advise("`postrider deliveries summary` lists what is wrong now"));
+    }
     if !matches!(error.kind(), ErrorKind::ValueValidation | ErrorKind::InvalidValue) {
         return None;
     }
@@ -35,7 +43,12 @@ pub fn explain(command: &Command, given: &[OsString], error: &clap::Error) -> Op
     };
     let failure = Failure::new(Exit::Usage, what);
     let failure = match error.source() {
-        Some(cause) => failure.because(cause),
+        Some(cause) => match cause.downcast_ref::<ParseIntError>().map(ParseIntError::kind) {
+            Some(IntErrorKind::Zero) => failure.advise("use 1 or more, or leave the setting out for its default"),
+            Some(IntErrorKind::PosOverflow) => failure.advise("use a smaller number"),
+            Some(_) => failure.advise("use a whole number, without a sign or a unit"),
+            None => failure.because(cause),
+        },
         None => failure,
     };
     Some(match error.get(ContextKind::ValidValue) {

@@ -155,7 +155,7 @@ fn facts(visit: &Visit, row: &DeliveryRow, about: &About, now: DateTime<Utc>) ->
 fn attempt(attempt: &Attempt, channel: &str, meanings: &HashMap<String, String>, now: DateTime<Utc>) -> Value {
     let meaning = |error: &str| {
         let cause = attempt.cause.map(|cause| cause.as_str().to_owned());
-        Fault { error: error.to_owned(), cause, meaning: meanings.get(error).cloned() }.in_words(channel)
+        Fault { error: error.to_owned(), cause, meaning: meanings.get(error).cloned() }.clause(channel)
     };
     let clock = |at: DateTime<Utc>| {
         let mut time = time(at, now);

@@ -60,7 +60,8 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
         after_critical..after_critical,
         status.replicas.iter().map(|(short, one)| replica_lines(Some(short), one)),
     );
-    let mut reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
+    let reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
+    let mut reasons = reasons.filter(|reason| reason.diagnosis.severity != Severity::Notice);
     blocks.extend(reasons.find_map(|reason| reason.diagnosis.how_to_read_refusal()).map(|how| format!("{how}\n")));
     blocks.extend(announcements.iter().map(announcement_lines));
     Ok(blocks.join("\n"))
