@@ -1,5 +1,9 @@
 # runbook_url is a path in the source of Postrider. Put the URL at which you publish the source before it. severity:
 # critical needs an operator now, warning needs one today. Each alert judges one `database`, and needs recording.yml.
+#
+# A failed scrape hides a replica's gauges at once, which would end an alert and restart its `for`. So the rules read gauges
+# through last_over_time, also after `unless`. 2m10s covers two scrape intervals of 60 s and the default scrape timeout.
+# A newer sample wins at once, even NaN. Rates need no such help, and PostriderAbsent must see the gap.
 groups:
   - name: postrider
     rules:
@@ -23,9 +27,10 @@ groups:
           description: A healthy database can hide the faults of another. Give the targets of each database their own label `database`.
           runbook_url: docs/runbooks/databases-mixed.md
 
+      # `for` outlasts the last samples of a replica that has shut down, here and in PostriderActorDown.
       - alert: PostriderDatabaseUnreachable
-        expr: sum by (database, instance) (postrider_actors{state="database_unreachable"}) > 0
-        for: 2m
+        expr: sum by (database, instance) (last_over_time(postrider_actors{state="database_unreachable"}[2m10s])) > 0
+        for: 3m
         labels:
           severity: critical
         annotations:
@@ -41,7 +46,7 @@ groups:
             sum by (database, channel) (rate(postrider_claim_deliveries_count[5m])) > 0
           )
             or on (database, channel)
-          max by (database, channel) (postrider_deliveries_in_trouble{state="unserved"}) > 0
+          max by (database, channel) (last_over_time(postrider_deliveries_in_trouble{state="unserved"}[2m10s])) > 0
         for: 5m
         labels:
           severity: critical
@@ -53,9 +58,9 @@ groups:
       # Mail waits for a fault of the relay, for example. PostriderNoProgress covers a channel without a replica.
       - alert: PostriderChannelDown
         expr: |
-          max by (database, channel) (postrider_channel_down) > 0
+          max by (database, channel) (last_over_time(postrider_channel_down[2m10s])) > 0
             unless on (database, channel)
-          postrider_deliveries_in_trouble{state="unserved"} > 0
+          last_over_time(postrider_deliveries_in_trouble{state="unserved"}[2m10s]) > 0
         for: 3m
         labels:
           severity: critical
@@ -66,7 +71,7 @@ groups:
 
       # The other channels have alerts for single receivers.
       - alert: PostriderMailMissing
-        expr: max by (database, channel) (postrider_channel_degraded{channel="email"}) > 0
+        expr: max by (database, channel) (last_over_time(postrider_channel_degraded{channel="email"}[2m10s])) > 0
         for: 10m
         labels:
           severity: warning
@@ -93,9 +98,13 @@ groups:
       # A hold of all mail raises one alert.
       - alert: PostriderChannelHeld
         expr: |
-          max by (database, channel) (postrider_channel_held) > 0
+          max by (database, channel) (last_over_time(postrider_channel_held[2m10s])) > 0
             unless on (database, channel)
-          (postrider_channel_held{channel="announcement"} and on (database) postrider_channel_held{channel="email"} > 0)
+          (
+            last_over_time(postrider_channel_held{channel="announcement"}[2m10s])
+              and on (database)
+            last_over_time(postrider_channel_held{channel="email"}[2m10s]) > 0
+          )
         for: 20m
         labels:
           severity: '{{ if match "^(email|backchannel_logout)$" $labels.channel }}critical{{ else }}warning{{ end }}'
@@ -106,7 +115,7 @@ groups:
 
       # Replicas differ for a few minutes while a setting is changed on purpose.
       - alert: PostriderReplicasDisagree
-        expr: max by (database, channel) (postrider_deliveries_in_trouble{state="disagreeing"}) > 0
+        expr: max by (database, channel) (last_over_time(postrider_deliveries_in_trouble{state="disagreeing"}[2m10s])) > 0
         for: 15m
         labels:
           severity: warning
@@ -116,8 +125,8 @@ groups:
           runbook_url: docs/runbooks/disagree.md
 
       - alert: PostriderActorDown
-        expr: sum by (database, instance, actor) (postrider_actors{state=~"down|stopped"}) > 0
-        for: 2m
+        expr: sum by (database, instance, actor) (last_over_time(postrider_actors{state=~"down|stopped"}[2m10s])) > 0
+        for: 3m
         labels:
           severity: critical
         annotations:
@@ -151,15 +160,19 @@ groups:
       # A newsletter may wait for its turn for hours. Customers fix their own endpoints, so webhooks count only with the service's errors.
       - alert: PostriderNotAccepted
         expr: |
-          (max by (database, channel, error) (postrider_deliveries_in_trouble_age_seconds{state="retrying", error!="mailbox_full"}) > 600)
+          max by (database, channel, error) (
+            last_over_time(postrider_deliveries_in_trouble_age_seconds{state="retrying", error!="mailbox_full"}[2m10s])
+          ) > 600
             unless on (database, channel, error)
-          (max by (database, channel, error) (postrider_deliveries_in_trouble{state="retrying", channel=~"email|announcement", error=~"4.."}) < 10)
+          max by (database, channel, error) (
+            last_over_time(postrider_deliveries_in_trouble{state="retrying", channel=~"email|announcement", error=~"4.."}[2m10s])
+          ) < 10
             unless on (database, channel, error)
-          postrider_deliveries_in_trouble_age_seconds{channel="announcement", error=~"relay_busy|bulk_limit|too_many_logins"}
+          last_over_time(postrider_deliveries_in_trouble_age_seconds{channel="announcement", error=~"relay_busy|bulk_limit|too_many_logins"}[2m10s])
             unless on (database, channel, error)
-          postrider_deliveries_in_trouble_age_seconds{
+          last_over_time(postrider_deliveries_in_trouble_age_seconds{
             channel="webhook", error!~"webhook_key|secret|missing_.+|database|unreadable_payload|panicked|sender_died|effect_failed"
-          }
+          }[2m10s])
         for: 2m
         labels:
           severity: warning
@@ -170,7 +183,10 @@ groups:
 
       # A refused mailbox and a customer's webhook need no operator.
       - alert: PostriderFailed
-        expr: max by (database, channel, error) (postrider_deliveries_in_trouble{state="failed", channel!~"email|announcement|webhook"}) > 0
+        expr: |
+          max by (database, channel, error) (
+            last_over_time(postrider_deliveries_in_trouble{state="failed", channel!~"email|announcement|webhook"}[2m10s])
+          ) > 0
         for: 5m
         labels:
           severity: warning
@@ -181,7 +197,7 @@ groups:
 
       # Webhooks wait only behind those of the same endpoint, which its customer must fix.
       - alert: PostriderBlocked
-        expr: max by (database, channel) (postrider_deliveries_blocked{channel!="webhook"}) > 0
+        expr: max by (database, channel) (last_over_time(postrider_deliveries_blocked{channel!="webhook"}[2m10s])) > 0
         for: 12m
         labels:
           severity: warning
@@ -194,8 +210,8 @@ groups:
       - alert: PostriderHeld
         expr: |
           max by (database, channel, state) (
-            postrider_deliveries_in_trouble_age_seconds{channel!="webhook", state=~"held|held_automatically"} > 86400
-              or postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="held"} > 7 * 86400
+            last_over_time(postrider_deliveries_in_trouble_age_seconds{channel!="webhook", state=~"held|held_automatically"}[2m10s]) > 86400
+              or last_over_time(postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="held"}[2m10s]) > 7 * 86400
           )
         for: 5m
         labels:
@@ -222,9 +238,9 @@ groups:
         expr: |
           database_channel:postrider_deliveries_oldest_pending_age_seconds:max
             > on (database, channel)
-          max by (database, channel) (postrider_channel_max_age_seconds)
+          max by (database, channel) (last_over_time(postrider_channel_max_age_seconds[2m10s]))
             unless on (database, channel)
-          postrider_deliveries_in_trouble{state=~"held.*"} > 0
+          last_over_time(postrider_deliveries_in_trouble{state=~"held.*"}[2m10s]) > 0
         for: 10m
         labels:
           severity: warning
@@ -235,7 +251,7 @@ groups:
 
       # Audits run every five minutes, so this takes two in a row.
       - alert: PostriderAuditFindings
-        expr: max by (database, kind) (postrider_audit_findings) > 0
+        expr: max by (database, kind) (last_over_time(postrider_audit_findings[2m10s])) > 0
         for: 6m
         labels:
           severity: warning
@@ -247,8 +263,9 @@ groups:
       # A process has no timestamp before its first audit, so the second part covers audits that fail from the start.
       - alert: PostriderAuditStale
         expr: >-
-          time() - max by (database) (postrider_audit_last_success_timestamp_seconds) > 1800
-          or (count by (database) (postrider_build_info) and count by (database) (postrider_build_info offset 30m)
+          time() - max by (database) (last_over_time(postrider_audit_last_success_timestamp_seconds[2m10s])) > 1800
+          or (count by (database) (last_over_time(postrider_build_info[2m10s]))
+              and count by (database) (last_over_time(postrider_build_info[2m10s] offset 30m))
               unless max by (database) (max_over_time(postrider_audit_last_success_timestamp_seconds[30m])))
         for: 5m
         labels:

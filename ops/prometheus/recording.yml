@@ -1,6 +1,6 @@
 # Rules for the alerts, and for your own queries. The label `database` comes from the scrape configuration, and a single
 # database needs none: see docs/monitoring.md. Every replica of a database reports the same queue gauges, so the rules take
-# the largest within a database.
+# the largest within a database. alerts.yml explains the window of 2m10s.
 groups:
   - name: postrider-recording
     rules:
@@ -27,10 +27,10 @@ groups:
         expr: histogram_quantile(0.5, sum by (database, channel, le) (rate(postrider_deliveries_pick_up_delay_seconds_bucket[5m])))
 
       - record: database_channel:postrider_deliveries_pending:max
-        expr: max by (database, channel) (postrider_deliveries_pending)
+        expr: max by (database, channel) (last_over_time(postrider_deliveries_pending[2m10s]))
 
       - record: database_channel:postrider_deliveries_oldest_pending_age_seconds:max
-        expr: max by (database, channel) (postrider_deliveries_oldest_pending_age_seconds)
+        expr: max by (database, channel) (last_over_time(postrider_deliveries_oldest_pending_age_seconds[2m10s]))
 
       # The measure for autoscaling. More replicas do not help deliveries that are held or wait for a retry, so a channel
       # counts only while its deliveries start late.
@@ -44,6 +44,7 @@ groups:
 
       # Replicas of one database count at different moments, so their gauges differ. But one does not count ten times as
       # many as another for five minutes on end. Only replicas that counted at both ends of that time are compared.
+      # A missing scrape leaves a gap here, which the hour of PostriderDatabasesMixed covers.
       - record: database:postrider_different_queues:group
         expr: |
           group by (database) (

@@ -35,7 +35,7 @@ fn values<'a>(text: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
 #[ignore = "needs third-party programs: make test-peers"]
 fn every_alert_fires_where_it_should_and_is_quiet_where_it_should_be() {
     promtool(&["check", "rules", "recording.yml", "alerts.yml"]);
-    promtool(&["test", "rules", "alerts_test.yml", "databases_test.yml"]);
+    promtool(&["test", "rules", "alerts_test.yml", "databases_test.yml", "scrapes_test.yml"]);
     let (alerts, with_two) = (read("ops/prometheus/alerts.yml"), read("ops/prometheus/databases_test.yml"));
     let tests = read("ops/prometheus/alerts_test.yml") + &with_two;
     let names: Vec<&str> = values(&alerts, "alert:").collect();
