@@ -143,9 +143,10 @@ groups:
           description: "{{ $value | humanize }} restarts in ten minutes. Each can delay a message by a minute, or send it twice."
           runbook_url: docs/runbooks/restarts.md
 
+      # Webhooks do not count, because the retries to one dead endpoint can outnumber the successes at all others.
       - alert: PostriderUnsuccessful
         expr: |
-          database_channel:postrider_deliveries_unsuccessful:ratio_rate5m > 0.5
+          database_channel:postrider_deliveries_unsuccessful:ratio_rate5m{channel!="webhook"} > 0.5
             and on (database, channel)
           sum by (database, channel) (increase(postrider_deliveries_attempts_total{outcome=~"retried|failed"}[15m])) > 20
         for: 10m

@@ -331,6 +331,8 @@ tests:
       - { series: 'postrider_audit_last_success_timestamp_seconds{instance="a"}', values: 0+60x120 }
       - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="retrying", error="503"}', values: 3600x60 }
       - { series: 'postrider_deliveries_blocked{channel="webhook"}', values: 2x60 }
+      - { series: 'postrider_deliveries_attempts_total{channel="webhook", outcome="succeeded"}', values: 0+3x60 }
+      - { series: 'postrider_deliveries_attempts_total{channel="webhook", outcome="retried"}', values: 0+5x60 }
       - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="held"}', values: 200000x60 }
       - { series: 'postrider_deliveries_in_trouble_age_seconds{channel="webhook", state="held_automatically"}', values: 900000x60 }
       - { series: 'postrider_deliveries_in_trouble{channel="webhook", state="held_automatically"}', values: 3x60 }

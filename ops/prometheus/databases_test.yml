@@ -174,10 +174,10 @@ tests:
   - name: the small database us fails and falls behind, beside the large and healthy eu
     interval: 1m
     input_series:
-      - { series: 'postrider_deliveries_attempts_total{database="eu", instance="a", channel="webhook", outcome="succeeded"}', values: 0+4800x30 }
-      - { series: 'postrider_deliveries_attempts_total{database="eu", instance="b", channel="webhook", outcome="succeeded"}', values: 0+960x30 }
-      - { series: 'postrider_deliveries_attempts_total{database="us", instance="c", channel="webhook", outcome="succeeded"}', values: 0+60x30 }
-      - { series: 'postrider_deliveries_attempts_total{database="us", instance="c", channel="webhook", outcome="retried"}', values: 0+180x30 }
+      - { series: 'postrider_deliveries_attempts_total{database="eu", instance="a", channel="scim", outcome="succeeded"}', values: 0+4800x30 }
+      - { series: 'postrider_deliveries_attempts_total{database="eu", instance="b", channel="scim", outcome="succeeded"}', values: 0+960x30 }
+      - { series: 'postrider_deliveries_attempts_total{database="us", instance="c", channel="scim", outcome="succeeded"}', values: 0+60x30 }
+      - { series: 'postrider_deliveries_attempts_total{database="us", instance="c", channel="scim", outcome="retried"}', values: 0+180x30 }
       - { series: 'postrider_deliveries_pick_up_delay_seconds_bucket{database="eu", instance="a", channel="webhook", le="0.9"}', values: 0+1800x30 }
       - { series: 'postrider_deliveries_pick_up_delay_seconds_bucket{database="us", instance="c", channel="webhook", le="0.9"}', values: 0x30 }
       - { series: 'postrider_deliveries_pick_up_delay_seconds_bucket{database="eu", instance="a", channel="webhook", le="60"}', values: 0+1800x30 }
@@ -197,9 +197,9 @@ tests:
       - eval_time: 30m
         alertname: PostriderUnsuccessful
         exp_alerts:
-          - exp_labels: { severity: warning, database: us, channel: webhook }
+          - exp_labels: { severity: warning, database: us, channel: scim }
             exp_annotations:
-              summary: "us: Most attempts in channel webhook do not succeed."
+              summary: "us: Most attempts in channel scim do not succeed."
               description: 75% of the attempts had to be retried or failed.
               runbook_url: docs/runbooks/unsuccessful.md
       - eval_time: 30m
@@ -234,12 +234,12 @@ tests:
       - expr: channel_outcome:postrider_deliveries_attempts:rate5m
         eval_time: 30m
         exp_samples:
-          - { labels: 'channel_outcome:postrider_deliveries_attempts:rate5m{channel="webhook", outcome="succeeded"}', value: 97 }
-          - { labels: 'channel_outcome:postrider_deliveries_attempts:rate5m{channel="webhook", outcome="retried"}', value: 3 }
+          - { labels: 'channel_outcome:postrider_deliveries_attempts:rate5m{channel="scim", outcome="succeeded"}', value: 97 }
+          - { labels: 'channel_outcome:postrider_deliveries_attempts:rate5m{channel="scim", outcome="retried"}', value: 3 }
       - expr: channel:postrider_deliveries_unsuccessful:ratio_rate5m
         eval_time: 30m
         exp_samples:
-          - { labels: 'channel:postrider_deliveries_unsuccessful:ratio_rate5m{channel="webhook"}', value: 0.03 }
+          - { labels: 'channel:postrider_deliveries_unsuccessful:ratio_rate5m{channel="scim"}', value: 0.03 }
       - expr: channel:postrider_deliveries_pick_up_delay_seconds:p50_5m
         eval_time: 30m
         exp_samples:
