@@ -182,11 +182,11 @@ groups:
           description: They have been tried again and again for {{ $value | humanizeDuration }}. `postrider deliveries summary` names the receiver.
           runbook_url: docs/runbooks/not-accepted.md
 
-      # A refused mailbox and a customer's webhook need no operator.
+      # A refused mailbox, a mistyped phone number and a customer's webhook need no operator.
       - alert: PostriderFailed
         expr: |
           max by (database, channel, error) (
-            last_over_time(postrider_deliveries_in_trouble{state="failed", channel!~"email|announcement|webhook"}[2m10s])
+            last_over_time(postrider_deliveries_in_trouble{state="failed", channel!~"email|announcement|webhook", error!="invalid_address"}[2m10s])
           ) > 0
         for: 5m
         labels:

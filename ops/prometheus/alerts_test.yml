@@ -375,3 +375,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 110m
         exp_samples: []
+
+  - name: a mistyped phone number in a host's channel needs no operator, but a refused key does
+    interval: 1m
+    input_series:
+      - { series: 'postrider_deliveries_in_trouble{channel="sms", state="failed", error="invalid_address"}', values: 3x10 }
+      - { series: 'postrider_deliveries_in_trouble{channel="sms", state="failed", error="401"}', values: 1x10 }
+    promql_expr_test:
+      - expr: count by (error) (ALERTS{alertname="PostriderFailed", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{error="401"}', value: 1 }
