@@ -14,7 +14,7 @@ export type Fields = Record<string, string>;
 export interface HookOptions {
   /** True renders each kind from the `--mail-templates` of `serve`, in the language that the browser prefers. */
   templates?: boolean;
-  /** Returns arguments of `sendMail` that replace the defaults, such as `sender`, `language`, `maxAge` or `html`. */
+  /** Returns arguments of `sendMail` that replace the defaults, such as `sender`, `reference`, `maxAge` or `html`. */
   customize?(mail: {
     kind: Kind;
     to: string;
@@ -43,6 +43,14 @@ const KINDS: Record<Kind, { maxAge: number; subject: string; lead: string }> = {
   magic_link: { maxAge: 300, subject: "Your sign-in link", lead: "Open this link to sign in:" },
 };
 
+// A reference is stored in clear, so it has nothing from the request.
+const REFERENCES: Record<Kind, string> = {
+  verify_email: "address verification",
+  reset_password: "password reset",
+  one_time_code: "one-time code",
+  magic_link: "sign-in link",
+};
+
 /** How long a hook may keep a transaction of better-auth open, in milliseconds. */
 const LONGEST_WAIT = 250;
 
@@ -59,8 +67,9 @@ export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHo
         };
     // A new code makes better-auth forget the last one of its type. Links stay valid.
     const code = kind === "one_time_code" && { dedupKey: `better-auth ${fields.type}`, replace: true };
+    const reference = REFERENCES[fields.type === "forget-password" ? "reset_password" : kind];
     const own = await options.customize?.({ kind, to, fields, headers });
-    const recorded = recorder.sendMail({ to, account, maxAge, ...code, ...content, ...own });
+    const recorded = recorder.sendMail({ to, account, maxAge, reference, ...code, ...content, ...own });
     const mayBeSignUp = kind === "verify_email" || fields.type === "email-verification";
     await (mayBeSignUp && !commitsFirst() ? briefly(recorded) : recorded);
   }

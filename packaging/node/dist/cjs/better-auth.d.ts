@@ -10,7 +10,7 @@ export type Fields = Record<string, string>;
 export interface HookOptions {
     /** True renders each kind from the `--mail-templates` of `serve`, in the language that the browser prefers. */
     templates?: boolean;
-    /** Returns arguments of `sendMail` that replace the defaults, such as `sender`, `language`, `maxAge` or `html`. */
+    /** Returns arguments of `sendMail` that replace the defaults, such as `sender`, `reference`, `maxAge` or `html`. */
     customize?(mail: {
         kind: Kind;
         to: string;

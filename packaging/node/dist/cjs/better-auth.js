@@ -12,6 +12,13 @@ const KINDS = {
     one_time_code: { maxAge: 300, subject: "Your one-time code", lead: "Enter this code to continue:" },
     magic_link: { maxAge: 300, subject: "Your sign-in link", lead: "Open this link to sign in:" },
 };
+// A reference is stored in clear, so it has nothing from the request.
+const REFERENCES = {
+    verify_email: "address verification",
+    reset_password: "password reset",
+    one_time_code: "one-time code",
+    magic_link: "sign-in link",
+};
 /** How long a hook may keep a transaction of better-auth open, in milliseconds. */
 const LONGEST_WAIT = 250;
 /** Returns hooks that record sealed mail. Without options, it is a short text in English. */
@@ -27,8 +34,9 @@ function mailHooks(recorder, options = {}) {
             };
         // A new code makes better-auth forget the last one of its type. Links stay valid.
         const code = kind === "one_time_code" && { dedupKey: `better-auth ${fields.type}`, replace: true };
+        const reference = REFERENCES[fields.type === "forget-password" ? "reset_password" : kind];
         const own = await options.customize?.({ kind, to, fields, headers });
-        const recorded = recorder.sendMail({ to, account, maxAge, ...code, ...content, ...own });
+        const recorded = recorder.sendMail({ to, account, maxAge, reference, ...code, ...content, ...own });
         const mayBeSignUp = kind === "verify_email" || fields.type === "email-verification";
         await (mayBeSignUp && !commitsFirst() ? briefly(recorded) : recorded);
     }

@@ -167,10 +167,26 @@ test("calls that the host has not waited for are rolled back with its transactio
 test("the option customize replaces arguments of a hook's mail", () =>
   rolledBack(async (client) => {
     const hooks = mailHooks(recorder.on(client), {
-      customize: ({ kind, fields }) => ({ subject: kind + fields.code }),
+      customize: ({ kind, fields }) => ({ subject: kind + fields.code, reference: "login" }),
     });
     await hooks.sendVerificationOTP({ email: "ada@club.test", otp: "123", type: "sign-in" });
-    assert.equal((await recordedMail(client, { sealKey }))[0].subject, "one_time_code123");
+    const [{ subject, reference }] = await recordedMail(client, { sealKey });
+    assert.deepEqual([subject, reference], ["one_time_code123", "login"]);
+  }));
+
+test("each hook gives its mail a reference", () =>
+  rolledBack(async (client) => {
+    const [hooks, email, url] = [mailHooks(recorder.on(client)), "ada@club.test", "https://a.test"];
+    const link = { user: { id: "7", email, name: "Ada" }, url };
+    await hooks.sendVerificationEmail(link);
+    await hooks.sendResetPassword(link);
+    await hooks.sendVerificationOTP({ email, otp: "1", type: "sign-in" });
+    await hooks.sendVerificationOTP({ email, otp: "2", type: "forget-password" });
+    await hooks.sendMagicLink({ email, url });
+    assert.deepEqual(
+      (await recordedMail(client, { sealKey })).map(({ reference }) => reference),
+      ["address verification", "password reset", "one-time code", "password reset", "sign-in link"],
+    );
   }));
 
 test("a new code replaces the waiting one of its type, and a new link does not", () =>
