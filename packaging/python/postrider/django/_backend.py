@@ -1,5 +1,6 @@
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from contextvars import ContextVar
 from email.generator import BytesGenerator
 from io import BytesIO
@@ -17,6 +18,20 @@ from ._settings import database, recorder
 
 _logger = logging.getLogger("postrider")
 _is_logging = ContextVar("postrider.is_logging", default=False)
+_reference: ContextVar[str | None] = ContextVar("postrider.reference", default=None)
+
+
+@contextmanager
+def mail_reference(reference: str) -> Iterator[None]:
+    """Gives a reference to the mail that the backend records in a `with` block, or in a decorated synchronous function.
+
+    The reference is stored in clear. A reference in a message's attribute `postrider` takes precedence.
+    """
+    before = _reference.set(reference)
+    try:
+        yield
+    finally:
+        _reference.reset(before)
 
 
 class EmailBackend(BaseEmailBackend):
@@ -78,5 +93,6 @@ def _record_all(messages: Sequence[EmailMessage], bulk: bool) -> None:
 def _record(message: EmailMessage, bulk: bool) -> list[UUID]:
     mime = BytesIO()
     BytesGenerator(mime, mangle_from_=False).flatten(mime_of(message), linesep="\r\n")
-    arguments = {"sender": sender_of(message), "bulk": bulk, **getattr(message, "postrider", {})}
+    defaults = {"sender": sender_of(message), "bulk": bulk, "reference": _reference.get()}
+    arguments: dict[str, Any] = {**defaults, **getattr(message, "postrider", {})}
     return recorder().send_mail(recipients_of(message), mime=mime.getvalue(), **arguments)

@@ -5,6 +5,7 @@ import os
 import unittest
 import warnings
 from importlib.resources import files
+from types import ModuleType
 from unittest import mock
 from urllib.parse import urlsplit
 
@@ -20,7 +21,7 @@ from django.core.management import call_command
 from django.db import DataError, IntegrityError, ProgrammingError, connection, transaction
 from django.test import Client, TestCase, TransactionTestCase, override_settings
 from postrider import Attachment, SealKey
-from postrider.django import EmailBackend, recorder, seal_key
+from postrider.django import EmailBackend, mail_reference, recorder, seal_key
 from postrider.testing import forget_mail, recorded_mail
 from stage import REPLICA, ROOT, Postrider, printed, reveals, text_of
 
@@ -113,6 +114,26 @@ class Backend(TestCase):
         [example] = [block for block in printed("docs/django.md", "python") if "news.send()" in block]
         exec(example, {"readers": ["bob@club.test"]})
         self.assertEqual([mail.channel for mail in recorded_mail(connection, seal_key())], ["announcement", "email"])
+
+    def test_the_manuals_urls_give_each_password_reset_a_reference(self) -> None:
+        [example] = [block for block in printed("docs/django.md", "python") if "PasswordResetView" in block]
+        urls = ModuleType("urls")
+        exec(example, vars(urls))
+        User.objects.create_user("ada", "ada@club.test", "a password")
+        with override_settings(ROOT_URLCONF=urls):
+            for _ in range(2):
+                self.client.post("/accounts/password_reset/", {"email": "ada@club.test"})
+        self.assertEqual([mail.reference for mail in recorded_mail(connection, seal_key())], ["password reset"] * 2)
+
+    async def test_a_blocks_reference_yields_to_a_messages_own_and_ends_with_an_error(self) -> None:
+        plain, named = (EmailMessage("a", "b", to=["ada@club.test"]) for _ in range(2))
+        named.postrider = {"reference": "own"}
+        with self.assertRaises(DataError), mail_reference("invitation"):
+            for message in (plain, named, EmailMessage("a", "b", to=["eve"])):
+                await sync_to_async(message.send)()
+        await sync_to_async(plain.send)()
+        recorded = await sync_to_async(recorded_mail)(connection, seal_key())
+        self.assertEqual([mail.reference for mail in recorded], ["invitation", "own", None])
 
     def test_the_variable_has_the_key_if_the_setting_is_missing_or_copies_it(self) -> None:
         for setting in (None, "5eca" * 16):

@@ -39,7 +39,7 @@ urlpatterns = [path("accounts/", include("allauth.urls")), path("invitation", in
 
 
 def make_project(python: Path, has_mailers: bool) -> None:
-    _, settings, without_mailers, _, view, example = printed("docs/django.md", "python")
+    _, settings, without_mailers, _, _, view, example = printed("docs/django.md", "python")
     assert len(settings.splitlines()) <= 5
     if not has_mailers:
         settings = re.sub("^MAILERS.*\n", without_mailers, settings, flags=re.MULTILINE)
