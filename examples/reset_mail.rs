@@ -56,6 +56,7 @@ async fn send_reset(pool: &PgPool, post: &Postrider, address: &str) -> Result<()
     let mail = Mail::new("Reset your password", format!("Choose a new password: {link}"))
         .with_html(format!(r#"<p><a href="{link}">Choose a new password</a></p>"#))
         .with_max_age(LINK_LIFETIME)
+        .with_reference("password reset")
         .replacing("password reset")
         .to(address);
 
