@@ -13,7 +13,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::faults::far_end;
 use super::flow::{Flow, MANY_PEOPLE, Outcomes, SEVERAL, Successes};
 use super::rule::Finding;
-use super::{Fault, Obstacle, Party, Severity, Situation, sentence};
+use super::{Fault, Obstacle, Party, Severity, Situation};
 use crate::model::cause::Cause;
 use crate::model::names;
 
@@ -367,17 +367,17 @@ impl Finding {
         diagnosis.severity = severity;
         if has_earlier_fault {
             let step = format!("the fault before that: {}", root.in_words(&self.facts.channel));
-            diagnosis.next_step = Some(sentence(&step));
+            diagnosis.set_next_step(&step);
         } else if diagnosis.party == Party::Person {
             let step =
                 format!("look into the log of {} if other people get this answer too", far_end(&self.facts.channel));
-            diagnosis.next_step = Some(sentence(&step));
+            diagnosis.set_next_step(&step);
             if is_of_many {
                 diagnosis.party = Party::far_end(&self.facts.channel);
             }
         } else if is_of_many && matches!(diagnosis.party, Party::Customer | Party::Receiver) {
             let step = "check your own network, name servers and keys, because no receiver gets anything";
-            diagnosis.next_step = Some(sentence(step));
+            diagnosis.set_next_step(step);
             diagnosis.party = Party::Service;
         }
     }

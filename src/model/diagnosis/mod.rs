@@ -179,6 +179,9 @@ pub struct Diagnosis {
     /// Says how to see the peer's own text.
     #[serde(skip)]
     refusal_hint: Option<&'static str>,
+    /// A sentence about the remedy, with which the next step ends.
+    #[serde(skip)]
+    remedy_note: Option<&'static str>,
     #[serde(skip)]
     pub(crate) obsolete: Option<Obsolete>,
 }
@@ -197,6 +200,7 @@ impl Diagnosis {
             error: None,
             cause,
             refusal_hint: None,
+            remedy_note: None,
             obsolete: None,
         }
     }
@@ -216,19 +220,38 @@ impl Diagnosis {
 
     /// Replaces the advice to retry.
     fn without_retry(self, obsolete: Obsolete, channel: &str, fault: &Fault) -> Self {
-        let consequence = match obsolete {
-            Obsolete::PastOwnMaxAge => "Its own max_age has passed, so the person should ask again.",
-            Obsolete::Erased => "Its sealed content is erased, so the person must ask again.",
+        let (consequence, note) = match obsolete {
+            Obsolete::PastOwnMaxAge => (
+                "Its own max_age has passed, so it is probably out of date.",
+                "A cancel ends this warning, and a retry by its id would still send it.",
+            ),
+            Obsolete::Erased => {
+                ("Its sealed content is erased, so the person must ask again.", "A cancel ends this warning.")
+            }
         };
-        let advice = fault.read(channel).advice;
-        let repair = advice.as_deref().or(fault.advice_for_status(channel, true)).unwrap_or("fix the cause");
-        Self {
+        let mut diagnosis = Self {
             sentence: format!("{} {consequence}", self.sentence),
-            next_step: Some(format!("{} A cancel then ends this warning.", sentence(repair))),
             remedy: Some(Remedy::Cancel),
+            remedy_note: Some(note),
             obsolete: Some(obsolete),
             ..self
-        }
+        };
+        let advice = fault.read(channel).advice;
+        diagnosis
+            .set_next_step(advice.as_deref().or(fault.advice_for_status(channel, false)).unwrap_or("fix the cause"));
+        diagnosis
+    }
+
+    fn with_remedy_note(self, note: &'static str) -> Self {
+        Self { next_step: self.next_step.map(|step| format!("{step} {note}")), remedy_note: Some(note), ..self }
+    }
+
+    fn set_next_step(&mut self, clause: &str) {
+        let step = sentence(clause);
+        self.next_step = Some(match self.remedy_note {
+            Some(note) => format!("{step} {note}"),
+            None => step,
+        });
     }
 
     /// The remedy, unless the wait is ordinary and ends by itself.

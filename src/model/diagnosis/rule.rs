@@ -161,8 +161,8 @@ impl Finding {
         if diagnosis.remedy == Some(Remedy::Retry) {
             if let Some(obsolete) = facts.obsolete() {
                 diagnosis = diagnosis.without_retry(obsolete, &facts.channel, &facts.fault);
-            } else if let (Some(step), Some(_)) = (&mut diagnosis.next_step, restraint.held_since) {
-                step.push_str(" A retry waits until the hold is released.");
+            } else if restraint.held_since.is_some() {
+                diagnosis = diagnosis.with_remedy_note("A retry waits until the hold is released.");
             }
         }
         Self { diagnosis, facts, restraint, situation }

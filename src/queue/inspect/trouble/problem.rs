@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::model::diagnosis::{Diagnosis, Finding, Obsolete, Obstacle, Remedy, Severity, Situation};
+use crate::model::diagnosis::{Diagnosis, Finding, Obstacle, Remedy, Severity, Situation};
 use crate::model::hold::HoldKind;
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
 
@@ -180,7 +180,7 @@ impl Problem {
     }
 
     /// Adds up `parts`. The sum has the state and the words of the most urgent one. But it advises a cancel only if no part
-    /// can be retried, because the command would take all of them.
+    /// can be retried and all were read, because the command would take all of them.
     pub(crate) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
         let first = *parts.iter().min_by_key(|part| {
@@ -188,6 +188,8 @@ impl Problem {
         })?;
         let mut diagnosis = first.diagnosis.clone();
         diagnosis.severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
+        let is_cut = parts.iter().any(|part| part.is_cut);
+        diagnosis.remedy.take_if(|remedy| *remedy == Remedy::Cancel && is_cut);
         let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
         let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
         Some(Self {
@@ -198,7 +200,7 @@ impl Problem {
             since: parts.iter().map(|part| part.since).min()?,
             latest: parts.iter().map(|part| part.latest).max()?,
             next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
-            is_cut: parts.iter().any(|part| part.is_cut),
+            is_cut,
             diagnosis,
             ..first.clone()
         })
@@ -207,8 +209,8 @@ impl Problem {
 
 /// The act that ends a problem. A bounce has one too, although its diagnosis advises none.
 pub fn remedy_of(problem: &Problem) -> Option<Remedy> {
-    // A script's retry takes these too, so its command stays.
-    if problem.diagnosis.obsolete == Some(Obsolete::PastOwnMaxAge) {
+    // Scripts run this without a look at its plan, so it is never a cancel. A retry skips erased deliveries.
+    if problem.diagnosis.remedy == Some(Remedy::Cancel) {
         return Some(Remedy::Retry);
     }
     problem.diagnosis.remedy.or((problem.state == ProblemState::Failed).then_some(Remedy::Retry))

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use chrono::SecondsFormat;
+use chrono::{SecondsFormat, TimeDelta};
 use postrider::channels::name_receivers;
 use postrider::internal::diagnosis::{
     Incident, Reason, Remedy, SentAnnouncement, Severity, Status, going_out, remedy_of, status,
@@ -135,7 +135,11 @@ async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Stat
                 Remedy::Retry | Remedy::Cancel if has_old => format!(" --since {recent}"),
                 _ => String::new(),
             };
-            let _ = writeln!(text, "  then: {command}{period}{}", database_flags());
+            // A cancel can be final, so it must not take what fails before the operator runs it.
+            let end = (when + TimeDelta::seconds(1)).to_rfc3339_opts(SecondsFormat::Secs, true);
+            let end =
+                if remedy == Remedy::Cancel && !reason.is_old() { format!(" --until {end}") } else { String::new() };
+            let _ = writeln!(text, "  then: {command}{period}{end}{}", database_flags());
         }
     }
     text
