@@ -43,8 +43,8 @@ pub async fn send_sms(sms: Sms, attempt: Attempt, twilio: Twilio) -> Outcome {
     let status = reply.status;
     let error: serde_json::Value = serde_json::from_slice(reply.body(4096).await.bytes()).unwrap_or_default();
     match error["code"].as_u64() {
-        // The number is invalid, is a short code, has opted out, or is no mobile number.
-        Some(21211 | 21265 | 21610 | 21614 | 21635) => Outcome::failed(Reason::InvalidAddress),
+        // The number is invalid, has opted out, cannot get a text, or is in a country that you have not enabled.
+        Some(21211 | 21265 | 21408 | 21610 | 21612 | 21614 | 21635) => Outcome::failed(Reason::InvalidAddress),
         // Any other error may be about your account, such as a wrong From number.
         _ => Outcome::retry(Reason::Code(status)),
     }

@@ -65,7 +65,10 @@ impl Headline {
         for (channel, verdict) in verdicts {
             if verdict.flow == Flow::Down && URGENT.iter().all(|(urgent, ..)| urgent != channel) {
                 clauses.push((Severity::Warning, format!("nothing is being delivered in the channel {channel}")));
-            } else if verdict.flow == Flow::Troubled && verdict.has_troubled_accounts {
+            } else if verdict.flow == Flow::Troubled
+                && verdict.has_troubled_accounts
+                && verdict.outcomes.is_widely_affected()
+            {
                 // Simple channels carry sign-in codes. Elsewhere, one receiver's trouble is ordinary.
                 let clause = format!("some messages in the channel {channel} are not being delivered");
                 clauses.push((Severity::Warning, clause));

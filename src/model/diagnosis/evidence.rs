@@ -174,7 +174,8 @@ fn are_enough(witnesses: &[Witness<'_>], got_out: &Successes) -> bool {
 
 /// Whether the trouble of a simple channel is more than that of one or two people, who may have asked for a code several times.
 fn accounts_stand_for_all(witnesses: &[Witness<'_>]) -> bool {
-    const OF_THE_PROVIDER: [&str; 8] = ["dns", "connection", "tls", "timeout", "401", "402", "502", "503"];
+    const OF_THE_PROVIDER: [&str; 11] =
+        ["dns", "connection", "tls", "timeout", "401", "402", "403", "500", "502", "503", "504"];
     count_distinct(witnesses, |finding| finding.facts.account.as_ref()) >= SEVERAL
         || all_have_one_of(witnesses, &OF_THE_PROVIDER)
         || is_our_fault(witnesses)

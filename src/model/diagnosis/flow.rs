@@ -92,6 +92,11 @@ impl Outcomes {
         }
     }
 
+    /// Whether more is wrong than a few messages among many.
+    pub(crate) fn is_widely_affected(&self) -> bool {
+        self.stalled_since.is_some() || self.misses_most() || self.misses_many() || self.bounces_many()
+    }
+
     pub(super) fn misses_most(&self) -> bool {
         self.missing > self.got_out.count
     }
