@@ -13,8 +13,8 @@ use super::shell::quoted;
 
 const START: &str = "`postrider ";
 /// The commands that need nothing but a database. `serve` is missing, because it needs the user's other flags too.
-const USE_THE_DATABASE: [&str; 10] =
-    ["audit", "clients", "deliveries", "doctor", "erase", "migrate", "scim", "streams", "tokens", "webhooks"];
+const USE_THE_DATABASE: [&str; 11] =
+    ["audit", "clients", "deliveries", "doctor", "erase", "migrate", "scim", "streams", "test", "tokens", "webhooks"];
 
 static FLAGS: OnceLock<String> = OnceLock::new();
 

@@ -96,7 +96,7 @@ pub fn how_to_read_refusal(channel: &str, error: &str) -> Option<&'static str> {
             "to read the relay's reply, run `postrider test email --direct --to ADDRESS` with your service's settings"
         }
         _ => {
-            "to log the text of refusals, set `POSTRIDER_LOG=info,postrider::refusals=debug` and reload, or use that filter in Rust"
+            "to log the text of refusals, add `POSTRIDER_LOG=info,postrider::refusals=debug` to the settings file and reload (in Rust, use that filter)"
         }
     };
     (error.parse::<u16>().is_ok() || NAMED_REFUSALS.contains(&error)).then_some(how)

@@ -13,7 +13,8 @@ use crate::service::plan::{self, HostParts, engine};
 use crate::service::settings::Settings;
 use crate::service::settings::naming::Naming;
 
-const HOW_TO_READ_REFUSAL: &str = "; to read the relay's reply, run `postrider test email --direct --to ADDRESS`";
+const HOW_TO_READ_REFUSAL: &str =
+    "; to read the relay's reply, run `postrider test email --direct --to ADDRESS` with the same settings";
 const SETTINGS_OF_SERVE: &str = "run this command with the same flags or environment as `postrider serve`";
 
 /// `jwks_uri` is where the issuer publishes its keys, if its metadata does not say so.

@@ -20,6 +20,7 @@ use crate::arguments::Global;
 use crate::connection::{ANSWER_TIMEOUT, Session, change_for, failed};
 use crate::dev_mark::{ServedBy, served_by};
 use crate::failure::{Exit, Failure};
+use crate::tell::tell;
 
 /// Longer than an attempt usually takes, and shorter than the time limit of a command.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -55,7 +56,11 @@ pub(crate) enum TestCommand {
 
 pub(crate) async fn run(global: &Global, command: &TestCommand) -> Result<String, Failure> {
     if let TestCommand::Email { to, page, direct: true, serve } = command {
-        return direct_mail::send(serve, to, page).await;
+        let report = direct_mail::send(serve, to, page).await?;
+        tell(
+            "if other mail is refused, pass its sender as --mail-from, or see docs/errors.md#read-the-text-of-a-refusal",
+        );
+        return Ok(report);
     }
     change_for(ANSWER_TIMEOUT, global, HINT, async |connection| {
         let (sent, receiver) = match command {
