@@ -1,10 +1,16 @@
 //! Mail from the queue reaches each API.
 
-use postrider::channels::mail::{Attachment, Mail};
+use std::sync::Arc;
+
+use postrider::channels::Email;
+use postrider::channels::mail::content::{Letterhead, Renderer};
+use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::channels::mail::{Attachment, EmailAddress, Mail, Mailer};
 use postrider::host::testing::Chaos;
+use postrider::identity::{ReferenceDirectory, add_address, create_account, request_verification};
 use postrider::local::mailbox::Mailbox;
 use postrider::queue::attempt_log;
-use postrider::{Postrider, Settings};
+use postrider::{Channels, Postrider, Recorder, Settings};
 use serde_json::json;
 
 use super::mock::{Behavior, KEY, MockApi, Provider, body_of};
@@ -51,6 +57,28 @@ async fn each_recipient_gets_one_copy_of_each_kind_of_mail(provider: Provider) {
     }
     let stored = text(&service.database, "select schema_to_xml('postrider', true, false, '')::text").await;
     assert!(stored.contains("file@rcpt.example") && !stored.contains(KEY) && !service.serve.stderr().contains(KEY));
+}
+
+for_each_provider!(a_verification_link_arrives_whole);
+async fn a_verification_link_arrives_whole(provider: Provider) {
+    let api = MockApi::start(provider).await;
+    let service = Service::start(&api, &[]).await;
+    let keys = LinkKeys::new(&[LinkKey::from_file(&service.scratch.path("link.key")).unwrap()]).unwrap();
+    let links = Links { pages: Pages::new("https://mill.example").unwrap(), keys: keys.clone() };
+    let from =
+        postrider::channels::mail::Mailbox { name: None, address: EmailAddress::parse("post@mill.example").unwrap() };
+    let renderer = Renderer::new(&Letterhead { service: "Mill".into(), home: "https://mill.example".into() }).unwrap();
+    let email = Email::new(Arc::new(ReferenceDirectory), links, Mailer::new(from, renderer, None));
+    let recorder = Recorder::new(Channels::new(vec![Arc::new(email)]).unwrap());
+    let connection = &mut service.database.connect().await;
+    let account = create_account(connection, "ada").await.unwrap();
+    let address = add_address(connection, &recorder, account, "ada@rcpt.example").await.unwrap().committed();
+    request_verification(connection, &recorder, &keys, address).await.unwrap().committed();
+    service.wait_for("1 succeeded").await;
+
+    // Quoted-printable breaks long lines.
+    let content = provider.content(&api.send_to("ada@rcpt.example")).replace("=\r\n", "");
+    assert!(content.contains(keys.verification_token(address).as_str()), "{content}");
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ use support::{TestDatabase, eventually};
 pub struct Service {
     pub database: TestDatabase,
     pub serve: Serve,
-    _scratch: Scratch,
+    pub scratch: Scratch,
 }
 
 impl Service {
@@ -29,7 +29,7 @@ impl Service {
         serve.args(["--pages", "https://mill.example", "--link-key", &secret(&scratch, "link.key")]);
         serve.args(["--dkim-key", RSA_KEY, "--dkim-selector", "s1"]).args(flags);
         serve.env("POSTRIDER_LOG", "info,postrider=debug");
-        Self { serve: Serve::of(&scratch, serve).await, database, _scratch: scratch }
+        Self { serve: Serve::of(&scratch, serve).await, database, scratch }
     }
 
     pub async fn send(&self, mail: Mail<'_>) -> DeliveryId {
