@@ -32,7 +32,9 @@ pub mod database {
 /// Why deliveries wait or have ended, in the words that all views share.
 pub mod diagnosis {
     pub use crate::identity::sent_announcements::{SentAnnouncement, going_out};
-    pub use crate::model::diagnosis::{Diagnosis, Party, Remedy, Severity, fault_in_words, how_to_read_refusal};
+    pub use crate::model::diagnosis::{
+        Diagnosis, Party, Remedy, Severity, Unserved, fault_in_words, how_to_read_refusal,
+    };
     pub use crate::queue::inspect::explain::{Explanation, Line, explanation};
     pub use crate::queue::inspect::trouble::problem::remedy_of;
     pub use crate::queue::inspect::trouble::single::diagnose;

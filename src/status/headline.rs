@@ -58,7 +58,7 @@ impl Headline {
             }
         }
         if !scene.has_replicas() {
-            clauses.extend(scene.why_unserved(names::EMAIL).map(|why| (Severity::Warning, why)));
+            clauses.extend(scene.why_unserved(names::EMAIL).map(|why| (Severity::Warning, why.message)));
         } else if clauses.is_empty() {
             clauses.push((Severity::Notice, "this database has no e-mails and no logouts".to_owned()));
         }

@@ -16,8 +16,8 @@ pub(crate) use self::faults::{Fault, ORDINARY_DEFERRALS};
 pub use self::faults::{error_in_words, fault_in_words, how_to_read_refusal};
 pub(crate) use self::flow::{Flow, Outcomes, Successes};
 pub(crate) use self::rule::{Facts, Finding, Restraint};
-pub(crate) use self::serving::{CANNOT_SEND, SEND_OFF};
-pub use self::serving::{how_to_send, how_to_serve};
+pub(crate) use self::serving::{CANNOT_SEND, SEND_OFF, UnservedCause};
+pub use self::serving::{Unserved, how_to_send, how_to_serve};
 use super::hold::HoldKind;
 use super::names;
 pub(crate) use super::names::BUILT_IN;
@@ -138,7 +138,7 @@ pub(crate) enum Situation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Obstacle {
     /// No replica sends in the channel, for this reason.
-    Unserved(String),
+    Unserved(Unserved),
     /// The channel's actors are down in every replica.
     Actors,
     /// Other deliveries to its receiver fail, so the receiver gets few.
@@ -414,12 +414,12 @@ fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
     let (far_end, noun) = (Party::far_end(channel), faults::far_end(channel));
     let waits = |clause: &str| Diagnosis::new("waiting", clause);
     match obstacle {
-        Obstacle::Unserved(why) => {
-            let (party, severity) = match why.contains(SEND_OFF) {
-                true => (Party::Operator, Severity::Warning),
-                false => (Party::Service, Severity::Critical),
+        Obstacle::Unserved(unserved) => {
+            let (party, severity) = match unserved.cause {
+                UnservedCause::SwitchedOff => (Party::Operator, Severity::Warning),
+                UnservedCause::DatabaseFault | UnservedCause::NoSender => (Party::Service, Severity::Critical),
             };
-            Diagnosis::new("not served", why).of(party, severity, &how_to_send(channel, why))
+            Diagnosis::new("not served", &unserved.message).of(party, severity, &unserved.next_step(channel))
         }
         Obstacle::Actors => waits("the actors of this channel keep dying").of(
             Party::Service,

@@ -22,14 +22,53 @@ pub fn how_to_serve(channel: &str) -> String {
     format!("start `postrider serve` with {flags}")
 }
 
-/// Like [`how_to_serve`], if [`why_unserved`](crate::queue::Replicas::why_unserved) has given the reason `why`. A copy of
-/// production has sending off on purpose, so its operator must not be told to start a process that sends.
+/// The reason why no replica sends in a channel. If replicas have different reasons, the first of these counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum UnservedCause {
+    /// A replica would send, but cannot write to the database.
+    DatabaseFault,
+    /// No replica runs, has the channel, or has its settings.
+    NoSender,
+    SwitchedOff,
+}
+
+impl UnservedCause {
+    /// A copy of production has sending off on purpose, so its operator must not be told to start a process that sends.
+    fn next_step(self, channel: &str) -> String {
+        match self {
+            Self::DatabaseFault => "fix this fault of the database; the replicas then go on by themselves".to_owned(),
+            Self::NoSender => how_to_serve(channel),
+            Self::SwitchedOff => format!("if these messages should reach their receivers, restart without {SEND_OFF}"),
+        }
+    }
+}
+
+/// A channel in which no replica sends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unserved {
+    pub(crate) cause: UnservedCause,
+    pub(crate) has_switched_off_replica: bool,
+    /// Names the replicas, each with its reason.
+    pub message: String,
+}
+
+impl Unserved {
+    /// Says how to get a replica that sends in `channel`.
+    pub fn next_step(&self, channel: &str) -> String {
+        match self.cause {
+            // The database may be a copy of production.
+            UnservedCause::NoSender if self.has_switched_off_replica => {
+                format!("{}, or {}", UnservedCause::SwitchedOff.next_step(channel), how_to_serve(channel))
+            }
+            cause => cause.next_step(channel),
+        }
+    }
+}
+
+/// Like [`how_to_serve`], if [`why_unserved`](crate::queue::Replicas::why_unserved) has given the reason `why`.
+// The released signature has only the sentence. No other code reads the cause from it.
 pub fn how_to_send(channel: &str, why: &str) -> String {
-    if why.contains(CANNOT_SEND) {
-        return "fix this fault of the database; the replicas then go on by themselves".to_owned();
-    }
-    match why.contains(SEND_OFF) {
-        true => format!("if these messages should reach their receivers, restart without {SEND_OFF}"),
-        false => how_to_serve(channel),
-    }
+    let phrases = [(CANNOT_SEND, UnservedCause::DatabaseFault), (SEND_OFF, UnservedCause::SwitchedOff)];
+    let found = phrases.into_iter().find(|(phrase, _)| why.contains(phrase));
+    found.map_or(UnservedCause::NoSender, |(_, cause)| cause).next_step(channel)
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
-use crate::model::diagnosis::{CANNOT_SEND, SEND_OFF};
+use crate::model::diagnosis::{CANNOT_SEND, SEND_OFF, Unserved, UnservedCause};
 use crate::model::service::Service;
 use crate::queue::rows::interval;
 
@@ -95,14 +95,32 @@ impl Replicas {
 
     /// Says why no replica sends in `channel`. `None` if one does.
     pub fn why_unserved(&self, channel: &str) -> Option<String> {
-        let registered = self.iter().filter(|replica| replica.channels.contains_key(channel));
-        let why = |replica| self.why_idle(replica, channel).or_else(|| replica.fault(channel));
-        let reasons: Vec<String> = registered.map(why).collect::<Option<_>>()?;
-        Some(match (self.0.is_empty(), reasons.is_empty()) {
+        self.unserved(channel).map(|unserved| unserved.message)
+    }
+
+    /// Like [`why_unserved`](Self::why_unserved), with the next step. No release promises this.
+    #[doc(hidden)]
+    pub fn unserved(&self, channel: &str) -> Option<Unserved> {
+        let mut causes = Vec::new();
+        let mut reasons = Vec::new();
+        for replica in self.iter() {
+            let Some(service) = replica.channels.get(channel) else { continue };
+            let (cause, reason) = match self.why_idle(replica, channel) {
+                Some(reason) if service.is_off => (UnservedCause::SwitchedOff, reason),
+                Some(reason) => (UnservedCause::NoSender, reason),
+                None => (UnservedCause::DatabaseFault, replica.fault(channel)?),
+            };
+            causes.push(cause);
+            reasons.push(reason);
+        }
+        let message = match (self.0.is_empty(), reasons.is_empty()) {
             (true, _) => "no replica is running".to_owned(),
             (false, true) => "no running replica has this channel".to_owned(),
             (false, false) => format!("no replica sends in this channel: {}", reasons.join("; ")),
-        })
+        };
+        let has_switched_off_replica = causes.contains(&UnservedCause::SwitchedOff);
+        let cause = causes.into_iter().min().unwrap_or(UnservedCause::NoSender);
+        Some(Unserved { cause, has_switched_off_replica, message })
     }
 
     /// Whether a replica that reads the host's own tables sends in `channel`.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use postrider::Settings;
-use postrider::channels::{how_to_send, how_to_serve};
+use postrider::channels::how_to_serve;
 use postrider::channels::{logout, mail};
 use postrider::internal::checks::direct_mail;
 use postrider::internal::diagnosis::{diagnose, how_to_read_refusal};
@@ -160,8 +160,10 @@ async fn not_accepted(
 async fn not_sent(connection: &mut PgConnection, delivery: DeliveryId) -> Result<Failure, sqlx::Error> {
     let what = format!("nothing was sent within {ATTEMPT_TIMEOUT:?}");
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
-    Ok(match queue::replicas(connection).await?.why_unserved(&channel) {
-        Some(why) => Failure::new(Exit::Unreachable, format!("{what}: {why}")).advise(how_to_send(&channel, &why)),
+    Ok(match queue::replicas(connection).await?.unserved(&channel) {
+        Some(why) => {
+            Failure::new(Exit::Unreachable, format!("{what}: {}", why.message)).advise(why.next_step(&channel))
+        }
         None => Failure::new(Exit::Unreachable, what).advise("`postrider deliveries summary` lists what is wrong now"),
     })
 }

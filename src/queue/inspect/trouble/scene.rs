@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
 use super::restraints::restraints;
-use crate::model::diagnosis::{CANNOT_SEND, Facts, Finding, Obstacle, Successes};
+use crate::model::diagnosis::{CANNOT_SEND, Facts, Finding, Obstacle, Successes, Unserved, UnservedCause};
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::replicas::report::{ChannelActors, ReplicaReport, replica_reports};
 use crate::queue::replicas::{Replicas, replicas};
@@ -77,13 +77,13 @@ impl Scene {
     }
 
     /// Says why no replica sends in `channel`. `None` if one does.
-    pub(crate) fn why_unserved(&self, channel: &str) -> Option<String> {
-        let why = self.replicas.why_unserved(channel)?;
+    pub(crate) fn why_unserved(&self, channel: &str) -> Option<Unserved> {
         // A replica cannot report this fault itself, because its heartbeat is a write.
-        Some(match self.is_standby && !self.has_replicas() {
-            true => format!("this database is a read-only standby, so replicas {CANNOT_SEND} from it"),
-            false => why,
-        })
+        if self.is_standby && !self.has_replicas() {
+            let message = format!("this database is a read-only standby, so replicas {CANNOT_SEND} from it");
+            return Some(Unserved { cause: UnservedCause::DatabaseFault, has_switched_off_replica: false, message });
+        }
+        self.replicas.unserved(channel)
     }
 
     pub(crate) fn has_replicas(&self) -> bool {

@@ -472,3 +472,19 @@ async fn the_audit_agrees_that_bulk_mail_may_wait_while_some_is_delivered() {
         assert_eq!(kinds, Vec::from_iter(is_overdue.then_some(FindingKind::Overdue)), "{name}, {last_success}");
     }
 }
+
+#[tokio::test]
+async fn a_replica_that_is_switched_off_hides_no_fault_of_another() {
+    let stage = Stage::new().await;
+    for (other, severity) in
+        [(r#"{"is_off": true}"#, Severity::Warning), (r#"{"fault": "the disk is full"}"#, Severity::Critical)]
+    {
+        stage.set("email", false, &each("a", 1, "late", "")).await;
+        let replicas = format!(
+            r#"update postrider.replicas set channels = '{{"email": {{"is_off": true}}}}';
+               insert into postrider.replicas values ('other', '1', '{{"email": {other}}}', now(), 'infinity')"#
+        );
+        stage.execute(&replicas).await;
+        assert_eq!(stage.headline().await.severity, severity, "{other}");
+    }
+}
