@@ -12,7 +12,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::faults::far_end;
 use super::flow::{Flow, MANY_PEOPLE, Outcomes, SEVERAL, Successes};
-use super::rule::Finding;
+use super::rule::{DeliveryState, Finding};
 use super::{Fault, Obstacle, Party, Severity, Situation};
 use crate::model::cause::Cause;
 use crate::model::names;
@@ -91,7 +91,8 @@ fn has_failed_alone(finding: &Finding, got_out: &Successes) -> bool {
 /// When the first of the failing deliveries was recorded, or else when their owner was held.
 fn failing_since(finding: &Finding, got_out: &Successes) -> Option<DateTime<Utc>> {
     let facts = &finding.facts;
-    let has_failed_lately = facts.status == "failed" && facts.counts.latest > got_out.last_at - TimeDelta::days(1);
+    let has_failed_lately =
+        facts.status == DeliveryState::Failed && facts.counts.latest > got_out.last_at - TimeDelta::days(1);
     if facts.has_fault || has_failed_lately { Some(facts.counts.recorded) } else { finding.restraint.held_since }
 }
 
@@ -324,7 +325,8 @@ impl Finding {
         let counts = &self.facts.counts;
         let is_recent = self.current() > 0 || now - counts.latest < TimeDelta::hours(1);
         // A small site may send nothing for hours, which does not show that the fault has ended.
-        let is_latest_outcome = self.facts.status == "failed" && counts.after_success > 0 && !self.facts.is_old;
+        let is_latest_outcome =
+            self.facts.status == DeliveryState::Failed && counts.after_success > 0 && !self.facts.is_old;
         is_recent || is_latest_outcome
     }
 

@@ -73,6 +73,11 @@ pub(super) fn far_end(channel: &str) -> &'static str {
     }
 }
 
+/// Splits the meaning of an error into its clause and its next step. Replicas of every release store both as one text.
+pub fn split_advice(meaning: &str) -> (&str, Option<&str>) {
+    meaning.split_once("; ").map_or((meaning, None), |(clause, advice)| (clause, Some(advice)))
+}
+
 /// Whether `channel` is a host's own. The name is empty if the caller does not know the channel.
 fn is_own_channel(channel: &str) -> bool {
     !channel.is_empty() && !names::BUILT_IN.contains(&channel)
@@ -198,7 +203,7 @@ impl Fault {
             }
         };
         let text = text.replace("the relay", "the mail relay").replace("the receiver", far_end(channel));
-        let (clause, advice) = text.split_once("; ").map_or((&*text, None), |(clause, advice)| (clause, Some(advice)));
+        let (clause, advice) = split_advice(&text);
         let clause = match code {
             Some(code) if is_mail || cause.is_some() => format!("{clause} ({code})"),
             Some(code) => format!("{clause} {code}"),

@@ -6,6 +6,7 @@
 mod evidence;
 mod faults;
 mod flow;
+mod label;
 mod rule;
 mod serving;
 
@@ -13,9 +14,10 @@ use serde::Serialize;
 
 pub(crate) use self::evidence::judge;
 pub(crate) use self::faults::{Fault, ORDINARY_DEFERRALS};
-pub use self::faults::{error_in_words, fault_in_words, how_to_read_refusal};
+pub use self::faults::{error_in_words, fault_in_words, how_to_read_refusal, split_advice};
 pub(crate) use self::flow::{Flow, Outcomes, Successes};
-pub(crate) use self::rule::{Facts, Finding, Restraint};
+pub use self::label::Label;
+pub(crate) use self::rule::{DeliveryState, Facts, Finding, Restraint};
 pub(crate) use self::serving::{CANNOT_SEND, SEND_OFF, UnservedCause};
 pub use self::serving::{Unserved, how_to_send, how_to_serve};
 use super::hold::HoldKind;
@@ -157,7 +159,7 @@ pub(crate) enum Obstacle {
 pub struct Diagnosis {
     /// One or two words, such as `retrying` or `held`.
     #[cfg_attr(feature = "http", schema(value_type = String))]
-    pub label: &'static str,
+    pub label: Label,
     /// The reason, such as "The mail relay refuses the SMTP credentials (535)."
     pub sentence: String,
     /// The party that has the problem.
@@ -187,7 +189,7 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    fn new(label: &'static str, clause: impl Into<String>) -> Self {
+    fn new(label: Label, clause: impl Into<String>) -> Self {
         let cause = clause.into();
         let (party, severity) = (Party::Nobody, Severity::Notice);
         Self {
@@ -283,37 +285,39 @@ impl Situation {
         let ordinary = |label, fault: &Fault| Diagnosis::new(label, fault.read(channel).clause);
         match self {
             Self::Delivered if Party::far_end(channel) == Party::Relay => {
-                Diagnosis::new("succeeded", "the mail relay has accepted it")
+                Diagnosis::new(Label::Succeeded, "the mail relay has accepted it")
             }
-            Self::Delivered => Diagnosis::new("succeeded", "it was delivered"),
-            Self::NotNeeded(fault) => ordinary("not sent", fault),
-            Self::Cancelled(Some(fault)) => ordinary("cancelled", fault),
-            Self::Cancelled(None) => Diagnosis::new("cancelled", "an operator or your service cancelled it"),
+            Self::Delivered => Diagnosis::new(Label::Succeeded, "it was delivered"),
+            Self::NotNeeded(fault) => ordinary(Label::NotSent, fault),
+            Self::Cancelled(Some(fault)) => ordinary(Label::Cancelled, fault),
+            Self::Cancelled(None) => Diagnosis::new(Label::Cancelled, "an operator or your service cancelled it"),
             Self::TestFailed(fault) => failed_test(channel, fault),
             Self::CancelledAfter(fault) => {
                 let error = fault.read(channel).clause;
                 let clause = format!("an operator, a test or your service cancelled it after this error: {error}");
                 let next_step = fault.advice_for_status(channel, true).map(sentence);
-                Diagnosis { next_step, ..Diagnosis::new("cancelled", clause).caused_by(channel, fault) }
+                Diagnosis { next_step, ..Diagnosis::new(Label::Cancelled, clause).caused_by(channel, fault) }
             }
-            Self::UnderWay => Diagnosis::new("being sent", "an attempt is under way"),
-            Self::Delayed => Diagnosis::new("delayed", "it is not due yet"),
-            Self::Due => Diagnosis::new("due", "the next free sender takes it"),
-            Self::Behind => Diagnosis::new("behind", "it waits for an earlier delivery with the same ordering key"),
+            Self::UnderWay => Diagnosis::new(Label::BeingSent, "an attempt is under way"),
+            Self::Delayed => Diagnosis::new(Label::Delayed, "it is not due yet"),
+            Self::Due => Diagnosis::new(Label::Due, "the next free sender takes it"),
+            Self::Behind => {
+                Diagnosis::new(Label::Behind, "it waits for an earlier delivery with the same ordering key")
+            }
             Self::Deferred(fault) if fault.is_wait_for_a_connection(channel) => {
-                Diagnosis::new("deferred", "it waits for a free connection to the mail relay")
+                Diagnosis::new(Label::Deferred, "it waits for a free connection to the mail relay")
             }
-            Self::Deferred(fault) => ordinary("deferred", fault),
+            Self::Deferred(fault) => ordinary(Label::Deferred, fault),
             Self::Failed(fault) => with_fault(channel, fault, true),
             Self::Retrying(fault) => with_fault(channel, fault, false),
             Self::Blocked { fault, has_failed } => {
-                Diagnosis { label: "blocked", remedy: None, ..with_fault(channel, fault, *has_failed) }
+                Diagnosis { label: Label::Blocked, remedy: None, ..with_fault(channel, fault, *has_failed) }
             }
             Self::Held { kind, by, is_whole_channel, last } => {
                 held(channel, *kind, by.as_deref(), *is_whole_channel, last.as_ref()).ended_by(Remedy::Release)
             }
             Self::Late(obstacle) => late(channel, obstacle),
-            Self::Disagreeing(words) => Diagnosis::new("mismatch", words).of(
+            Self::Disagreeing(words) => Diagnosis::new(Label::Mismatch, words).of(
                 Party::Service,
                 Severity::Warning,
                 "give both the same setting, or end the older replica if you are changing it",
@@ -343,13 +347,13 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
         (None, ..) => "read the log of your service, and fix the cause there",
     };
     let (label, remedy) = match (has_failed, is_paused) {
-        _ if is_bounce => ("bounced", None),
-        (true, _) => ("failed", Some(Remedy::Retry)),
-        (false, true) if channel == names::SSF_PUSH => ("paused", Some(Remedy::Resume)),
-        (false, true) => ("paused", Some(Remedy::Send)),
+        _ if is_bounce => (Label::Bounced, None),
+        (true, _) => (Label::Failed, Some(Remedy::Retry)),
+        (false, true) if channel == names::SSF_PUSH => (Label::Paused, Some(Remedy::Resume)),
+        (false, true) => (Label::Paused, Some(Remedy::Send)),
         // The delivery keeps its lease, so no command can make it due.
-        (false, false) if fault.is_failed_effect() => ("retrying", None),
-        (false, false) => ("retrying", Some(Remedy::Send)),
+        (false, false) if fault.is_failed_effect() => (Label::Retrying, None),
+        (false, false) => (Label::Retrying, Some(Remedy::Send)),
     };
     let severity = if is_ordinary { Severity::Notice } else { Severity::Warning };
     let diagnosis = Diagnosis::new(label, &reading.clause).of(party, severity, step);
@@ -367,7 +371,8 @@ fn failed_test(channel: &str, fault: &Fault) -> Diagnosis {
     } else {
         reading.advice.as_deref().or(fault.advice_for_status(channel, true))
     };
-    let diagnosis = Diagnosis::new("cancelled", format!("the test failed and is not repeated: {}", reading.clause));
+    let diagnosis =
+        Diagnosis::new(Label::Cancelled, format!("the test failed and is not repeated: {}", reading.clause));
     Diagnosis { next_step: step.map(sentence), ..diagnosis.caused_by(channel, fault) }
 }
 
@@ -381,7 +386,7 @@ fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool,
                 Party::Customer => "tell the customer to fix the endpoint, and release it afterwards",
                 _ => "tell the receiver's operator, and release the receiver when it is fixed",
             };
-            let diagnosis = Diagnosis::new("held", format!("{why}, so it is {who}"));
+            let diagnosis = Diagnosis::new(Label::Held, format!("{why}, so it is {who}"));
             let diagnosis = diagnosis.of(Party::far_end(channel), Severity::Warning, step);
             let diagnosis = Diagnosis { cause: format!("{who}: {why}"), ..diagnosis };
             return match last {
@@ -389,7 +394,7 @@ fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool,
                 None => diagnosis,
             };
         }
-        HoldKind::Customer => Diagnosis::new("held", format!("the endpoint is {who}")).of(
+        HoldKind::Customer => Diagnosis::new(Label::Held, format!("the endpoint is {who}")).of(
             Party::Customer,
             Severity::Notice,
             "no action is needed, because the customer can release it",
@@ -400,7 +405,7 @@ fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool,
             } else {
                 ("deliveries are", Severity::Notice)
             };
-            Diagnosis::new("held", format!("{what} {who}")).of(
+            Diagnosis::new(Label::Held, format!("{what} {who}")).of(
                 Party::Operator,
                 severity,
                 "release the hold when its reason is gone",
@@ -412,14 +417,14 @@ fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool,
 
 fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
     let (far_end, noun) = (Party::far_end(channel), faults::far_end(channel));
-    let waits = |clause: &str| Diagnosis::new("waiting", clause);
+    let waits = |clause: &str| Diagnosis::new(Label::Waiting, clause);
     match obstacle {
         Obstacle::Unserved(unserved) => {
             let (party, severity) = match unserved.cause {
                 UnservedCause::SwitchedOff => (Party::Operator, Severity::Warning),
                 UnservedCause::DatabaseFault | UnservedCause::NoSender => (Party::Service, Severity::Critical),
             };
-            Diagnosis::new("not served", &unserved.message).of(party, severity, &unserved.next_step(channel))
+            Diagnosis::new(Label::NotServed, &unserved.message).of(party, severity, &unserved.next_step(channel))
         }
         Obstacle::Actors => waits("the actors of this channel keep dying").of(
             Party::Service,
@@ -427,7 +432,7 @@ fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
             "read the replica's log for the cause; the actors restart by themselves",
         ),
         Obstacle::Failing(Some(fault)) => {
-            Diagnosis { label: "waiting", remedy: None, ..with_fault(channel, fault, false) }
+            Diagnosis { label: Label::Waiting, remedy: None, ..with_fault(channel, fault, false) }
         }
         Obstacle::Failing(None) => waits(&format!("{noun} fails every attempt")).of(
             far_end,
@@ -451,7 +456,7 @@ fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
         ),
         // The facts do not show which side is slow, and more replicas or slots would add to the load of a slow receiver.
         Obstacle::Backlog => Diagnosis::new(
-            "late",
+            Label::Late,
             format!("deliveries come faster than {noun} or the replicas take them"),
         )
         .of(

@@ -11,6 +11,20 @@ use crate::model::names;
 /// A relay that works answers within this time, even if it scans the mail first.
 const USUAL_ANSWER: TimeDelta = TimeDelta::seconds(45);
 
+/// A delivery's status, with the kinds of cancel told apart. `facts.sql` returns it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
+#[sqlx(type_name = "text", rename_all = "snake_case")]
+pub(crate) enum DeliveryState {
+    Pending,
+    Succeeded,
+    Failed,
+    /// By an operator or by the host.
+    Cancelled,
+    CancelledByPostrider,
+    /// A newer delivery has replaced it, but its row was locked and is still pending.
+    CancelPostponed,
+}
+
 /// The facts that one or more deliveries of an owner have in common.
 #[derive(Debug, sqlx::FromRow)]
 pub(crate) struct Facts {
@@ -20,8 +34,7 @@ pub(crate) struct Facts {
     pub(crate) owner: String,
     /// The person that the messages are for. Set only in a simple channel.
     pub(crate) account: Option<String>,
-    /// Also `ended` for a cancel by Postrider, and `replaced` for one that is not written yet.
-    pub(crate) status: String,
+    pub(crate) status: DeliveryState,
     /// The fault of these deliveries, or of the head that blocks their key.
     #[sqlx(flatten)]
     pub(crate) fault: Fault,
@@ -146,16 +159,18 @@ impl Finding {
     /// `stoppage` is the reason why nothing is attempted in the whole channel, if there is one.
     pub(crate) fn new(facts: Facts, restraint: Restraint, stoppage: Option<Obstacle>) -> Self {
         let fault = facts.fault.clone();
-        let situation = match facts.status.as_str() {
-            "succeeded" if fault.error.is_empty() => Situation::Delivered,
-            "succeeded" => Situation::NotNeeded(fault),
-            "cancelled" if facts.is_test && !fault.error.is_empty() => Situation::TestFailed(fault),
-            "cancelled" if !facts.is_deferred && !fault.error.is_empty() => Situation::CancelledAfter(fault),
-            "cancelled" => Situation::Cancelled(None),
-            "ended" => Situation::Cancelled(Some(Fault { cause: None, ..fault })),
-            "replaced" => Situation::Cancelled(Some(Fault::of("superseded"))),
-            "failed" => Situation::Failed(fault),
-            _ => why_pending(&facts, &restraint, stoppage),
+        let situation = match facts.status {
+            DeliveryState::Succeeded if fault.error.is_empty() => Situation::Delivered,
+            DeliveryState::Succeeded => Situation::NotNeeded(fault),
+            DeliveryState::Cancelled if facts.is_test && !fault.error.is_empty() => Situation::TestFailed(fault),
+            DeliveryState::Cancelled if !facts.is_deferred && !fault.error.is_empty() => {
+                Situation::CancelledAfter(fault)
+            }
+            DeliveryState::Cancelled => Situation::Cancelled(None),
+            DeliveryState::CancelledByPostrider => Situation::Cancelled(Some(Fault { cause: None, ..fault })),
+            DeliveryState::CancelPostponed => Situation::Cancelled(Some(Fault::of("superseded"))),
+            DeliveryState::Failed => Situation::Failed(fault),
+            DeliveryState::Pending => why_pending(&facts, &restraint, stoppage),
         };
         let mut diagnosis = situation.diagnose(&facts.channel);
         if diagnosis.remedy == Some(Remedy::Retry) {

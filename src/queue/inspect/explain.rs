@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::trouble::single::findings;
 use super::why::{LOOKED_AT, RECEIVER_FAILING, Why};
 use crate::model::boxed::Boxed;
-use crate::model::diagnosis::{Diagnosis, Fault, Finding, Obstacle, Situation};
+use crate::model::diagnosis::{DeliveryState, Diagnosis, Fault, Finding, Label, Obstacle, Situation};
 use crate::model::hold::HoldKind;
 use crate::model::policy::BUILT_IN_FOR_PEOPLE;
 use crate::queue::scheduler::LARGE;
@@ -73,7 +73,7 @@ pub async fn explanation(
         Some(Line { text: why.detail_beside(diagnosis, now)?, other: why.other(), is_about_other })
     };
     // Only this look finds out that a due mail waits for an earlier one.
-    let is_overruled = diagnosis.label == "due" && matches!(reasons[..], [Why::Behind(..)]);
+    let is_overruled = diagnosis.label == Label::Due && matches!(reasons[..], [Why::Behind(..)]);
     let mut lines = Vec::from_iter((!is_overruled).then(|| reason(&diagnosis, false)));
     lines.extend(reasons.iter().filter_map(|why| detail(why, &diagnosis, false)));
     if let Some(other) = reasons.iter().find_map(Why::other)
@@ -126,8 +126,11 @@ impl Explained {
             };
             let ages = finding.restraint.held_since.is_none() || finding.restraint.is_probed;
             let by_channel = max_age.filter(|_| ages).map(|max_age| details.ages_from + max_age);
-            let expires_at =
-                by_channel.into_iter().chain(details.expires_at).min().filter(|_| finding.facts.status == "pending");
+            let expires_at = by_channel
+                .into_iter()
+                .chain(details.expires_at)
+                .min()
+                .filter(|_| finding.facts.status == DeliveryState::Pending);
             let reasons = reasons(&finding, &details, expires_at.is_some_and(|at| at <= details.now));
             Ok(Some(Self {
                 diagnosis: finding.diagnosis,
@@ -176,7 +179,7 @@ fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> 
         (Situation::NotNeeded(fault), _) => return vec![Why::Cancelled(since, Some(fault.error.clone()))],
         (Situation::TestFailed(_) | Situation::CancelledAfter(_), _) => return vec![Why::Cancelled(since, None)],
         (Situation::Cancelled(fault), _) => {
-            let since = if facts.status == "replaced" { details.now } else { since };
+            let since = if facts.status == DeliveryState::CancelPostponed { details.now } else { since };
             return vec![Why::Cancelled(since, fault.as_ref().and_then(error_of))];
         }
         (Situation::Failed(fault), _) => {

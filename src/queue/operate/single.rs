@@ -86,15 +86,37 @@ pub enum OperateError {
     Database(#[from] sqlx::Error),
 }
 
-/// The `wish` of a retry that the status would allow.
-const AFTER_ERASURE: &str = "retried after its erasure";
+/// An operation on one delivery. The released error holds it as text.
+#[derive(Clone, Copy, PartialEq)]
+enum Operation {
+    Retry,
+    RetryErased,
+    Cancel,
+}
+
+impl Operation {
+    const fn participle(self) -> &'static str {
+        match self {
+            Self::Retry => "retried",
+            Self::RetryErased => "retried after its erasure",
+            Self::Cancel => "cancelled",
+        }
+    }
+
+    fn parse(participle: &str) -> Option<Self> {
+        [Self::Retry, Self::RetryErased, Self::Cancel]
+            .into_iter()
+            .find(|operation| operation.participle() == participle)
+    }
+}
 
 fn refusal(status: Status, ordered: bool, wish: &str) -> String {
+    let operation = Operation::parse(wish);
     match status {
-        _ if wish == AFTER_ERASURE => {
+        _ if operation == Some(Operation::RetryErased) => {
             "cannot be retried, because its sealed content was erased: record it again".to_owned()
         }
-        _ if status.as_str() == wish => format!("is already {status}"),
+        Status::Cancelled if operation == Some(Operation::Cancel) => format!("is already {status}"),
         Status::Succeeded | Status::Failed => format!("has {status}, so it cannot be {wish}"),
         Status::Cancelled if ordered => format!("is {status} and has an ordering key, so it cannot be {wish}"),
         _ => format!("is {status}, so it cannot be {wish}"),
@@ -121,8 +143,9 @@ pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator)
     let (status, ordered) = lock(&mut transaction, id).await?;
     if retry_listed(&mut transaction, &[id.as_uuid()], None, by).await?.is_empty() {
         // The row is locked, so nothing else keeps a delivery of a fitting status from its retry.
-        let wish = if BulkAction::Retry.allows(status, ordered) { AFTER_ERASURE } else { "retried" };
-        return Err(OperateError::NotAllowed { id, status, ordered, wish });
+        let operation =
+            if BulkAction::Retry.allows(status, ordered) { Operation::RetryErased } else { Operation::Retry };
+        return Err(OperateError::NotAllowed { id, status, ordered, wish: operation.participle() });
     }
     put_first(&mut transaction, id).await?;
     note(&mut transaction, "delivery_retried", id, by).await?;
@@ -141,7 +164,7 @@ pub async fn cancel(connection: &mut PgConnection, id: DeliveryId, by: &Operator
     let (status, ordered) = lock(&mut transaction, id).await?;
     let cancelled = cancel_only(&mut transaction, &[id.as_uuid()], None).await?;
     if cancelled.is_empty() {
-        return Err(OperateError::NotAllowed { id, status, ordered, wish: "cancelled" });
+        return Err(OperateError::NotAllowed { id, status, ordered, wish: Operation::Cancel.participle() });
     }
     note(&mut transaction, "delivery_cancelled", id, by).await?;
     unblock_behind(&mut transaction, &cancelled, Ages::Restart).await?;

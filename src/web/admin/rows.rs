@@ -11,7 +11,7 @@ use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
 use crate::channels::{receivers_of, topics};
-use crate::model::diagnosis::{Diagnosis, Party, Severity};
+use crate::model::diagnosis::{Diagnosis, Label, Party, Severity};
 use crate::queue::inspect::messages::when;
 use crate::queue::inspect::trouble::single::diagnose;
 use crate::queue::{DeliveryRow, ShortId};
@@ -35,7 +35,8 @@ pub(super) async fn rows(
         let destination = if is_mail { name.and(address) } else { Some(row.destination.as_str()) };
         let (since, is_pending) = (time(row.status_since, now), row.status == Status::Pending.as_str());
         let diagnosis = diagnoses.get(&row.id);
-        let has_reason = |one: &&Diagnosis| one.is_trouble() || row.last_error.is_some() || one.label == "cancelled";
+        let has_reason =
+            |one: &&Diagnosis| one.is_trouble() || row.last_error.is_some() || one.label == Label::Cancelled;
         json!({
             "id": id,
             "short": ShortId::shown(row.id),
@@ -43,7 +44,7 @@ pub(super) async fn rows(
             "topic": visit.shown(topic.event_type.as_deref().unwrap_or(&row.channel)),
             "channel": row.channel,
             "mark": diagnosis.map_or(row.status.as_str(), |diagnosis| mark(row, diagnosis)),
-            "label": diagnosis.map_or(row.status.as_str(), |diagnosis| diagnosis.label),
+            "label": diagnosis.map_or(row.status.as_str(), |diagnosis| diagnosis.label.as_str()),
             "when": if is_pending { when(row, now).into() } else { since["ago"].clone() },
             "since": since,
             "attempts": row.attempts,
@@ -60,7 +61,7 @@ pub(super) async fn rows(
 /// The style of a delivery's label. Only trouble has a warning colour, and a bounce has none.
 fn mark<'a>(row: &'a DeliveryRow, diagnosis: &Diagnosis) -> &'a str {
     match (row.status.as_str(), diagnosis.party) {
-        ("pending", _) if matches!(diagnosis.label, "held" | "paused") => "held",
+        ("pending", _) if matches!(diagnosis.label, Label::Held | Label::Paused) => "held",
         ("pending", _) if diagnosis.severity < Severity::Notice => "retrying",
         ("failed", Party::Person) => "cancelled",
         _ if row.not_sent().is_some() => "cancelled",

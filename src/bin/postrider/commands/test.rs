@@ -7,7 +7,7 @@ use postrider::Settings;
 use postrider::channels::how_to_serve;
 use postrider::channels::{logout, mail};
 use postrider::internal::checks::direct_mail;
-use postrider::internal::diagnosis::{diagnose, how_to_read_refusal};
+use postrider::internal::diagnosis::{diagnose, how_to_read_refusal, split_advice};
 use postrider::queue::messages::error_in_words;
 use postrider::queue::{self, Operator, declared};
 use postrider::receivers::{self, ReceiverError, Tested};
@@ -144,7 +144,7 @@ async fn not_accepted(
     error: &str,
 ) -> Result<Failure, sqlx::Error> {
     let mut failure = Failure::new(Exit::Failed, what);
-    if !what.contains("; ") {
+    if let (_, None) = split_advice(what) {
         let diagnosis = diagnose(connection, &[delivery.as_uuid()]).await?.into_values().next();
         if let Some(step) = diagnosis.and_then(|diagnosis| diagnosis.next_step) {
             failure = failure.advise(step);

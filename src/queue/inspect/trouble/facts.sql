@@ -21,9 +21,9 @@ with alike as (
            d.owner,
            -- All messages of a simple channel have one owner. A message without an account counts as a person of its own.
            case when d.owner = '{provider}' and d.channel <> all ($2) then coalesce(d.subject, d.id::text) end as account,
-           case when d.status = 'cancelled' and {was_cancelled_by_postrider} then 'ended'
+           case when d.status = 'cancelled' and {was_cancelled_by_postrider} then 'cancelled_by_postrider'
                 when d.status = 'pending' and d.claim_token is null
-                 and d.id in (select p.delivery from postrider.postponed_cancels p) then 'replaced'
+                 and d.id in (select p.delivery from postrider.postponed_cancels p) then 'cancel_postponed'
                 else d.status end as status,
            d.last_error,
            {last_attempt_cause} as last_cause,

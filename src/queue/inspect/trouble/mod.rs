@@ -17,7 +17,7 @@ use sqlx::PgConnection;
 
 use self::problem::{Problem, ProblemState};
 use self::scene::Scene;
-use crate::model::diagnosis::{Facts, Flow, Outcomes, Party, Situation, judge};
+use crate::model::diagnosis::{DeliveryState, Facts, Flow, Outcomes, Party, Situation, judge};
 use crate::queue::replicas::report::ChannelActors;
 
 /// If an error has more owners than this, [`problems`] makes them one problem.
@@ -97,9 +97,9 @@ impl Look {
             scene.successes.get(&one.channel).is_some_and(|got_out| one.hangs(got_out.last_at, scene.now))
         };
         // The sender of a test message sees its result.
-        facts.retain(
-            |one| if one.has_fault || one.status != "pending" { !one.is_test } else { one.is_late || hangs(one) },
-        );
+        facts.retain(|one| {
+            if one.has_fault || one.status != DeliveryState::Pending { !one.is_test } else { one.is_late || hangs(one) }
+        });
         let mut findings = scene.findings(connection, facts).await?;
 
         let mut verdicts = BTreeMap::new();

@@ -204,7 +204,7 @@ async fn check(seed: u64) {
         );
     }
     let one_of_each: BTreeMap<_, _> =
-        troubled().map(|(id, _, one)| (one.label, (id.to_string(), &one.sentence))).collect();
+        troubled().map(|(id, _, one)| (one.label.as_str(), (id.to_string(), &one.sentence))).collect();
     for (id, sentence) in one_of_each.values() {
         assert_eq!(api.ask(&format!("GET /deliveries/{id}")).await.is(200)["reason"]["sentence"], **sentence);
         assert_eq!(site.run(&["deliveries", "explain", id]).await.ok().lines().next(), Some(sentence.as_str()));

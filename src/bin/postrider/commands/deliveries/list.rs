@@ -102,7 +102,7 @@ async fn for_people(connection: &mut PgConnection, rows: &[Listed], now: DateTim
         }
         table.push([
             row.id.to_string(),
-            reason.label.to_owned(),
+            reason.label.as_str().to_owned(),
             reason.error.as_ref().or(row.last_error.as_ref()).cloned().unwrap_or_default(),
             listed.when(now),
             row.attempts.to_string(),
@@ -129,7 +129,7 @@ fn for_scripts(rows: &[Listed], now: DateTime<Utc>) -> String {
             listed.destination(),
             listed.message(),
             listed.receiver.clone().unwrap_or_default(),
-            reason.label.to_owned(),
+            reason.label.as_str().to_owned(),
         ]);
     }
     table.render(None)
