@@ -26,7 +26,7 @@ pub enum Exit {
 }
 
 /// The reason why Postrider did not start, reload or go on. The text has the failure, its causes and the next steps, but no
-/// secret. `Debug` shows the same text, so `main` may return it.
+/// secret. `Debug` shows the same text, so `main` may return it. `source()` leads through the messages of the causes.
 ///
 /// ```no_run
 /// #[tokio::main]
@@ -39,14 +39,29 @@ pub enum Exit {
 pub struct Failure {
     exit: Exit,
     what: String,
-    causes: Vec<String>,
+    source: Option<SourceError>,
     advice: Vec<String>,
+}
+
+/// The message of an underlying error. The error itself is not kept, because its fields may hold a secret, such as a URL's password.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{message}")]
+struct SourceError {
+    message: String,
+    source: Option<Box<SourceError>>,
+}
+
+impl SourceError {
+    /// The first message is the outermost error.
+    fn chain(messages: Vec<String>) -> Option<Self> {
+        messages.into_iter().rfold(None, |source, message| Some(Self { message, source: source.map(Box::new) }))
+    }
 }
 
 impl Failure {
     #[doc(hidden)]
     pub fn new(exit: Exit, what: impl Into<String>) -> Self {
-        Self { exit, what: what.into(), causes: Vec::new(), advice: Vec::new() }
+        Self { exit, what: what.into(), source: None, advice: Vec::new() }
     }
 
     #[doc(hidden)]
@@ -58,15 +73,21 @@ impl Failure {
     /// not added again.
     #[doc(hidden)]
     pub fn because(mut self, error: &dyn Error) -> Self {
+        let mut causes = Vec::from_iter(self.causes().cloned());
         let mut next = Some(error);
         while let Some(error) = next {
             let text = message(error);
-            if !self.causes.last().unwrap_or(&self.what).ends_with(&text) {
-                self.causes.push(text);
+            if !causes.last().unwrap_or(&self.what).ends_with(&text) {
+                causes.push(text);
             }
             next = error.source();
         }
+        self.source = SourceError::chain(causes);
         self
+    }
+
+    fn causes(&self) -> impl Iterator<Item = &String> {
+        std::iter::successors(self.source.as_ref(), |error| error.source.as_deref()).map(|error| &error.message)
     }
 
     /// Adds a next step for the user.
@@ -85,7 +106,7 @@ impl Failure {
     /// The failure with its causes, and the next steps if there are any: one line each.
     #[doc(hidden)]
     pub fn told(&self) -> (String, Option<String>) {
-        let what: Vec<&str> = std::iter::once(&self.what).chain(&self.causes).map(String::as_str).collect();
+        let what: Vec<&str> = std::iter::once(&self.what).chain(self.causes()).map(String::as_str).collect();
         (what.join(": "), (!self.advice.is_empty()).then(|| self.advice.join("; ")))
     }
 
@@ -104,13 +125,13 @@ impl Failure {
         self.exit == Exit::Unreachable
     }
 
-    pub(in crate::service) fn reworded(mut self, reword: impl Fn(&str) -> String) -> Self {
-        [&mut self.what]
-            .into_iter()
-            .chain(&mut self.causes)
-            .chain(&mut self.advice)
-            .for_each(|text| *text = reword(text));
-        self
+    pub(in crate::service) fn reworded(self, reword: impl Fn(&str) -> String) -> Self {
+        Self {
+            exit: self.exit,
+            what: reword(&self.what),
+            source: SourceError::chain(self.causes().map(|cause| reword(cause)).collect()),
+            advice: self.advice.iter().map(|advice| reword(advice)).collect(),
+        }
     }
 }
 
@@ -118,7 +139,7 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.what)?;
-        self.causes.iter().try_for_each(|cause| write!(f, "\n  because: {cause}"))?;
+        self.causes().try_for_each(|cause| write!(f, "\n  because: {cause}"))?;
         self.advice.iter().try_for_each(|advice| write!(f, "\n  next: {advice}"))
     }
 }
@@ -129,7 +150,11 @@ impl fmt::Debug for Failure {
     }
 }
 
-impl Error for Failure {}
+impl Error for Failure {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.source.as_ref().map(|error| error as _)
+    }
+}
 
 #[doc(hidden)]
 impl From<ReceiverError> for Failure {
@@ -182,6 +207,17 @@ mod tests {
     #[derive(Debug, thiserror::Error)]
     #[error("outer: {0}")]
     struct Outer(#[source] std::io::Error);
+
+    #[test]
+    fn the_sources_are_the_causes_without_their_secrets() {
+        let failure = Failure::new(Exit::Failed, "it failed")
+            .because(&std::io::Error::other("no login"))
+            .because(&std::io::Error::other("hunter2 is wrong"))
+            .reworded(|text| text.replace("hunter2", "[hidden]"));
+        let sources = Vec::from_iter(std::iter::successors(failure.source(), |&error| error.source()));
+        assert_eq!(Vec::from_iter(sources.iter().map(ToString::to_string)), ["no login", "[hidden] is wrong"]);
+        assert!(!format!("{sources:?}").contains("hunter2"));
+    }
 
     #[test]
     fn a_source_that_its_error_already_repeats_is_told_once() {
