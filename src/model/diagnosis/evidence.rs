@@ -5,6 +5,25 @@
 //! its deliveries should have been delivered after the channel's last success. Witnesses can show an outage in two ways, by a
 //! [common fault](has_common_fault) or by a [stall](stalled_since). [`Outcomes::flow`] calls the channel down for a common fault
 //! once the last success is 20 s old, and for a stall after five minutes. A channel whose senders have stopped needs no witness.
+//!
+//! # Examples
+//!
+//! In each row, `main` got the channel's last success two hours ago. Since then, each of the named owners got one message. The test
+//! `the_examples_of_the_verdict_are_true` stages these rows.
+//!
+//! | channel | owners | minutes ago | status | error | down | because |
+//! | --- | --- | --- | --- | --- | --- | --- |
+//! | email | ada | 1 | pending | 535 smtp_login | yes | the relay refused before it knew the message |
+//! | email | ada | 30 | failed | 554 smtp_content | no | one message may be spam |
+//! | email | ada ben eve | 1 | failed | 554 smtp_content | yes | the relay refused three people's messages |
+//! | email | ada ben eve | 30 | failed | 550 | no | bounces say nothing about the relay |
+//! | announcement | ada ben eve | 30 | pending | sending_limit | no | bulk mail can wait |
+//! | backchannel_logout | main main main | 1 | pending | 502 | no | five minutes have not passed |
+//! | backchannel_logout | main main main | 6 | pending | 502 | yes | this client took most successes |
+//! | backchannel_logout | test test test | 30 | pending | connection | no | a small client may be switched off |
+//! | backchannel_logout | test test test | 6 | pending | signing_key | yes | the fault is our own |
+//! | webhook | main main main | 30 | pending | 503 | no | one customer never stands for all |
+//! | webhook | acme acme bolt | 6 | pending | dns | yes | two unreachable customers point to our network |
 
 use std::collections::HashSet;
 

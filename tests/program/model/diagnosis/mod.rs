@@ -488,3 +488,18 @@ async fn a_replica_that_is_switched_off_hides_no_fault_of_another() {
         assert_eq!(stage.headline().await.severity, severity, "{other}");
     }
 }
+
+#[tokio::test]
+async fn the_examples_of_the_verdict_are_true() {
+    let stage = Stage::new().await;
+    let source = include_str!("../../../../src/model/diagnosis/evidence.rs");
+    let rows = Vec::from_iter(source.lines().filter_map(|line| line.strip_prefix("//! | ")).skip(2));
+    assert!(rows.len() > 10);
+    for row in rows {
+        let [channel, owners, minutes, status, error, down, _] = Vec::from_iter(row.split(" | "))[..] else {
+            panic!("{row}")
+        };
+        let messages = [each("main", 120, "succeeded", ""), each(owners, minutes.parse().unwrap(), status, error)];
+        assert_eq!(stage.is_down(channel, &messages.concat()).await, down == "yes", "{row}");
+    }
+}
