@@ -69,6 +69,7 @@ impl DatabaseFault {
 
     /// Marks a fault of this process that it cannot fix by itself. Postrider itself neither sets nor reads the mark.
     #[must_use]
+    #[doc(hidden)]
     pub fn needing_restart(self) -> Self {
         Self { needs_restart: true, ..self }
     }

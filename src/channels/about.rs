@@ -16,6 +16,7 @@ const ENVELOPE: [&str; 8] = ["kind", "address", "notification", "recovery", "tem
 /// A delivery in a few words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct Topic {
     /// The type of the event or the kind of mail, such as `invoice.paid` or `verification_link`. In a host's channel, it
     /// is the payload's member `type`.
@@ -28,6 +29,7 @@ pub struct Topic {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
+#[doc(hidden)]
 pub enum Withheld {
     /// The content is sealed, or was sealed and has been erased.
     Sealed,
@@ -38,6 +40,7 @@ pub enum Withheld {
 /// A delivery's topic and payload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct About {
     /// The event type and the recipient.
     #[serde(flatten)]
@@ -80,6 +83,7 @@ pub(crate) use event_type;
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashMap<Uuid, Topic>, sqlx::Error> {
     let rows: Vec<(Uuid, Option<String>, Option<String>)> = sqlx::query_as(concat!(
         "select d.id, ",
@@ -102,6 +106,7 @@ pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashM
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn about(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<About>, sqlx::Error> {
     let id = id.as_uuid();
     let read = "select d.channel, d.payload::text, d.metadata::text, d.erased_at is not null from postrider.deliveries d where d.id = $1";

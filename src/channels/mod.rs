@@ -54,6 +54,7 @@ pub fn built_in() -> Vec<ChannelPolicy> {
 
 /// The names and maximum ages of the first six.
 #[deprecated(note = "use `built_in`, which has all channels")]
+#[doc(hidden)]
 pub fn policies() -> [ChannelPolicy; 6] {
     let all = built_in();
     std::array::from_fn(|nth| all[nth].clone())

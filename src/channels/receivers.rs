@@ -14,6 +14,7 @@ const ALL: [&dyn Receivers; 5] =
     [&logout::Clients, &mail::Recipients, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
 
 /// The receivers of a built-in channel.
+#[doc(hidden)]
 pub fn receivers_of(channel: &str) -> Option<&'static dyn Receivers> {
     ALL.into_iter().find(|receivers| receivers.channels().contains(&channel))
 }
@@ -22,6 +23,7 @@ pub fn receivers_of(channel: &str) -> Option<&'static dyn Receivers> {
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn receivers_named(
     connection: &mut PgConnection,
     channel: Option<&ChannelName>,
@@ -42,6 +44,7 @@ pub async fn receivers_named(
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn owners_meant(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -79,6 +82,7 @@ pub async fn release_owner(
 ///
 /// # Errors
 /// The database failed, or the role may not read the tables of the reference domain.
+#[doc(hidden)]
 pub async fn receiver_names(
     connection: &mut PgConnection,
     owners: &[(&str, &str)],
@@ -99,6 +103,7 @@ pub async fn receiver_names(
 ///
 /// # Errors
 /// Those of [`receiver_names`].
+#[doc(hidden)]
 pub async fn name_receivers(connection: &mut PgConnection, problems: &mut [Problem]) -> Result<(), sqlx::Error> {
     let owners = problems.iter().filter_map(|problem| Some((problem.channel.as_str(), problem.owner.as_deref()?)));
     let owners: Vec<_> = owners.collect();

@@ -123,6 +123,7 @@ impl Identity {
     }
 
     /// The key and the certificate as PEM, which servers of other projects read.
+    #[doc(hidden)]
     pub fn to_pem(&self) -> String {
         let key = pem::Pem::new("PRIVATE KEY", self.key.secret_der());
         pem::encode_many(&[key, pem::Pem::new("CERTIFICATE", self.certificate.as_ref())])

@@ -2,13 +2,13 @@
 //!
 //! ```no_run
 //! # use std::time::Duration;
-//! # use postrider::Subsystem;
 //! # use postrider::primary::Primary;
-//! # async fn host(channel: postrider::channels::Webhook) -> Result<(), Box<dyn std::error::Error>> {
+//! # #[cfg(feature = "embed")]
+//! # async fn host() -> Result<(), Box<dyn std::error::Error>> {
 //! let url = "postgresql://app@db1,db2/idp?target_session_attrs=read-write".parse()?;
 //! let primary = Primary::find(url, Duration::from_secs(5)).await?;
 //! let pool = primary.pool(sqlx::postgres::PgPoolOptions::new());
-//! let postrider = Subsystem::builder(&pool).following(&primary).channel(channel).start().await?;
+//! let post = postrider::Postrider::from_env()?.following(&primary).start().await?;
 //! # Ok(())
 //! # }
 //! ```

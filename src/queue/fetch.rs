@@ -122,6 +122,7 @@ pub(crate) async fn settle_and_list_failed(
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn cancel_waiting(
     connection: &mut PgConnection,
     channel: &ChannelName,

@@ -6,10 +6,15 @@
 //! The laws are generic over a [`Harness`]. [`queue_laws!`](crate::queue_laws) and [`tree_laws!`](crate::tree_laws)
 //! turn them into tests: against the model under paused time, against PostgreSQL in real time.
 
+#[doc(hidden)]
 pub mod edges;
+#[doc(hidden)]
 pub mod healing;
+#[doc(hidden)]
 pub mod queue;
+#[doc(hidden)]
 pub mod timing;
+#[doc(hidden)]
 pub mod tree;
 
 use std::future::Future;

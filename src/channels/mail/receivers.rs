@@ -15,6 +15,7 @@ use crate::queue::record::{Refusal, Statement, run_or_raise};
 use crate::receivers::{ReceiverError, Receivers};
 
 /// The page that test e-mails link to, by default.
+#[doc(hidden)]
 pub const TEST_PAGE: &str = "https://example.com/";
 
 /// The accounts of the reference domain, named by their handles.

@@ -30,6 +30,7 @@ pub struct ScimDestination {
 
 /// A destination to add.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct NewDestination<'a> {
     /// The name that operators see. No other destination may have it.
     pub name: &'a str,
@@ -81,6 +82,7 @@ impl ChangeMethod {
 
 /// The reason that a destination was not added.
 #[derive(Debug, thiserror::Error)]
+#[doc(hidden)]
 pub enum DestinationRefused {
     /// No request could ever be sent to the base URL.
     #[error("base URL: {0}")]
@@ -126,6 +128,7 @@ impl ScimDestination {
 ///
 /// # Errors
 /// See [`DestinationRefused`]. It also fails if a transaction that changes accounts stays open for more than 5 s.
+#[doc(hidden)]
 pub async fn add_destination(
     connection: &mut PgConnection,
     destination: &NewDestination<'_>,
@@ -197,6 +200,7 @@ pub async fn change_method(connection: &mut PgConnection, id: DestinationId) -> 
 ///
 /// # Errors
 /// The database.
+#[doc(hidden)]
 pub async fn set_change_method(
     connection: &mut PgConnection,
     id: DestinationId,
@@ -212,6 +216,7 @@ pub async fn set_change_method(
 ///
 /// # Errors
 /// The database.
+#[doc(hidden)]
 pub async fn pause_destination(
     connection: &mut PgConnection,
     id: DestinationId,
@@ -230,6 +235,7 @@ pub async fn pause_destination(
 ///
 /// # Errors
 /// The database.
+#[doc(hidden)]
 pub async fn remove_destination(connection: &mut PgConnection, id: DestinationId) -> Result<bool, sqlx::Error> {
     let Some(found) = receivers::get(&Destinations, connection, &id.to_string()).await? else { return Ok(false) };
     receivers::remove(&Destinations, connection, &found, &Operator::named("host")).await.map(|_| true)

@@ -43,6 +43,7 @@ pub struct Endpoint {
 
 /// An endpoint to add.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct NewEndpoint<'a> {
     /// The customer or tenant, by the host's own name.
     pub owner: &'a str,
@@ -61,6 +62,7 @@ pub struct NewEndpoint<'a> {
 /// The reason that an endpoint was not added.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub enum EndpointRefused {
     /// No request could ever be sent to the URL.
     #[error("URL: {0}")]
@@ -88,6 +90,7 @@ pub enum EndpointRefused {
 ///
 /// # Errors
 /// See [`EndpointRefused`].
+#[doc(hidden)]
 pub async fn add_endpoint(
     connection: &mut PgConnection,
     endpoint: &NewEndpoint<'_>,
@@ -185,6 +188,7 @@ pub async fn endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<O
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn remove_endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<bool, sqlx::Error> {
     let Some(found) = receivers::get(&Endpoints, connection, &id.to_string()).await? else { return Ok(false) };
     receivers::remove(&Endpoints, connection, &found, &Operator::named("host")).await.map(|_| true)

@@ -57,6 +57,7 @@ pub async fn rotate_endpoint_secret(
 ///
 /// # Errors
 /// [`sqlx::Error::InvalidArgument`] if the secret was rotated ten times within a day, or the database failed.
+#[doc(hidden)]
 pub async fn rotate_secret(connection: &mut PgConnection, id: EndpointId) -> Result<Option<i32>, sqlx::Error> {
     let mut transaction = connection.begin().await?;
     let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(None) };

@@ -96,6 +96,7 @@ impl<'a> WebhookEvent<'a> {
     ///
     /// # Errors
     /// Those of [`send`].
+    #[doc(hidden)]
     pub async fn send(self, connection: &mut PgConnection) -> Result<u64, sqlx::Error> {
         Ok(run_or_raise(connection, self.into_statement()).await?.len() as u64)
     }

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 pub use shown::{is_random_base64, shown};
 
 /// The largest file that [`read`] takes by default: 64 KiB.
+#[doc(hidden)]
 pub const SMALL: u64 = 64 * 1024;
 
 /// A problem with a file or its text. More may be added.
@@ -95,6 +96,7 @@ pub(crate) fn cause(kind: io::ErrorKind) -> String {
 ///
 /// # Errors
 /// The file cannot be read, is too large, or is not text.
+#[doc(hidden)]
 pub fn read(path: &Path, most: u64) -> Result<String, TextFileError> {
     read_bytes(path, most).and_then(decode).map_err(|problem| TextFileError { path: shown(path), problem })
 }
@@ -103,6 +105,7 @@ pub fn read(path: &Path, most: u64) -> Result<String, TextFileError> {
 ///
 /// # Errors
 /// As [`read`], and if the file is empty, has several lines or a control character.
+#[doc(hidden)]
 pub fn read_line(path: &Path, most: u64) -> Result<String, TextFileError> {
     let text = read(path, most)?;
     only_line(&text).map(str::to_owned).map_err(|problem| TextFileError { path: shown(path), problem })
@@ -118,6 +121,7 @@ pub(crate) fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextProblem>
 ///
 /// # Errors
 /// The stream cannot be read or has more than `most` bytes.
+#[doc(hidden)]
 pub fn read_from(stream: impl Read, most: u64) -> Result<Vec<u8>, TextProblem> {
     let mut bytes = Vec::new();
     let reading = stream.take(most.saturating_add(1)).read_to_end(&mut bytes);
@@ -129,6 +133,7 @@ pub fn read_from(stream: impl Read, most: u64) -> Result<Vec<u8>, TextProblem> {
 ///
 /// # Errors
 /// The bytes are in another encoding.
+#[doc(hidden)]
 pub fn decode(bytes: Vec<u8>) -> Result<String, TextProblem> {
     let text = match utf16(&bytes) {
         // A setting that another shell has appended in UTF-8 would decode to other characters, and be lost.
@@ -152,6 +157,7 @@ pub(crate) fn decode_ascii(bytes: &[u8]) -> String {
 ///
 /// # Errors
 /// The text is empty, has several lines or a control character.
+#[doc(hidden)]
 pub fn only_line(text: &str) -> Result<&str, TextProblem> {
     let mut lines = lines(text);
     let (number, line) = lines.next().ok_or(TextProblem::Empty)?;
@@ -165,6 +171,7 @@ pub fn only_line(text: &str) -> Result<&str, TextProblem> {
 }
 
 /// The lines that are not empty, without white space around them, each with its number from 1.
+#[doc(hidden)]
 pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.lines().map(str::trim).enumerate().map(|(index, line)| (index + 1, line)).filter(|(_, line)| !line.is_empty())
 }

@@ -9,6 +9,7 @@ pub(crate) const SEND_OFF: &str = "--send off";
 pub(crate) const CANNOT_SEND: &str = "cannot send";
 
 /// Says how to start a process that sends in `channel`.
+#[doc(hidden)]
 pub fn how_to_serve(channel: &str) -> String {
     let flags = match channel {
         names::BACKCHANNEL_LOGOUT => "--issuer and --signing-key",
@@ -67,6 +68,7 @@ impl Unserved {
 
 /// Like [`how_to_serve`], if [`why_unserved`](crate::queue::Replicas::why_unserved) has given the reason `why`.
 // The released signature has only the sentence. No other code reads the cause from it.
+#[doc(hidden)]
 pub fn how_to_send(channel: &str, why: &str) -> String {
     let phrases = [(CANNOT_SEND, UnservedCause::DatabaseFault), (SEND_OFF, UnservedCause::SwitchedOff)];
     let found = phrases.into_iter().find(|(phrase, _)| why.contains(phrase));

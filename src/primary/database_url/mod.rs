@@ -44,6 +44,7 @@ impl DatabaseUrl {
     ///
     /// # Errors
     /// The URL is malformed, or it or a variable demands something that Postrider cannot do.
+    #[doc(hidden)]
     pub fn parse_with(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self, UrlError> {
         parse(text, variable)
     }

@@ -27,6 +27,7 @@ const ROWS: i64 = 1000;
 /// # Errors
 /// The database failed; nothing was done.
 #[deprecated(note = "use `make_all_due`, which needs no loop")]
+#[doc(hidden)]
 pub async fn make_due(
     connection: &mut PgConnection,
     channel: &ChannelName,

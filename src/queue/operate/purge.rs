@@ -15,6 +15,7 @@ use crate::queue::upkeep::clean_up::forget_keys;
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn delete_of_owner(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -42,6 +43,7 @@ pub async fn delete_of_owner(
 
 /// The result of [`delete_settled`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Deleted {
     /// How many deliveries were deleted.
     pub deleted: u64,
@@ -56,6 +58,7 @@ pub struct Deleted {
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> Result<Deleted, sqlx::Error> {
     let about = "select d.channel, d.owner, d.subject from postrider.deliveries d where d.id = $1";
     let about: Option<(String, String, Option<String>)> =

@@ -11,6 +11,7 @@ use crate::queue::sql::unfinished;
 
 /// The state of an ordering key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
+#[doc(hidden)]
 pub struct KeyState {
     /// The place of the key's latest delivery.
     pub last_ordinal: i64,
@@ -30,6 +31,7 @@ pub struct KeyState {
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn key_state(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -66,6 +68,7 @@ pub async fn key_state(
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn cancel_through(
     connection: &mut PgConnection,
     channel: &ChannelName,

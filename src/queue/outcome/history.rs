@@ -55,6 +55,7 @@ impl AttemptOutcome {
 /// One attempt without its code and duration, which [`Attempt`] adds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[deprecated(note = "use `Attempt`")]
+#[doc(hidden)]
 pub struct AttemptRow {
     /// Counts from 1. A deferred attempt shares its number with the next one.
     pub number: u32,
@@ -159,6 +160,7 @@ struct Stored {
 /// The database failed.
 #[deprecated(note = "use `attempt_log`")]
 #[allow(deprecated)]
+#[doc(hidden)]
 pub async fn attempts(connection: &mut PgConnection, id: DeliveryId) -> Result<Vec<AttemptRow>, sqlx::Error> {
     Ok(attempt_log(connection, id).await?.into_iter().map(AttemptRow::from).collect())
 }

@@ -215,6 +215,7 @@ pub async fn holds(
 /// # Errors
 /// The database failed.
 #[deprecated(note = "use `holds`, which also has the kind of each")]
+#[doc(hidden)]
 pub async fn held_owners(
     connection: &mut PgConnection,
     channel: Option<&ChannelName>,

@@ -88,6 +88,7 @@ pub(crate) struct ActorReport {
 /// A replica that has an actor in trouble, or that fell silent within the last 10 minutes. The words may change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct ReplicaTrouble {
     /// The replica's [id](Replica::id).
     pub id: String,
@@ -116,6 +117,7 @@ struct Row {
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn replicas_in_trouble(connection: &mut PgConnection) -> Result<Vec<ReplicaTrouble>, sqlx::Error> {
     Ok(replica_reports(connection).await?.iter().filter_map(ReplicaReport::trouble).collect())
 }

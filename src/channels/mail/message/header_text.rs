@@ -60,6 +60,7 @@ fn start_of(name: &str) -> usize {
 ///
 /// # Errors
 /// [`ComposeError::HeaderText`] if it holds a control character or a line break of any script.
+#[doc(hidden)]
 pub fn check_header_text(text: &str) -> Result<(), ComposeError> {
     if text.chars().any(breaks_a_line) { Err(ComposeError::HeaderText) } else { Ok(()) }
 }

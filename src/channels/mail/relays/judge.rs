@@ -184,6 +184,7 @@ impl Refused {
 ///
 /// A 5xx at MAIL or later fails, except for those three codes. Everything else may pass by itself and is retried: a
 /// 4xx, a timeout, a connection, TLS or protocol error, and any refusal before MAIL.
+#[doc(hidden)]
 pub const fn judge(stage: Stage, reason: Reason) -> Outcome {
     match (stage, reason) {
         (Stage::Envelope | Stage::Data, Reason::Code(code)) if is_final(code) => Outcome::failed(reason),

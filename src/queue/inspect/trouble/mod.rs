@@ -39,6 +39,7 @@ pub async fn problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sql
 ///
 /// # Errors
 /// The database failed.
+#[doc(hidden)]
 pub async fn problems_of_owner(
     connection: &mut PgConnection,
     channel: &str,

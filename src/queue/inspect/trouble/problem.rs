@@ -217,6 +217,7 @@ pub fn remedy_of(problem: &Problem) -> Option<Remedy> {
 }
 
 /// The next step for a problem that no command of an operator ends.
+#[doc(hidden)]
 pub fn next_step(problem: &Problem) -> Option<String> {
     let step = problem
         .diagnosis
