@@ -92,6 +92,7 @@ pub use host::subsystem::{Health, SetupError, Subsystem, SubsystemConfig};
 pub use model::delivery::{InvalidDelivery, NewDelivery, metadata};
 pub use model::event::{Event, Occurred};
 pub use model::limits::Limits;
+#[doc(hidden)]
 pub use queue::Connections;
 pub use schema::{check_schema, migrate, migrate_without_identity};
 #[doc(inline)]

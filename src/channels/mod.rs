@@ -25,11 +25,17 @@ use postrider_actors::{ChannelPolicy, ErrorKind, Outcome, Reason};
 
 pub use self::about::{About, Topic, Withheld, about, topics};
 pub use self::again::{can_send_again, send_again};
-pub use self::logout::{BackchannelLogout, LogoutPayload};
-pub use self::mail::{Announcement, AnnouncementPayload, Email, EmailMessage, EmailPayload};
+pub use self::logout::BackchannelLogout;
+#[doc(hidden)]
+pub use self::logout::LogoutPayload;
+pub use self::mail::{Announcement, Email};
+#[doc(hidden)]
+pub use self::mail::{AnnouncementPayload, EmailMessage, EmailPayload};
 pub use self::old_url::old_url_note;
 pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of, release_owner};
-pub use self::scim::{Scim, ScimPayload};
+pub use self::scim::Scim;
+#[doc(hidden)]
+pub use self::scim::ScimPayload;
 pub use self::ssf::{SsfPoll, SsfPush};
 pub use self::webhook::Webhook;
 use crate::keys::signing::SigningKeys;

@@ -8,14 +8,17 @@ pub(crate) mod diagnosis;
 #[cfg(test)]
 pub(crate) mod dice;
 pub(crate) mod directory;
+#[doc(hidden)]
 pub mod event;
 pub(crate) mod functions;
 pub(crate) mod hold;
+#[doc(hidden)]
 pub mod limits;
 pub(crate) mod mutex;
 pub(crate) mod names;
 pub(crate) mod not_sent;
 pub(crate) mod outage;
+#[doc(hidden)]
 pub mod policy;
 #[cfg(test)]
 pub(crate) mod scorecard;

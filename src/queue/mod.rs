@@ -170,10 +170,9 @@ pub use crate::model::hold::HoldKind;
 use crate::model::limits::Limits;
 use crate::model::service::Service;
 use crate::primary::Primary;
-pub use crate::schema::{
-    MigrateError, SchemaError, check_schema, has_identity_schema, migrate, migrate_without_identity, migration_sql,
-    oldest_supported_server,
-};
+pub use crate::schema::{MigrateError, SchemaError, has_identity_schema, migration_sql, oldest_supported_server};
+#[doc(hidden)]
+pub use crate::schema::{check_schema, migrate, migrate_without_identity};
 use crate::telemetry::metrics::{Call, Meters};
 
 /// Applies to each statement of the actors' audit. One call runs several.

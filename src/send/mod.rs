@@ -13,15 +13,21 @@
 
 use sqlx::PgConnection;
 
+#[doc(no_inline)]
 pub use postrider_actors::DeliveryId;
 
+#[doc(no_inline)]
 pub use crate::channels::logout::record::Logout;
+#[doc(no_inline)]
 pub use crate::channels::mail::Mail;
 use crate::channels::simple::{self, SimpleMessage};
+#[doc(no_inline)]
 pub use crate::channels::webhook::WebhookEvent;
 use crate::keys::seal_key::SealKey;
 use crate::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
+#[doc(no_inline)]
 pub use crate::queue::record::refusal::Refusal;
+#[doc(no_inline)]
 pub use crate::queue::record::statement::Statement;
 
 /// Records messages. It has no connection and no actors, so it also suits a process that leaves sending to another one.

@@ -33,9 +33,13 @@ mod running;
 pub(crate) mod settings;
 
 pub use self::builder::Builder;
+#[doc(no_inline)]
 pub use self::failure::Failure;
 pub use self::http::health::HealthAnswer;
+#[doc(no_inline)]
 pub use self::running::Postrider;
+#[doc(no_inline)]
 pub use self::settings::Settings;
+#[doc(no_inline)]
 pub use self::settings::given_keys::Key;
 pub use self::settings::networks::Networks;

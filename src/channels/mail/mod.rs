@@ -20,6 +20,7 @@ mod unsent;
 pub mod unsubscribe;
 
 pub use self::announcement::{Announcement, AnnouncementPayload};
+#[doc(no_inline)]
 pub use self::custom::Mail;
 #[cfg(fuzzing)]
 pub use self::custom::fuzzed_message;

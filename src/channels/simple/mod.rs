@@ -47,5 +47,5 @@ pub use postrider_actors::Outcome;
 pub use self::attempt::Attempt;
 pub use self::message::SimpleMessage;
 pub use self::provider::judge_provider;
-#[doc(no_inline)]
+#[doc(hidden)]
 pub use crate::outbound::judge;

@@ -4,7 +4,7 @@ use postrider_actors::{Outcome, Reason};
 
 use crate::outbound::{Reply, judge};
 
-/// Like [`judge`], but also retries 401, 402, 403 and 409.
+/// Like [`outbound::judge`](judge()), but also retries 401, 402, 403 and 409.
 ///
 /// Providers report a rotated key, an empty balance or a suspended account with 401 to 403. The messages must still be there after
 /// the repair. A 409 means that an earlier request with the same idempotency key is still running.

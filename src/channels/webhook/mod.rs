@@ -34,6 +34,8 @@ pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
 pub use self::replay::{Replay, replay_accepted, replay_cancelled, replay_refused};
 pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret, rotate_secret};
 pub use self::secret::EndpointSecret;
-pub use self::send::{WebhookEvent, send, send_test};
+#[doc(no_inline)]
+pub use self::send::WebhookEvent;
+pub use self::send::{send, send_test};
 pub(crate) use self::targets::{Target, Targets};
 pub use crate::identity::directory::ids::EndpointId;

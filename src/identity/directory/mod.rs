@@ -4,7 +4,9 @@
 use async_trait::async_trait;
 use sqlx::PgConnection;
 
+#[doc(hidden)]
 pub mod events;
+#[doc(hidden)]
 pub mod ids;
 mod logout;
 mod mail;

@@ -7,8 +7,10 @@
 mod pages;
 
 pub use self::pages::{Page, Pages, PagesError};
+#[doc(hidden)]
 pub use crate::identity::directory::TokenDigest;
 pub use crate::identity::link_keys::{LinkKeys, LinkToken, NoLinkKeys};
+#[doc(hidden)]
 pub use crate::keys::link_key::{LinkKey, LinkKeyError, LinkKeyProblem};
 
 /// The pages and keys that links are built from. Cheap to clone.
