@@ -4,6 +4,7 @@ pub(crate) mod about;
 mod again;
 #[cfg(feature = "http")]
 pub(crate) mod body_limit;
+mod compat;
 #[doc(hidden)]
 pub mod erase;
 #[doc(hidden)]
@@ -25,6 +26,8 @@ use postrider_actors::{ChannelPolicy, ErrorKind, Outcome, Reason};
 
 pub use self::about::{About, Topic, Withheld, about, topics};
 pub use self::again::{can_send_again, send_again};
+#[allow(deprecated)]
+pub use self::compat::policies;
 pub use self::logout::BackchannelLogout;
 #[doc(hidden)]
 pub use self::logout::LogoutPayload;
@@ -56,14 +59,6 @@ pub fn built_in() -> Vec<ChannelPolicy> {
     ]
     .map(|(name, max_age)| ChannelPolicy { name, max_age })
     .into()
-}
-
-/// The names and maximum ages of the first six.
-#[deprecated(note = "use `built_in`, which has all channels")]
-#[doc(hidden)]
-pub fn policies() -> [ChannelPolicy; 6] {
-    let all = built_in();
-    std::array::from_fn(|nth| all[nth].clone())
 }
 
 /// The settings that all processes must share if they sign tokens for one issuer.

@@ -13,6 +13,7 @@
 mod bodies;
 mod channel_state;
 mod claim;
+mod compat;
 mod connection;
 #[doc(hidden)]
 pub mod declared;
@@ -53,6 +54,8 @@ use self::channel_state::{ChannelState, ChannelStates};
 use self::claim::Claiming;
 use self::claim::give_back::Returned;
 use self::claim::standby::Standby;
+#[allow(deprecated)]
+pub use self::compat::{attempts, held_owners};
 pub(crate) use self::connection::admission::SHARED_PLACES;
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::connection::database_error::cause_in_words;
@@ -137,9 +140,9 @@ pub use self::ordering::of_owner::{OwnerState, owner_state};
 pub use self::ordering::supersede::supersede;
 use self::outcome::Recording;
 pub use self::outcome::effect::{Effect, EffectFailed};
-pub use self::outcome::history::{Attempt, AttemptOutcome, attempt_log, attempt_logs};
 #[allow(deprecated)]
-pub use self::outcome::history::{AttemptRow, attempts};
+pub use self::outcome::history::AttemptRow;
+pub use self::outcome::history::{Attempt, AttemptOutcome, attempt_log, attempt_logs};
 use self::outcome::locked::LockedOutcomes;
 pub use self::outcome::prepare::Preparing;
 pub(crate) use self::owners::channel_holds::hold_channels;
@@ -147,8 +150,6 @@ pub(crate) use self::owners::channel_holds::hold_channels;
 pub use self::owners::channel_holds::{HeldChannel, held_channels};
 pub use self::owners::channel_holds::{hold_channel, is_held, release_channel};
 pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
-#[allow(deprecated)]
-pub use self::owners::holds::held_owners;
 pub use self::owners::holds::{HeldOwner, Hold, hold, holds, release};
 pub(crate) use self::owners::holds::{forget_owner, hold_all, let_test_pass, set_owner_rate};
 #[cfg(feature = "http")]

@@ -2,13 +2,10 @@
 
 use sqlx::PgConnection;
 
-use super::Destinations;
 use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::SecretRef;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
-use crate::queue::Operator;
 use crate::queue::pooler::statement;
-use crate::receivers;
 use crate::schema::lock_tables;
 
 /// A SCIM service provider that receives the host's accounts and groups.
@@ -209,34 +206,4 @@ pub async fn set_change_method(
     let update = "update postrider_identity.scim_destinations set method = $2 where id = $1";
     let updated = sqlx::query(update).bind(id).bind(method.stored()).execute(connection).await?;
     Ok(updated.rows_affected() == 1)
-}
-
-/// [Holds](receivers::hold) or [releases](receivers::release) a destination in the name of `host`. Returns whether that
-/// changed its state, or `None` if there is no such destination.
-///
-/// # Errors
-/// The database.
-#[doc(hidden)]
-pub async fn pause_destination(
-    connection: &mut PgConnection,
-    id: DestinationId,
-    pause: bool,
-) -> Result<Option<bool>, sqlx::Error> {
-    let Some(found) = receivers::get(&Destinations, connection, &id.to_string()).await? else { return Ok(None) };
-    let by = Operator::named("host");
-    match pause {
-        true => receivers::hold(connection, &found, &by).await.map(Some),
-        false => receivers::release(&Destinations, connection, &found, &by).await.map(Some),
-    }
-}
-
-/// [Removes](receivers::remove) a destination in the name of `host`. False if there is no such destination. Accounts and
-/// groups that it has already stay there.
-///
-/// # Errors
-/// The database.
-#[doc(hidden)]
-pub async fn remove_destination(connection: &mut PgConnection, id: DestinationId) -> Result<bool, sqlx::Error> {
-    let Some(found) = receivers::get(&Destinations, connection, &id.to_string()).await? else { return Ok(false) };
-    receivers::remove(&Destinations, connection, &found, &Operator::named("host")).await.map(|_| true)
 }

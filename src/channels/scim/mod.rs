@@ -24,6 +24,7 @@ mod attempt;
 mod body;
 mod channel;
 mod comparison;
+mod compat;
 mod content;
 mod destinations;
 mod doubts;
@@ -47,9 +48,10 @@ mod synchronise;
 
 pub use self::channel::{Scim, ScimPayload};
 pub use self::comparison::{Action, CompareError, Comparison, ComparisonProgress, Difference, Gap, Repaired};
+pub use self::compat::{pause_destination, remove_destination};
 pub use self::destinations::{
     ChangeMethod, DestinationRefused, NewDestination, ScimDestination, add_destination, change_method, destination,
-    destinations, pause_destination, remove_destination, set_change_method,
+    destinations, set_change_method,
 };
 pub use self::receivers::{DestinationDetails, DestinationSettings, Destinations};
 pub use self::subject::Subject;

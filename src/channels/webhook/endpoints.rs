@@ -7,10 +7,8 @@ use serde::Serialize;
 use sqlx::postgres::PgRow;
 use sqlx::{FromRow, PgConnection, Row};
 
-use super::{EndpointDetails, EndpointId, Endpoints};
+use super::{EndpointDetails, EndpointId};
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
-use crate::queue::Operator;
-use crate::receivers;
 
 /// An endpoint, as operators see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
@@ -182,16 +180,6 @@ pub(crate) async fn endpoint_page(
 /// The database failed.
 pub async fn endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Endpoint>, sqlx::Error> {
     sqlx::query_as(concat!(endpoints_with_state!(), " where e.id = $1")).bind(id).fetch_optional(connection).await
-}
-
-/// [Removes](receivers::remove) an endpoint in the name of `host`. False if there is no such endpoint.
-///
-/// # Errors
-/// The database failed.
-#[doc(hidden)]
-pub async fn remove_endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<bool, sqlx::Error> {
-    let Some(found) = receivers::get(&Endpoints, connection, &id.to_string()).await? else { return Ok(false) };
-    receivers::remove(&Endpoints, connection, &found, &Operator::named("host")).await.map(|_| true)
 }
 
 #[cfg(test)]

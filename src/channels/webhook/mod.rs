@@ -4,6 +4,7 @@
 //! [`Webhook`] sends the messages afterwards.
 
 mod channel;
+mod compat;
 mod credentials;
 mod endpoints;
 mod failing;
@@ -20,7 +21,8 @@ mod shared_effect;
 mod targets;
 
 pub use self::channel::Webhook;
-pub use self::endpoints::{Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints, remove_endpoint};
+pub use self::compat::{remove_endpoint, rotate_secret};
+pub use self::endpoints::{Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints};
 #[cfg(feature = "http")]
 pub(crate) use self::endpoints::{check as check_endpoint, endpoint_page};
 pub(crate) use self::failing::Failures;
@@ -32,7 +34,7 @@ pub use self::key::WebhookKey;
 pub(crate) use self::receivers::has_former_customer;
 pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
 pub use self::replay::{Replay, replay_accepted, replay_cancelled, replay_refused};
-pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret, rotate_secret};
+pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret};
 pub use self::secret::EndpointSecret;
 #[doc(no_inline)]
 pub use self::send::WebhookEvent;

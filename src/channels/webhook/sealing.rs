@@ -53,22 +53,6 @@ pub async fn rotate_endpoint_secret(
     Ok(Some(key.secret(id, credentials.generation)))
 }
 
-/// Like [`rotate_endpoint_secret`], for a caller without the key. Returns the new generation, and records no act.
-///
-/// # Errors
-/// [`sqlx::Error::InvalidArgument`] if the secret was rotated ten times within a day, or the database failed.
-#[doc(hidden)]
-pub async fn rotate_secret(connection: &mut PgConnection, id: EndpointId) -> Result<Option<i32>, sqlx::Error> {
-    let mut transaction = connection.begin().await?;
-    let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(None) };
-    rotate(&mut transaction, &mut credentials).await.map_err(|error| match error {
-        ReceiverError::Database(error) => error,
-        refused => sqlx::Error::InvalidArgument(refused.to_string()),
-    })?;
-    transaction.commit().await?;
-    Ok(Some(credentials.generation))
-}
-
 /// Seals the secrets and headers of all endpoints under the first key, so that the other keys can be removed. Returns the
 /// number of endpoints. Messages keep every signature that they had, so no receiver has to act.
 ///
@@ -210,7 +194,7 @@ async fn forget_unused(
     Ok(())
 }
 
-async fn rotate(connection: &mut PgConnection, credentials: &mut Credentials) -> Result<(), ReceiverError> {
+pub(super) async fn rotate(connection: &mut PgConnection, credentials: &mut Credentials) -> Result<(), ReceiverError> {
     if credentials.rotations >= ROTATIONS_PER_DAY {
         let why = format!(
             "the secret was rotated {ROTATIONS_PER_DAY} times within a day, and each earlier one still signs every message"
@@ -253,7 +237,7 @@ fn no_key() -> ReceiverError {
     ReceiverError::advised(why, "pass the --webhook-key that `serve` has; in Rust, the replicas' WebhookKey")
 }
 
-async fn lock(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Credentials>, sqlx::Error> {
+pub(super) async fn lock(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Credentials>, sqlx::Error> {
     let lock = concat!(
         "select ",
         credential_columns!(),

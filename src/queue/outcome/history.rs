@@ -154,17 +154,6 @@ struct Stored {
     under_way: bool,
 }
 
-/// Like [`attempt_log`], without codes and durations.
-///
-/// # Errors
-/// The database failed.
-#[deprecated(note = "use `attempt_log`")]
-#[allow(deprecated)]
-#[doc(hidden)]
-pub async fn attempts(connection: &mut PgConnection, id: DeliveryId) -> Result<Vec<AttemptRow>, sqlx::Error> {
-    Ok(attempt_log(connection, id).await?.into_iter().map(AttemptRow::from).collect())
-}
-
 /// Reads the latest 20 attempts of a delivery, the oldest first. There are none if there is no such delivery.
 ///
 /// # Errors

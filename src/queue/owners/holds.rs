@@ -210,20 +210,6 @@ pub async fn holds(
     .await
 }
 
-/// Like [`holds`], without their kinds.
-///
-/// # Errors
-/// The database failed.
-#[deprecated(note = "use `holds`, which also has the kind of each")]
-#[doc(hidden)]
-pub async fn held_owners(
-    connection: &mut PgConnection,
-    channel: Option<&ChannelName>,
-    limit: u32,
-) -> Result<Vec<HeldOwner>, sqlx::Error> {
-    Ok(holds(connection, channel, None, limit).await?.into_iter().map(|hold| hold.held).collect())
-}
-
 /// Gives an owner a rate of its own, or takes it away. This is an operator's act, so it replaces a customer's choice.
 pub(crate) async fn set_owner_rate(
     connection: &mut PgConnection,
