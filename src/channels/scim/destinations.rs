@@ -123,6 +123,8 @@ impl ScimDestination {
 /// once you [synchronise](super::synchronise()) it. `policy` judges an address in the URL here. Each send judges it
 /// again, with all addresses that the URL's host name then has.
 ///
+/// Hosts call [`receivers::add`](crate::receivers::add()) instead.
+///
 /// # Errors
 /// See [`DestinationRefused`]. It also fails if a transaction that changes accounts stays open for more than 5 s.
 #[doc(hidden)]
@@ -194,6 +196,8 @@ pub async fn change_method(connection: &mut PgConnection, id: DestinationId) -> 
 
 /// Sets the method that changes accounts and groups at a destination, from the next attempt on. False if there is no
 /// such destination.
+///
+/// Hosts call [`receivers::change`](crate::receivers::change()) instead.
 ///
 /// # Errors
 /// The database.

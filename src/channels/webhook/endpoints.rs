@@ -86,6 +86,8 @@ pub enum EndpointRefused {
 /// Adds an endpoint. It gets the events from now on. `policy` judges an address in the URL here. Each send judges it
 /// again, with all addresses that the URL's host name then has.
 ///
+/// Hosts call [`receivers::add`](crate::receivers::add()) instead.
+///
 /// # Errors
 /// See [`EndpointRefused`].
 #[doc(hidden)]

@@ -105,6 +105,7 @@ pub struct Problem {
 
 impl Problem {
     /// The number of deliveries, as [`Counted`] shows it.
+    #[doc(hidden)]
     pub fn count(&self) -> Counted {
         let count = Counted::of(i64::try_from(self.deliveries).unwrap_or(i64::MAX));
         Counted { more: count.more || self.is_cut, ..count }
